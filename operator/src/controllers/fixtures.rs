@@ -129,6 +129,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         pod: None,
         word: Word::Unknown("not asked yet".to_owned()),
         idle: k8s_openapi::jiff::SignedDuration::ZERO,
+        is_on_trial: false,
         last_height: None,
         limits: bizra_node::heal::HealingLimits::default(),
         platform: Platform::default(),

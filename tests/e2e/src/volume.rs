@@ -2,9 +2,10 @@
 
 use std::{fs::File, io, path::PathBuf};
 
+use bizra_node::storage::{Database, Family, StorageError};
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::{process::Process, scene::SceneError};
+use crate::{hosts::run, process::Process, scene::SceneError};
 
 /// Where a node has its volume.
 const DATA: &str = "var/lib/bizra";
@@ -12,6 +13,8 @@ const DATA: &str = "var/lib/bizra";
 const FILLER: &str = "filler";
 /// Where the first record of a manifest begins.
 const MANIFEST_HEADER_BYTES: usize = 8;
+/// Where the balance of a stored account ends.
+const BALANCE_LAST_BYTE: usize = 7;
 
 /// The volume of a running node.
 #[derive(Debug)]
@@ -41,6 +44,27 @@ impl Volume {
             std::fs::write(path, bytes)
         };
         self.done("damaging the database", damage())
+    }
+
+    /// Puts a sound database with other balances in the place of the one that the process has open, which must be paused meanwhile. The next
+    /// process computes another state than its peers, as one with other rules would.
+    pub async fn falsify_balances(&self) -> Result<(), SceneError> {
+        let [open, copy, former] = ["database", "falsified", "true"].map(|name| self.folder.join(name));
+        let (from, to) = (open.display().to_string(), copy.display().to_string());
+        run(&["cp", "--recursive", &from, &to].map(str::to_owned)).await?;
+        let falsify = || -> Result<(), StorageError> {
+            let database = Database::open(&copy)?;
+            let mut writes = database.writes();
+            for account in database.scan(Family::Accounts, &[])? {
+                let (address, mut account) = account?;
+                account[BALANCE_LAST_BYTE] ^= 1;
+                writes.put(Family::Accounts, &address, &account)?;
+            }
+            writes.commit_synced()
+        };
+        self.done("changing balances", falsify().map_err(io::Error::other))?;
+        run(&["chown", "--recursive", "--reference", &from, &to].map(str::to_owned)).await?;
+        self.done("exchanging the database", std::fs::rename(&open, former).and_then(|()| std::fs::rename(copy, open)))
     }
 
     /// Removes everything: keys, signing record and database. The process has its files open and does not notice; the next one

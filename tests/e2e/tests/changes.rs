@@ -8,6 +8,7 @@ use bizra_e2e::{
     process::Process,
     scene::{Scene, SceneError},
     stage::{NETWORK, Stage, VALIDATORS},
+    volume::Volume,
 };
 use bizra_operator::api::Network;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -125,7 +126,7 @@ async fn wait_canary(stage: &Stage, tag: &str, reason: &str, with: &str) -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_validator_and_a_good_one_does() -> Outcome {
+async fn an_image_that_crashes_hangs_dies_late_or_diverges_reaches_no_validator_and_a_good_one_does() -> Outcome {
     let mut stage = Stage::start("canary", |network| {
         network["spec"]["updateDeadlineSeconds"] = json!(40);
         network["spec"]["canary"] = json!({ "pool": "readers", "soakSeconds": 15 });
@@ -134,7 +135,7 @@ async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_valid
     stage.scene.apply_readers(json!({ "replicas": 1 })).await?;
     stage.scene.wait_node_ready("readers-0", 120).await?;
     let (repository, present) = image();
-    for good in ["hangs", "dies", "good"] {
+    for good in ["hangs", "dies", "diverges", "good"] {
         tag(&stage.scene, &format!("{repository}:{present}"), good).await?;
     }
     tag(&stage.scene, "localhost/pause:latest", "crashes").await?;
@@ -167,6 +168,31 @@ async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_valid
     tokio::time::sleep(Duration::from_secs(10)).await;
     node(&stage).await?.kill()?;
     println!("{}", wait_canary(&stage, "dies", "CanaryFailed", "").await?);
+
+    // Going back repairs whatever an image has done.
+    let go_back = async |stage: &Stage| {
+        stage.change(json!({ "image": { "repository": image().0, "tag": image().1 } })).await?;
+        let is_back = || async {
+            let pod = stage.scene.api::<Pod>().get_opt("readers-0").await?.unwrap_or_default();
+            let mut containers = pod.status.and_then(|status| status.container_statuses).into_iter().flatten();
+            let has_it = pod.spec.and_then(|mut spec| spec.containers.remove(0).image);
+            let is_back = has_it.is_some_and(|has| has.ends_with(&image().1)) && containers.any(|node| node.ready);
+            Ok(if is_back { Ok(()) } else { Err("it is not ready with the former image".to_owned()) })
+        };
+        stage.scene.wait("the canary is back", 150, is_back).await?;
+        stage.scene.wait_node_ready("readers-0", 60).await
+    };
+    go_back(&stage).await?;
+    let mut sound = node(&stage).await?;
+    sound.pause()?;
+    Volume::of(&sound).falsify_balances().await?;
+    sound.resume()?;
+    give(&stage, "diverges").await?;
+    println!("{}", wait_canary(&stage, "diverges", "CanaryFailed", "another state").await?);
+    let diverged = stage.scene.pod_uid("readers-0").await?;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!(stage.scene.pod_uid("readers-0").await?, diverged, "a repair hides that the image diverges");
+    go_back(&stage).await?;
     assert_eq!(validators(&stage).await?, before, "a validator was touched");
     stage.end("images that fail in the canary").await?;
 

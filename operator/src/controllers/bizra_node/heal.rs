@@ -193,6 +193,13 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
         repair,
         next: Next::Wait,
     };
+    if observed.is_on_trial {
+        // A repaired node would look like one with which all went well: one that diverges starts again from its peers' state.
+        return told(
+            "it is not repaired while it tries an image as a canary; set spec.image of its Network back",
+            None,
+        );
+    }
     // What was never carried out does not count: the pod was replaced for another reason.
     let tried = kept.as_ref().map_or(0, |kept| kept.attempt - i32::from(!is_used(kept, pod)));
     if let Some(kept) = kept.as_ref().filter(|kept| kept.pod_uid == uid && kept.cause == cause) {

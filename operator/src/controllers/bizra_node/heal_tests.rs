@@ -70,6 +70,18 @@ fn a_damaged_database_is_repaired_only_in_the_reconciliation_after_the_decision(
 }
 
 #[test]
+fn what_an_image_does_to_a_canary_is_left_to_be_seen() {
+    let (mut node, mut observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
+    observed.is_on_trial = true;
+    for _ in 0..2 {
+        let healing = decide_and_keep(&mut node, &observed);
+        assert_eq!((word(&healing), healing.next, &healing.repair), ("DatabaseCorrupt", Next::Wait, &None));
+    }
+    observed.is_on_trial = false;
+    assert_eq!(decide(&node, &observed).repair.map(|repair| repair.action), Some(RepairAction::Resync));
+}
+
+#[test]
 fn repairs_that_do_not_help_come_later_and_end() {
     let (mut node, mut observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
     for attempt in 1..=REPAIRS_MAX {

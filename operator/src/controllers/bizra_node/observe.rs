@@ -13,7 +13,7 @@ use crate::{
     api::{BizraNode, Network, Validator},
     controllers::{
         Context, ReconcileError,
-        network::validator_names,
+        network::{canary, validator_names},
         reading::{self, Source},
         validator::replacement,
     },
@@ -47,6 +47,8 @@ pub struct Observed {
     pub replaced_by: Option<String>,
     /// The pod of the node's name.
     pub pod: Option<Pod>,
+    /// That pod tries an image before validators get it.
+    pub is_on_trial: bool,
     /// What the node in that pod says.
     pub word: Word,
     /// For how long it has come no further, as far as this operator has looked on.
@@ -92,6 +94,8 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
     // A list that is a moment old harms nobody, and whoever is missing in it brings this node back.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);
+    let tries = |(network, pod)| canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref));
+    let is_on_trial = network.as_ref().zip(pod.as_ref()).is_some_and(tries);
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
@@ -124,6 +128,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         keeper,
         replaced_by,
         pod,
+        is_on_trial,
         word,
         idle,
         last_height,

@@ -12,6 +12,7 @@ use crate::{
     controllers::bizra_node::report::last_words,
     domain::{
         conditions::{Reason, find},
+        ownership::{Ownership, ownership},
         quorum,
     },
     resources::{labels, node::image_reference, pod},
@@ -26,6 +27,17 @@ pub fn is_canary(network: &Network, node: &BizraNode) -> bool {
     let canary = network.spec.canary.as_ref();
     canary.is_some_and(|canary| pod::label(&node.metadata, labels::POOL) == Some(&canary.pool))
         && !quorum::has_power(node)
+}
+
+/// True of a canary whose pod has an image that none of the network's own validators, which are among `nodes`, has been given.
+pub fn is_on_trial<'a>(
+    network: &Network,
+    (node, pod): (&BizraNode, &Pod),
+    nodes: impl Iterator<Item = &'a BizraNode>,
+) -> bool {
+    let mut validators = nodes.filter(|other| ownership(&other.metadata, network) == Ownership::Ours);
+    let has_it = |other: &BizraNode| pod::image(pod) == Some(&image_reference(&other.spec.template.image));
+    is_canary(network, node) && !validators.any(has_it)
 }
 
 /// Why validators do not get this image yet; none if they may, or if the network has no canary.
