@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::grpc_events::EventsService;
 use super::light::{LINKS_MAX, Wanted};
+use super::metrics::Call;
 use super::queries::{FinalizedBlock, QueryError};
 use super::trace::TRACEPARENT;
 use super::{Gateway, GatewayError, SHUTDOWN_GRACE};
@@ -130,10 +131,8 @@ impl LedgerService {
         self.gateway.trace_id(header.map(tonic::metadata::MetadataValue::as_encoded_bytes), transactions)
     }
 
-    fn counted<T>(&self, method: &str, result: Result<T, Status>) -> Result<Response<T>, Status> {
-        let outcome = result.as_ref().map_or_else(Status::code, |_| tonic::Code::Ok);
-        self.gateway.metrics.count("grpc", method, &format!("{outcome:?}"));
-        result.map(Response::new)
+    fn call(&self, method: &'static str) -> Call<'_> {
+        self.gateway.metrics.call(method)
     }
 }
 
@@ -142,21 +141,23 @@ impl Ledger for LedgerService {
     type SubmitStreamStream = Pin<Box<dyn Stream<Item = Result<v1::SubmitEvent, Status>> + Send>>;
 
     async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
+        let call = self.call("Submit");
         let trace = self.trace_of(&request, request.get_ref().transactions.len());
         let transactions = request.into_inner().transactions;
         if transactions.len() > REQUEST_TRANSACTIONS_MAX {
             let message = format!("a request may carry {REQUEST_TRANSACTIONS_MAX} transactions at most");
-            return self.counted("Submit", Err(Status::invalid_argument(message)));
+            return call.answer(Err(Status::invalid_argument(message)));
         }
         let admissions = self.gateway.pool.submit(transactions, trace).await;
         let admissions = admissions.into_iter().map(v1::Admission::from).collect();
-        self.counted("Submit", Ok(v1::SubmitResponse { admissions }))
+        call.answer(Ok(v1::SubmitResponse { admissions }))
     }
 
     async fn submit_stream(
         &self,
         request: Request<Streaming<v1::SubmitRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
+        let call = self.call("SubmitStream");
         let (submitter, events) = self.gateway.pool.stream(self.trace_of(&request, usize::MAX));
         let streams = self.gateway.metrics.streams.clone();
         streams.inc();
@@ -164,13 +165,14 @@ impl Ledger for LedgerService {
             forward(request.into_inner(), submitter).await;
             streams.dec();
         });
-        self.counted("SubmitStream", Ok(submit_events(events)))
+        call.answer(Ok(submit_events(events)))
     }
 
     async fn get_transaction(
         &self,
         request: Request<v1::GetTransactionRequest>,
     ) -> Result<Response<v1::GetTransactionResponse>, Status> {
+        let call = self.call("GetTransaction");
         let result = async {
             self.reach(&request).await?;
             let request = request.into_inner();
@@ -180,13 +182,14 @@ impl Ledger for LedgerService {
             let transaction = found.encoded.map(Vec::from).unwrap_or_default();
             Ok(v1::GetTransactionResponse { receipt: Some(found.receipt.into()), transaction })
         };
-        self.counted("GetTransaction", result.await)
+        call.answer(result.await)
     }
 
     async fn get_account(
         &self,
         request: Request<v1::GetAccountRequest>,
     ) -> Result<Response<v1::GetAccountResponse>, Status> {
+        let call = self.call("GetAccount");
         let result = async {
             self.reach(&request).await?;
             let request = request.into_inner();
@@ -196,10 +199,11 @@ impl Ledger for LedgerService {
             let next_nonce = if wanted.is_none() { self.gateway.next_nonce(&address, &account) } else { 0 };
             Ok(v1::GetAccountResponse { balance: account.balance, nonce: account.nonce, height, next_nonce })
         };
-        self.counted("GetAccount", result.await)
+        call.answer(result.await)
     }
 
     async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::GetBlockResponse>, Status> {
+        let call = self.call("GetBlock");
         let block = async {
             self.reach(&request).await?;
             Ok(self.gateway.block(request.into_inner().height).await?)
@@ -218,10 +222,11 @@ impl Ledger for LedgerService {
             proposer: block.header.proposer.0.into(),
             proposed_view: block.header.view.0,
         });
-        self.counted("GetBlock", result)
+        call.answer(result)
     }
 
     async fn get_chain(&self, _: Request<v1::GetChainRequest>) -> Result<Response<v1::GetChainResponse>, Status> {
+        let call = self.call("GetChain");
         let chain = self.gateway.chain().await.map_err(Status::from);
         let result = chain.map(|chain| v1::GetChainResponse {
             chain_id: chain.id,
@@ -232,53 +237,58 @@ impl Ledger for LedgerService {
             oldest_height: chain.oldest,
             parameters: Some(parameters_message(chain.parameters)),
         });
-        self.counted("GetChain", result)
+        call.answer(result)
     }
 
     async fn get_proof(&self, request: Request<v1::GetProofRequest>) -> Result<Response<v1::GetProofResponse>, Status> {
+        let call = self.call("GetProof");
         let result = async {
             let id = TransactionId(fixed(&request.into_inner().transaction_id, "a transaction id")?);
             Ok(self.gateway.proof(id).await?.into())
         };
-        self.counted("GetProof", result.await)
+        call.answer(result.await)
     }
 
     async fn get_epoch_links(
         &self,
         request: Request<v1::GetEpochLinksRequest>,
     ) -> Result<Response<v1::GetEpochLinksResponse>, Status> {
+        let call = self.call("GetEpochLinks");
         let v1::GetEpochLinksRequest { from, limit } = request.into_inner();
         let limit = if limit == 0 { LINKS_MAX } else { limit as usize };
         let links = self.gateway.links(from, limit).await.map_err(Status::from);
         let links = links.map(|links| v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect() });
-        self.counted("GetEpochLinks", links)
+        call.answer(links)
     }
 
     async fn get_headers(
         &self,
         request: Request<v1::GetHeadersRequest>,
     ) -> Result<Response<v1::GetHeadersResponse>, Status> {
+        let call = self.call("GetHeaders");
         let wanted = match request.into_inner().wanted {
             None => Wanted::Latest,
             Some(v1::get_headers_request::Wanted::Height(height)) => Wanted::Height(height),
             Some(v1::get_headers_request::Wanted::Checkpoint(height)) => Wanted::Naming(height),
         };
         let headers = self.gateway.headers(wanted).await.map_err(Status::from);
-        self.counted("GetHeaders", headers.map(|headers| v1::GetHeadersResponse { headers: headers.encode().into() }))
+        call.answer(headers.map(|headers| v1::GetHeadersResponse { headers: headers.encode().into() }))
     }
 
     async fn get_checkpoint(
         &self,
         request: Request<v1::GetCheckpointRequest>,
     ) -> Result<Response<v1::GetCheckpointResponse>, Status> {
+        let call = self.call("GetCheckpoint");
         let checkpoint = self.gateway.checkpoint(request.into_inner().height).await.map_err(Status::from);
-        self.counted("GetCheckpoint", checkpoint.map(checkpoint_message))
+        call.answer(checkpoint.map(checkpoint_message))
     }
 
     async fn get_validator(
         &self,
         request: Request<v1::GetValidatorRequest>,
     ) -> Result<Response<v1::GetValidatorResponse>, Status> {
+        let call = self.call("GetValidator");
         let result = async {
             self.reach(&request).await?;
             let request = request.into_inner();
@@ -309,13 +319,14 @@ impl Ledger for LedgerService {
                 },
             })
         };
-        self.counted("GetValidator", result.await)
+        call.answer(result.await)
     }
 
     async fn get_validator_set(
         &self,
         request: Request<v1::GetValidatorSetRequest>,
     ) -> Result<Response<v1::GetValidatorSetResponse>, Status> {
+        let call = self.call("GetValidatorSet");
         let set = self.gateway.validator_set(request.into_inner().epoch).await.map_err(Status::from);
         let result = set.map(|set| v1::GetValidatorSetResponse {
             epoch: set.epoch,
@@ -324,7 +335,7 @@ impl Ledger for LedgerService {
             hash: set.hash().0.to_vec(),
             members: set.members.into_iter().map(v1::ValidatorSetMember::from).collect(),
         });
-        self.counted("GetValidatorSet", result)
+        call.answer(result)
     }
 }
 

@@ -8,10 +8,10 @@ use bizra_simplex::types::Digest;
 use futures::{Stream, StreamExt as _, stream};
 use tonic::{Request, Response, Status};
 
+use super::Gateway;
 use super::events::HEARTBEAT_INTERVAL;
 use super::grpc::fixed;
 use super::metrics::OpenSubscription;
-use super::{Gateway, GatewayMetrics};
 use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
 
 /// Metadata with which a subscriber asks for signs of life: older ones would take them for events.
@@ -31,29 +31,22 @@ impl Events for EventsService {
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         let beats = request.metadata().contains_key(HEARTBEAT);
-        let result = self.subscription(request.into_inner()).await;
-        let open = opened(&self.gateway.metrics, "Subscribe", &result);
+        let call = self.gateway.metrics.call("Subscribe");
+        let subscription = call.answer(self.subscription(request.into_inner()).await)?.into_inner();
         let heartbeat = move || beats.then(|| vec![v1::Event::default()]);
-        Ok(Response::new(Box::pin(messages(result?, open, heartbeat))))
+        Ok(Response::new(Box::pin(messages(subscription, self.gateway.metrics.open_subscription(), heartbeat))))
     }
 
     async fn blocks(&self, request: Request<v1::BlocksRequest>) -> Result<Response<Self::BlocksStream>, Status> {
-        let result = self.whole_blocks(request.into_inner()).await;
-        let open = opened(&self.gateway.metrics, "Blocks", &result);
+        let call = self.gateway.metrics.call("Blocks");
+        let subscription = call.answer(self.whole_blocks(request.into_inner()).await)?.into_inner();
         let blocks = self.gateway.blocks.clone();
         let heartbeat = move || {
             let height = blocks.finalized().0;
             Some(vec![v1::BlockPart { part: Some(v1::block_part::Part::IdleAt(height.0)) }])
         };
-        Ok(Response::new(Box::pin(messages(result?, open, heartbeat))))
+        Ok(Response::new(Box::pin(messages(subscription, self.gateway.metrics.open_subscription(), heartbeat))))
     }
-}
-
-/// Counts the attempt, and the subscription while it is open.
-fn opened<T>(metrics: &GatewayMetrics, method: &str, result: &Result<T, Status>) -> OpenSubscription {
-    let outcome = result.as_ref().map_or_else(Status::code, |_| tonic::Code::Ok);
-    metrics.count("grpc", method, &format!("{outcome:?}"));
-    metrics.open_subscription()
 }
 
 /// What the subscription brings, and what `heartbeat` makes whenever that is nothing for a while.

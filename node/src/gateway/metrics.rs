@@ -1,13 +1,18 @@
 //! Metrics of the edge.
 
-use prometheus::{IntCounterVec, IntGauge, Opts};
+use prometheus::{HistogramOpts, HistogramTimer, HistogramVec, IntCounterVec, IntGauge, Opts};
+use tonic::{Code, Response, Status};
 
 use crate::monitoring::Registry;
+
+/// From a read out of memory to a client that waits for finality, with the aims for P95 and P99 among them.
+const REQUEST_SECONDS: [f64; 10] = [0.001, 0.005, 0.025, 0.05, 0.1, 0.2, 0.5, 1.0, 3.0, 30.0];
 
 /// What the gateway counts.
 #[derive(Clone)]
 pub struct GatewayMetrics {
     pub(super) requests: IntCounterVec,
+    request_seconds: HistogramVec,
     pub(super) streams: IntGauge,
     pub(super) subscriptions: IntGauge,
 }
@@ -20,17 +25,53 @@ impl GatewayMetrics {
                 Opts::new("bizra_gateway_requests_total", "Requests by interface, method and outcome."),
                 &["interface", "method", "outcome"],
             )?,
+            request_seconds: HistogramVec::new(
+                HistogramOpts::new(
+                    "bizra_gateway_request_seconds",
+                    "Time until a request is answered, with what it asks to wait for; the method of REST is the route.",
+                )
+                .buckets(REQUEST_SECONDS.to_vec()),
+                &["interface", "method"],
+            )?,
             streams: IntGauge::new("bizra_gateway_submit_streams", "Open streams of submissions.")?,
             subscriptions: IntGauge::new("bizra_gateway_event_subscriptions", "Open subscriptions of events.")?,
         };
         registry.register(Box::new(metrics.requests.clone()))?;
+        registry.register(Box::new(metrics.request_seconds.clone()))?;
         registry.register(Box::new(metrics.streams.clone()))?;
         registry.register(Box::new(metrics.subscriptions.clone()))?;
         Ok(metrics)
     }
 
+    /// Times a request until the timer is dropped, which it also is when the client gives up.
+    pub(super) fn time(&self, interface: &str, method: &str) -> HistogramTimer {
+        self.request_seconds.with_label_values(&[interface, method]).start_timer()
+    }
+
     pub(super) fn count(&self, interface: &str, method: &str, outcome: &str) {
         self.requests.with_label_values(&[interface, method, outcome]).inc();
+    }
+}
+
+/// A gRPC call that is being answered.
+pub(super) struct Call<'a> {
+    metrics: &'a GatewayMetrics,
+    method: &'static str,
+    _timer: HistogramTimer,
+}
+
+impl GatewayMetrics {
+    pub(super) fn call(&self, method: &'static str) -> Call<'_> {
+        Call { metrics: self, method, _timer: self.time("grpc", method) }
+    }
+}
+
+impl Call<'_> {
+    /// Counts the call by its outcome.
+    pub(super) fn answer<T>(self, result: Result<T, Status>) -> Result<Response<T>, Status> {
+        let outcome = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
+        self.metrics.count("grpc", self.method, &format!("{outcome:?}"));
+        result.map(Response::new)
     }
 }
 

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{DefaultBodyLimit, MatchedPath, Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -21,7 +21,7 @@ use super::http::BODY_MAX_BYTES;
 use super::problem::Problem;
 use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
-use super::{Gateway, GatewayError, SHUTDOWN_GRACE, explorer, history, http, http_events, light};
+use super::{Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, history, http, http_events, light};
 use crate::connections::ClientListener;
 
 /// Deadline of a request that does not wait for finality.
@@ -115,6 +115,7 @@ pub fn router(gateway: Gateway) -> Router {
         })
         .layer(axum::middleware::from_fn_with_state(gateway.clone(), reach))
         .layer(axum::middleware::from_fn(deadline))
+        .layer(axum::middleware::from_fn_with_state(gateway.metrics.clone(), timed))
         .layer(DefaultBodyLimit::max(BODY_MAX_BYTES))
         .with_state(gateway)
 }
@@ -174,6 +175,12 @@ async fn reach(State(gateway): State<Gateway>, mut request: Request, next: Next)
         gateway.reach(height).await?;
     }
     Ok(next.run(request).await)
+}
+
+/// Times requests by their routes: paths are the clients' to choose, and would make a series each.
+async fn timed(State(metrics): State<GatewayMetrics>, request: Request, next: Next) -> Response {
+    let _timer = request.extensions().get::<MatchedPath>().map(|route| metrics.time("http", route.as_str()));
+    next.run(request).await
 }
 
 /// Ends requests that take too long, slow bodies included.

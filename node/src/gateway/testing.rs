@@ -64,6 +64,7 @@ impl BlockReader for Blocks {
 pub(crate) struct OneNode {
     pub(crate) grpc: String,
     pub(crate) http: SocketAddr,
+    pub(crate) registry: crate::monitoring::Registry,
     stop: watch::Sender<bool>,
     stopping: Arc<AtomicBool>,
     ordering: Option<JoinHandle<()>>,
@@ -128,6 +129,7 @@ impl OneNode {
         Self {
             grpc: format!("http://{grpc_address}"),
             http: http_address,
+            registry,
             stop,
             stopping,
             ordering: Some(ordering),

@@ -65,6 +65,21 @@ fn problem(status: u16, answer: &(u16, Value)) -> &str {
     answer.1["title"].as_str().unwrap()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_are_timed_by_route_and_paths_make_no_series() {
+    let node = node().await;
+    for seed in 1..4 {
+        get(&node, &format!("/v1/accounts/{}", address(seed))).await;
+        get(&node, &format!("/nothing/{seed}")).await;
+    }
+    LedgerClient::connect(node.grpc.clone()).await.unwrap().get_chain(v1::GetChainRequest {}).await.unwrap();
+    let text = prometheus::TextEncoder::new().encode_to_string(&node.registry.gather()).unwrap();
+    let counts = text.lines().filter_map(|line| line.strip_prefix("bizra_gateway_request_seconds_count"));
+    let wanted =
+        [r#"{interface="grpc",method="GetChain"} 1"#, r#"{interface="http",method="/v1/accounts/{address}"} 3"#];
+    assert_eq!(counts.collect::<Vec<_>>(), wanted);
+}
+
 /// A number of JavaScript holds no more than 2^53.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_largest_balance_is_told_whole() {
