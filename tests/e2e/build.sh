@@ -19,7 +19,7 @@ if [[ -n $embedded && -z ${BIZRA_CLUSTER_BIN:-} ]]; then
     cluster=$!
 fi
 "$root/tests/step.sh" build cargo build --release --locked --manifest-path "$root/Cargo.toml" \
-    --workspace --bin bizra-image --bin bizra-node
+    --workspace --bin bizra-image --bin bizra-node --bin kubectl-bizra
 wait "$packages"
 [[ -z $embedded ]] || "$here/cluster.sh" archive
 [[ -z $cluster ]] || wait "$cluster"

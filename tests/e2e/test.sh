@@ -23,7 +23,7 @@ if [[ $cluster == embedded && ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
     # The others break what is the same for both families.
     tests=(on_kubernetes platforms gateway security)
 elif [[ $cluster == embedded ]]; then
-    tests=(on_kubernetes platforms gateway read_models ends security changes faults healing leadership validators replacement mass_loss)
+    tests=(on_kubernetes platforms gateway read_models ends security changes faults healing leadership validators replacement mass_loss status)
 else
     # Faults of hosts and a second image need the embedded cluster.
     tests=(on_kubernetes ends security)
