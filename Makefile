@@ -230,6 +230,12 @@ bench-projections: build-dist ## Measure how fast a chain of TRANSACTIONS=200000
 	@BIZRA_POSTGRES=$$(tests/projections/build.sh) BIZRA_KAFKA=$$(tests/projections/java.sh kafka) BIZRA_NODE_BINARY=$(DIST)/bizra-node \
 		$(BIN)/bizra-bench-projections $(if $(TRANSACTIONS),--transactions $(TRANSACTIONS)) $(if $(RATE),--rate $(RATE))
 
+.PHONY: bench-traces
+bench-traces: build-dist ## Measure throughput with and without traces to a real Jaeger, STARTS=4 times ten pairs of runs
+	@tests/step.sh build-jaeger tests/monitoring/go.sh jaeger
+	@tests/step.sh build-bench-traces cargo build --release --locked --workspace --bin bizra-bench-traces
+	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(BIN)/bizra-bench-traces
+
 .PHONY: bench-peer
 bench-peer: build-dist ## Measure ours next to CometBFT, both stock and tuned (15 minutes; QUICK=1: 4); JSON in target/bench/peer.json
 	@tests/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench

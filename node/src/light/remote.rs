@@ -11,11 +11,13 @@ use tonic::{Request, Status};
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Variable with the token that a gateway asks for.
 const TOKEN: &str = "BIZRA_TOKEN";
+/// Variable with the span that a program is started in, as OpenTelemetry names it.
+const TRACEPARENT: &str = "TRACEPARENT";
 
 /// A channel that says who is calling.
 pub type Remote = InterceptedService<Channel, Credentials>;
 
-/// What a gateway is told with every call; nothing without a token.
+/// What a gateway is told with every call: the token, if there is one, and the span that the variable `TRACEPARENT` names.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials(Option<MetadataValue<Ascii>>);
 
@@ -44,6 +46,9 @@ impl Interceptor for Credentials {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(token) = &self.0 {
             request.metadata_mut().insert("authorization", token.clone());
+        }
+        if let Some(parent) = std::env::var(TRACEPARENT).ok().and_then(|parent| parent.trim().parse().ok()) {
+            request.metadata_mut().insert("traceparent", parent);
         }
         Ok(request)
     }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 #[ignore = "needs a Jaeger; `make e2e-traces` has it"]
 fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
     let jaeger = Jaeger::start();
-    let chain = Chain::start_traced(&jaeger.collector());
+    let chain = Chain::start_traced(Some(&jaeger.collector()));
     let mut sign = Command::new(named("BIZRA_NODE_BINARY"));
     sign.args(["tx", "sign", "--key", &chain.key(), "--to", &"07".repeat(32), "--amount", "3", "--nonce", "0"]);
     let signed = sign.args(["--chain-id", "devnet", "--expiry-height", "1000"]).output().unwrap();

@@ -36,9 +36,9 @@ impl Chain {
         Self::start_with(&["--accounts", "2000", "--opaque"])
     }
 
-    /// One whose nodes send traces to a collector.
-    pub fn start_traced(collector: &str) -> Self {
-        Self::start_in(&["--accounts", "100"], &[("BIZRA_TRACES", collector)])
+    /// One whose nodes send traces to a collector, or its like without.
+    pub fn start_traced(collector: Option<&str>) -> Self {
+        Self::start_in(&["--accounts", "2000"], collector.map(|collector| ("BIZRA_TRACES", collector)).as_slice())
     }
 
     fn start_with(arguments: &[&str]) -> Self {
@@ -108,7 +108,8 @@ impl Chain {
         assert!(said.contains("InsufficientStake"), "{said}");
     }
 
-    fn load_command(&self, rate: u32, accounts: u32, seconds: u64) -> Command {
+    /// So many transfers a second by so many accounts; it fails unless all are applied.
+    pub fn load_command(&self, rate: u32, accounts: u32, seconds: u64) -> Command {
         let mut command = Command::new(named("BIZRA_NODE_BINARY"));
         let targets: Vec<String> = (0..4).map(|node| self.grpc(node)).collect();
         let [rate, accounts, seconds] = [rate.into(), accounts.into(), seconds].map(|number: u64| number.to_string());
