@@ -27,8 +27,10 @@ use crate::{
     kubelet::Stopper,
 };
 
-/// Longest a test waits for anything.
+/// Longest a test waits while nothing changes: later the operator would look by itself, and a missed wake-up call go unnoticed.
 const PATIENCE: Duration = Duration::from_mins(1);
+/// Longest it waits for what is on its way, such as four validators that are changed in turn on a busy machine.
+const PATIENCE_MAX: Duration = Duration::from_mins(3);
 
 /// A namespace of a test's own.
 pub(crate) struct Scenario {
@@ -180,12 +182,17 @@ where
     F: Future<Output = Result<T, E>>,
     E: Into<String> + Debug,
 {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let begun = tokio::time::Instant::now();
+    let (mut last, mut changed) = (String::new(), begun);
     loop {
-        match attempt().await {
+        let seen = match attempt().await {
             Ok(result) => return result,
-            Err(seen) => assert!(tokio::time::Instant::now() < deadline, "never: {what}; last seen: {}", seen.into()),
+            Err(seen) => seen.into(),
+        };
+        if seen != last {
+            (last, changed) = (seen, tokio::time::Instant::now());
         }
+        assert!(changed.elapsed() < PATIENCE && begun.elapsed() < PATIENCE_MAX, "never: {what}; last seen: {last}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
