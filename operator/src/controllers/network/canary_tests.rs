@@ -92,3 +92,14 @@ fn what_shows_nothing_of_the_image_is_told() {
     world.1.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
     assert!(said(&world).1.contains("CanaryMissing"));
 }
+
+#[test]
+fn an_image_is_on_trial_until_a_validator_has_it() {
+    let (mut network, observed) = world();
+    let (canary, mut validator) = ((&observed.nodes[0], &observed.pods[0]), node(1));
+    assert!(!is_on_trial(&network, canary, [&validator].into_iter()));
+    validator.spec.template.image = crate::resources::node::parse_image("localhost/bizra:former");
+    assert!(is_on_trial(&network, canary, [&validator].into_iter()));
+    network.spec.canary = None;
+    assert!(!is_on_trial(&network, canary, [&validator].into_iter()));
+}

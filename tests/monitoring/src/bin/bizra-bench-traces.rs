@@ -8,14 +8,19 @@ use bizra_monitoring_tests::Jaeger;
 use bizra_projections::Chain;
 use serde_json::Value;
 
-/// Offered within a second, which is more than two cores finalise.
-const TRANSACTIONS: u32 = 40_000;
+/// Offered for a second; it has to be more than the machine finalises.
+const RATE: u32 = 40_000;
 /// Pairs of runs on the same chains. Those of a process are alike by chance, too.
 const PAIRS_A_START: usize = 10;
 
+/// The number in a variable of the environment.
+fn setting(name: &str, default: u32) -> u32 {
+    std::env::var(name).map_or(default, |number| number.parse().unwrap())
+}
+
 /// Transactions a second of one run under this trace.
 fn throughput(chain: &Chain, trace: &str) -> f64 {
-    let mut load = chain.load_command(TRANSACTIONS, 2_000, 1);
+    let mut load = chain.load_command(setting("RATE", RATE), 2_000, 1);
     load.args(["--output", "json"]).env("TRACEPARENT", format!("00-{trace}-b7ad6b7169203331-01"));
     let output = load.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -23,10 +28,9 @@ fn throughput(chain: &Chain, trace: &str) -> f64 {
 }
 
 fn main() {
-    let starts: usize = std::env::var("STARTS").map_or(4, |starts| starts.parse().unwrap());
     let jaeger = Jaeger::start();
     let mut percents = Vec::new();
-    for _ in 0..starts {
+    for _ in 0..setting("STARTS", 4) {
         let chains = [Chain::start_traced(None), Chain::start_traced(Some(&jaeger.collector()))];
         for pair in 0..PAIRS_A_START {
             let trace = format!("1{:031x}", percents.len());
