@@ -21,10 +21,10 @@ crds:
   install: true
 
 # Most reconciliations of a kind at the same time.
-concurrency: 10
+concurrency: 40
 # Seconds after which heights are written to a status even if nothing else changed.
 statusIntervalSeconds: 60
-# Seconds between two questions to a node, and how long it may take to answer.
+# Seconds between two questions to a node, and how long it may take to answer. Full nodes that are well share 20 questions a second.
 probeIntervalSeconds: 5
 probeTimeoutSeconds: 2
 # Seconds without progress after which a node is repaired, and seconds between two repairs of a node.

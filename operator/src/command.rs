@@ -105,7 +105,7 @@ struct RunArguments {
     #[arg(long, env = "BIZRA_PROBE_TIMEOUT_SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=60))]
     probe_timeout_seconds: u64,
     /// Most reconciliations of a kind at the same time.
-    #[arg(long, env = "BIZRA_CONCURRENCY", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(long, env = "BIZRA_CONCURRENCY", default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=1000))]
     concurrency: u16,
     /// Seconds without progress after which a node is repaired.
     #[arg(long, env = "BIZRA_STUCK_AFTER_SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u32).range(10..=86_400))]

@@ -3,6 +3,8 @@
 use sha2::{Digest as _, Sha256};
 use x509_parser::{extensions::ParsedExtension, pem::parse_x509_pem};
 
+use crate::memo::Memo;
+
 /// The part of a certificate that decides about its renewal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFacts {
@@ -29,6 +31,12 @@ impl CertificateFacts {
 
 /// Reads a PEM certificate; none if it is not one.
 pub fn inspect(pem: &str) -> Option<CertificateFacts> {
+    // Every look at a network goes through the certificates of all its nodes.
+    static READ: Memo<CertificateFacts> = Memo::new(16_384);
+    READ.result(&[pem.as_bytes()], || parse(pem).ok_or(())).ok()
+}
+
+fn parse(pem: &str) -> Option<CertificateFacts> {
     let (_, pem) = parse_x509_pem(pem.as_bytes()).ok()?;
     let certificate = pem.parse_x509().ok()?;
     let validity = certificate.validity();

@@ -12,8 +12,9 @@ use kube::{Api, Client, ResourceExt as _, api::PostParams};
 use serde::Serialize;
 
 use super::{
-    bizra_node::heal::HealingLimits,
+    bizra_node::{first_volume::Looks, heal::HealingLimits},
     caches::{Caches, Kept},
+    network::authorities,
 };
 use crate::{
     api::{ImageSpec, Network},
@@ -64,7 +65,11 @@ pub struct Context {
     pub metrics: Metrics,
     /// What the watches have told.
     pub caches: Caches,
+    /// Live looks that new nodes share.
+    pub(super) looks: Looks,
     next_numbers_at: Mutex<Instant>,
+    /// When an object last had to wait long for a worker.
+    busy_at: Mutex<Option<Instant>>,
     books: Mutex<BTreeMap<String, Book>>,
 }
 
@@ -74,6 +79,15 @@ struct Book {
     failures: u32,
     reported_at: Option<Instant>,
     has_more_to_report: bool,
+    sole_authority: Option<Box<SoleAuthority>>,
+}
+
+/// The only authority of a network, when it was read, and the version that the Network had then.
+#[derive(Clone)]
+struct SoleAuthority {
+    kept: authorities::Kept,
+    read_at: Instant,
+    version: Option<String>,
 }
 
 /// First and longest wait after a failure.
@@ -82,6 +96,15 @@ const LONGEST_WAIT: Duration = Duration::from_mins(2);
 
 /// How often an object that comes up for the first time reports where it is on its way.
 pub(super) const ON_THE_WAY: Duration = Duration::from_secs(5);
+
+/// The operator is busy while objects wait this long for a worker.
+const BUSY_WAIT: Duration = Duration::from_millis(250);
+
+/// How often an object reports where it is on its way while the operator is busy: each report would keep another from coming up.
+const ON_THE_WAY_BUSY: Duration = Duration::from_mins(2);
+
+/// For so long a network's only authority is not read again, unless networks at rest are looked at more often.
+const AUTHORITY_COUNTS: Duration = Duration::from_secs(10);
 
 /// Statuses that are written a second, of all objects together, when nothing but polled numbers has changed. However many
 /// nodes there are, their chains' growth costs the API server no more than that.
@@ -98,7 +121,8 @@ impl Context {
     ) -> Self {
         let next_numbers_at = Mutex::new(Instant::now());
         let (caches, books) = (Caches::default(), Mutex::default());
-        Self { client, settings, announcer, probes, metrics, caches, next_numbers_at, books }
+        let (looks, busy_at) = (Looks::default(), Mutex::default());
+        Self { client, settings, announcer, probes, metrics, caches, looks, next_numbers_at, busy_at, books }
     }
 
     /// Whether a network is this operator's, or nobody's yet, as one that is not there. Two that look after one would each replace the other's
@@ -156,12 +180,36 @@ impl Context {
         self.book(uid, |book| (book.reported_at, book.has_more_to_report) = (Some(Instant::now()), false));
     }
 
+    /// Notes how long an object has waited for a worker.
+    pub(super) fn waited(&self, wait: Duration) {
+        if wait >= BUSY_WAIT {
+            *self.busy_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+    }
+
     /// True if an object that comes up for the first time may report where it is; else it has more to report a moment later.
     pub fn may_report_on_the_way(&self, uid: &str) -> bool {
+        let busy_at = *self.busy_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_busy = busy_at.is_some_and(|at| at.elapsed() < ON_THE_WAY);
+        let interval = if is_busy { ON_THE_WAY_BUSY } else { ON_THE_WAY };
         self.book(uid, |book| {
-            book.has_more_to_report = book.reported_at.is_some_and(|at| at.elapsed() < ON_THE_WAY);
+            book.has_more_to_report = book.reported_at.get_or_insert_with(Instant::now).elapsed() < interval;
             !book.has_more_to_report
         })
+    }
+
+    /// The only authority of a network, if it was read a moment ago. Whoever has changed its Secret touches the Network to have that seen.
+    pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::Kept> {
+        let counts = AUTHORITY_COUNTS.min(self.settings.status_interval);
+        let sole = self.book(&network.uid()?, |book| book.sole_authority.clone())?;
+        (sole.read_at.elapsed() < counts && sole.version == network.metadata.resource_version).then_some(sole.kept)
+    }
+
+    /// Notes the only authority of a network, or that none is known to be.
+    pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::Kept>) {
+        let (read_at, version) = (Instant::now(), network.resource_version());
+        let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at, version }));
+        self.book(&network.uid().unwrap_or_default(), |book| book.sole_authority = sole);
     }
 
     /// True, once, if something was not reported because it was too soon.

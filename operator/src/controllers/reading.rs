@@ -37,8 +37,8 @@ pub(super) async fn one<K: Kept>(
     read(context, source, namespace, name, what, K::IS_CREATE_ONLY).await
 }
 
-/// Reads one object that others make. Nothing is overwritten for its absence, so the watch will tell in time.
-pub(super) async fn made_by_others<K: Kept>(
+/// Reads one object for whose absence nothing is overwritten: others make it and the watch will tell, or its creation meets what is there.
+pub(super) async fn if_watched<K: Kept>(
     context: &Context,
     source: Source,
     namespace: &str,

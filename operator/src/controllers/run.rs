@@ -182,6 +182,7 @@ async fn work<K, F>(
             () = stop.clone() => return,
         };
         waiting.observe(waited.as_secs_f64());
+        context.waited(waited);
         let started = Instant::now();
         let again = match K::cache(&context.caches).last_told(&key) {
             Some(object) => Box::pin(measured(kind, object, context, &reconcile)).await,

@@ -13,7 +13,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_proto::{ceremony::Genesis, v1::NodeStatus};
+use bizra_proto::{
+    ceremony::{Genesis, decode_hex},
+    v1::NodeStatus,
+};
 use bizra_simplex::types::Digest;
 pub use poller::{PollSettings, poll_forever};
 use tokio::sync::Notify;
@@ -21,14 +24,17 @@ use tonic::transport::Channel;
 
 use crate::{
     certificates::Trust,
-    chain::{Chain, Holder, Mark, weigh},
+    chain::{Chain, Holder, Mark, Validators, weigh},
 };
 
 /// Questions a second, of all nodes together. With more nodes than that times the interval each is asked less often, and its
 /// answer counts for longer: what a node does not say itself, its pod's status does.
 const QUESTIONS_PER_SECOND: usize = 250;
 
-/// Connections that are kept. Nodes beyond are connected to for each question.
+/// The same of all nodes that are asked [rarely](Pace::Rare). Each question costs a handshake then.
+const RARE_QUESTIONS_PER_SECOND: usize = 20;
+
+/// Connections that are kept; with more nodes than that, to validators only. The others are connected to for each question.
 const CONNECTIONS_MAX: usize = 256;
 
 /// Rounds of questions that an answer counts for, when there are more nodes than can be asked within the interval.
@@ -63,6 +69,26 @@ impl Word {
     }
 }
 
+/// How often a node is asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pace {
+    /// At the poller's interval.
+    Usual,
+    /// Less often where there are many nodes, and only as long as the chain gives it no power.
+    Rare,
+}
+
+impl Pace {
+    /// How long it takes at least to ask so many nodes.
+    fn round(self, nodes: usize) -> Duration {
+        let per_second = match self {
+            Self::Usual => QUESTIONS_PER_SECOND,
+            Self::Rare => RARE_QUESTIONS_PER_SECOND,
+        };
+        Duration::from_secs((nodes / per_second) as u64)
+    }
+}
+
 /// A node to be asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeTarget {
@@ -92,6 +118,8 @@ struct Entry {
     target: ProbeTarget,
     word: Word,
     proof: Option<Proof>,
+    pace: Pace,
+    /// Since when it is asked at this pace.
     known_since: Instant,
     asked_at: Option<Instant>,
     connection: Option<Connection>,
@@ -99,6 +127,20 @@ struct Entry {
     furthest: Progress,
     /// When it last came further.
     progressed_at: Instant,
+}
+
+impl Entry {
+    /// It is asked rarely only if it has no power among these validators, and its answer was weighed by their total.
+    fn set_pace(&mut self, wanted: Pace, validators: Option<&Validators>) {
+        let has_no_say = |(said, validators): (&NodeStatus, &Validators)| {
+            said.total_power == validators.total()
+                && decode_hex(&said.public_key).is_some_and(|key| validators.power(&key).is_none())
+        };
+        let pace = if self.word.status().zip(validators).is_some_and(has_no_say) { wanted } else { Pace::Usual };
+        if pace != self.pace {
+            (self.pace, self.known_since) = (pace, Instant::now());
+        }
+    }
 }
 
 /// How far a node is: its height, and the chunks of a snapshot on its way.
@@ -140,6 +182,7 @@ impl Probes {
                 target,
                 word: Word::Unasked,
                 proof: None,
+                pace: Pace::Usual,
                 known_since,
                 asked_at: None,
                 connection: None,
@@ -149,6 +192,19 @@ impl Probes {
             entries.insert(key, entry);
             self.newcomer.notify_one();
         }
+    }
+
+    /// Says how often a node is to be asked from now on.
+    pub fn set_pace(&self, key: &NodeKey, pace: Pace) {
+        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(entry) = entries.get_mut(key) else { return };
+        let validators = self.chain(&entry.target.network_uid).and_then(|chain| chain.validators());
+        entry.set_pace(pace, validators.as_deref());
+    }
+
+    /// How long it takes at least until a node is asked again at this pace.
+    pub fn round(&self, pace: Pace) -> Duration {
+        pace.round(self.entries.lock().unwrap_or_else(PoisonError::into_inner).len())
     }
 
     /// Stops asking a node.
@@ -161,9 +217,8 @@ impl Probes {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         match entries.get(key) {
             Some(entry) if entry.target.pod_uid == pod_uid => {
-                let round = Duration::from_secs((entries.len() / QUESTIONS_PER_SECOND) as u64);
-                let freshness = self.freshness.max(round * ROUNDS_AN_ANSWER_COUNTS);
-                if entry.asked_at.unwrap_or(entry.known_since).elapsed() > freshness {
+                let freshness = self.freshness.max(entry.pace.round(entries.len()) * ROUNDS_AN_ANSWER_COUNTS);
+                if entry.asked_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
                     Word::Unknown("there is no recent answer".to_owned())
                 } else {
                     entry.word.clone()
@@ -296,26 +351,41 @@ impl Probes {
         Some(Question { key: key.clone(), target, trusted, chain, proof: entry.proof, connection, keep })
     }
 
+    /// Whom a changed validator set concerns is asked as usual again: a node may come to vote without a word to the operator.
+    fn review_paces(&self) {
+        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sets = BTreeMap::new();
+        for (network_uid, chain) in self.chains.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+            sets.extend(chain.validators().map(|validators| (network_uid.clone(), validators)));
+        }
+        for entry in entries.values_mut().filter(|entry| entry.pace == Pace::Rare) {
+            entry.set_pace(Pace::Rare, sets.get(&entry.target.network_uid).map(Arc::as_ref));
+        }
+    }
+
     /// Nodes that have never been asked, and at most `others_max` of those that were asked longer ago than `interval`, the
-    /// longest first.
+    /// longest first. Those that are asked rarely come last, and have their share of that number.
     fn questions(&self, interval: Duration, others_max: usize) -> Vec<Question> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut due: Vec<(Instant, usize, &NodeKey, &Entry)> = Vec::new();
-        let mut newcomers = Vec::new();
-        for (place, (key, entry)) in entries.iter().enumerate() {
-            match entry.asked_at {
-                None => newcomers.push((entry.known_since, place, key, entry)),
-                Some(at) if at.elapsed() >= interval => due.push((at, place, key, entry)),
-                Some(_) => {}
-            }
+        let (mut newcomers, mut usual, mut rare) = (Vec::new(), Vec::new(), Vec::new());
+        let (now, mut validators) = (Instant::now(), 0);
+        for (key, entry) in entries.iter() {
+            validators += usize::from(entry.proof.is_some());
+            let has_room = entries.len() <= CONNECTIONS_MAX || (entry.proof.is_some() && validators <= CONNECTIONS_MAX);
+            let list = match (entry.asked_at, entry.pace) {
+                (None, _) => &mut newcomers,
+                (Some(at), _) if others_max == 0 || now.saturating_duration_since(at) < interval => continue,
+                (Some(_), Pace::Usual) => &mut usual,
+                (Some(_), Pace::Rare) => &mut rare,
+            };
+            list.push((entry.asked_at, key, entry, if has_room { Keep::Yes } else { Keep::No }));
         }
-        due.sort_unstable_by_key(|(at, ..)| *at);
-        due.truncate(others_max);
-        let chosen = newcomers.into_iter().chain(due);
-        let questions = chosen.filter_map(|(_, place, key, entry)| {
-            self.question_to(key, entry, if place < CONNECTIONS_MAX { Keep::Yes } else { Keep::No })
-        });
-        questions.collect()
+        usual.sort_unstable_by_key(|(at, ..)| *at);
+        rare.sort_unstable_by_key(|(at, ..)| *at);
+        rare.truncate((others_max * RARE_QUESTIONS_PER_SECOND).div_ceil(QUESTIONS_PER_SECOND));
+        usual.truncate(others_max - rare.len());
+        let chosen = newcomers.into_iter().chain(usual).chain(rare);
+        chosen.filter_map(|(_, key, entry, keep)| self.question_to(key, entry, keep)).collect()
     }
 
     /// Keeps an answer; true if something changed that a controller should look at.
@@ -392,141 +462,4 @@ fn significance(word: &Word) -> Significance<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use bizra_proto::parameters::Parameters;
-
-    use super::*;
-    use crate::{certificates::Authority, chain::fixtures::genesis};
-
-    fn target(uid: &str) -> ProbeTarget {
-        ProbeTarget { pod_uid: uid.to_owned(), address: IpAddr::from([127, 0, 0, 1]), network_uid: "n".to_owned() }
-    }
-
-    fn status(height: u64) -> Word {
-        Word::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
-    }
-
-    fn answer(word: Word) -> Answer {
-        Answer { word, proof: None, connection: None }
-    }
-
-    #[test]
-    fn an_answer_counts_for_its_pod_only_and_heights_wake_nobody() {
-        let probes = Probes::new(Duration::from_mins(1));
-        let key = ("default".to_owned(), "demo-v0".to_owned());
-        probes.ask(key.clone(), target("pod-1"));
-        assert!(probes.record(&key, &target("pod-1"), answer(status(1))));
-        assert!(!probes.record(&key, &target("pod-1"), answer(status(2))));
-        assert_eq!(probes.latest(&key, "pod-1"), status(2));
-        assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
-        probes.ask(key.clone(), target("pod-2"));
-        assert!(!probes.record(&key, &target("pod-1"), answer(status(3))));
-        assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
-    }
-
-    #[test]
-    fn a_node_met_before_its_network_stays_unasked() {
-        let probes = Probes::new(Duration::from_mins(1));
-        let key = ("default".to_owned(), "demo-v0".to_owned());
-        probes.ask(key.clone(), target("pod-1"));
-        assert!(probes.questions(Duration::ZERO, 10).is_empty());
-        assert_eq!(probes.latest(&key, "pod-1"), Word::Unasked);
-        probes.trust("n", trust());
-        assert_eq!(probes.questions(Duration::ZERO, 0).len(), 1);
-    }
-
-    fn trust() -> Trust {
-        let authority = Authority::generate("default", "n", 1, Duration::from_mins(1), 0).unwrap();
-        Trust { roots: vec![authority.certificate.clone()], client: authority }
-    }
-
-    #[test]
-    fn who_was_asked_longest_ago_is_asked_first_and_newcomers_do_not_wait() {
-        let probes = Probes::new(Duration::from_mins(1));
-        probes.trust("n", trust());
-        let key = |name: &str| ("default".to_owned(), name.to_owned());
-        for name in ["a", "b", "c"] {
-            probes.ask(key(name), target("pod-1"));
-        }
-        for name in ["c", "a"] {
-            probes.record(&key(name), &target("pod-1"), answer(status(1)));
-        }
-        let asked = |interval, others_max| {
-            let questions = probes.questions(interval, others_max);
-            questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
-        };
-        assert_eq!(asked(Duration::ZERO, 1), ["b", "c"]);
-        assert_eq!(asked(Duration::ZERO, 9), ["b", "c", "a"]);
-        assert_eq!(asked(Duration::from_mins(1), 9), ["b"]);
-    }
-
-    /// What one of five nodes of a network says: those with keys 1 to 4 validate.
-    fn claims(key: u8, power: u64, height: u64) -> Word {
-        Word::Status(Box::new(NodeStatus {
-            public_key: hex::encode([key; 32]),
-            power,
-            total_power: power.max(4),
-            finalized_height: height,
-            ..NodeStatus::default()
-        }))
-    }
-
-    #[test]
-    fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
-        let probes = Probes::new(Duration::from_mins(1));
-        let node = |name: &str| ("default".to_owned(), name.to_owned());
-        let record = |name: &str, key: u8, proven: Option<u8>| {
-            probes.ask(node(name), target("pod-1"));
-            let proof = proven.map(|key| Proof { at: Instant::now(), key: [key; 32] });
-            let word = claims(key, 1 << 62, u64::MAX);
-            probes.record(&node(name), &target("pod-1"), Answer { word, proof, connection: None });
-        };
-        let power = |name: &str| {
-            let word = probes.latest(&node(name), "pod-1");
-            word.status().map(|said| (said.power, said.total_power))
-        };
-        record("v1", 1, Some(1));
-        assert_eq!(power("v1"), Some((0, 0)), "there is no chain yet");
-        let genesis = genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default());
-        probes.begin("n", &genesis, Digest::default(), None);
-        record("v1", 1, Some(1));
-        record("reader", 9, None);
-        assert_eq!((power("v1"), power("reader")), (Some((1, 4)), Some((0, 4))));
-        record("reader", 1, None);
-        assert_eq!(power("reader"), Some((0, 4)), "the key of another");
-        record("reader", 2, None);
-        assert_eq!(power("reader"), Some((0, 0)), "nobody has proven it yet");
-        record("copy", 1, Some(1));
-        assert_eq!((power("v1"), power("copy")), (Some((1, 4)), Some((0, 4))), "a key counts once");
-        probes.forget(&node("v1"));
-        record("copy", 1, Some(1));
-        assert_eq!(power("copy"), Some((1, 4)));
-    }
-
-    #[test]
-    fn a_node_that_falls_silent_has_come_no_further_and_its_height_is_remembered() {
-        let probes = Probes::new(Duration::from_mins(1));
-        let key = ("default".to_owned(), "demo-v0".to_owned());
-        probes.ask(key.clone(), target("pod-1"));
-        probes.record(&key, &target("pod-1"), answer(status(7)));
-        std::thread::sleep(Duration::from_millis(5));
-        probes.record(&key, &target("pod-1"), answer(Word::Unknown("no answer".to_owned())));
-        probes.record(&key, &target("pod-1"), answer(status(7)));
-        assert!(probes.idle(&key, "pod-1") >= Duration::from_millis(5));
-        assert_eq!((probes.last_height(&key), probes.idle(&key, "pod-2")), (Some(7), Duration::ZERO));
-        let before = Instant::now();
-        probes.record(&key, &target("pod-1"), answer(status(8)));
-        assert!(probes.idle(&key, "pod-1") <= before.elapsed());
-    }
-
-    #[test]
-    fn an_old_answer_is_no_answer() {
-        let probes = Probes::new(Duration::ZERO);
-        let key = ("default".to_owned(), "demo-v0".to_owned());
-        probes.ask(key.clone(), target("pod-1"));
-        probes.record(&key, &target("pod-1"), answer(status(1)));
-        std::thread::sleep(Duration::from_millis(2));
-        assert!(matches!(probes.latest(&key, "pod-1"), Word::Unknown(_)));
-    }
-}
+mod tests;

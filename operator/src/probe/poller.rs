@@ -42,7 +42,10 @@ pub async fn poll_forever(
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let others_max = tokio::select! {
-            _ = looks.tick() => others_max.max(1),
+            _ = looks.tick() => {
+                probes.review_paces();
+                others_max.max(1)
+            }
             () = probes.newcomer() => 0,
         };
         // Who will be due before the next look is due now.

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use crate::run::{Outcome, Stretch};
 
-/// Most memory the operator may use with 5,000 nodes, MiB.
-const RESIDENT_AIM: f64 = 150.0;
+/// The aims are for so many nodes.
+const AIMED_NODES: usize = 5_000;
 /// The table's lines of the two public operators, at 500 custom resources on a machine of the same kind.
 const PUBLIC: [[&str; 9]; 2] = [
     ["cosmos-operator", "500", "243.5", "11.5", "-", "175", "20.0", "0.0", "0.29"],
@@ -120,6 +120,9 @@ pub(crate) fn print(outcomes: &[Outcome]) {
     for outcome in outcomes {
         details(outcome);
     }
+    for ours in outcomes.iter().filter(|outcome| outcome.is_ours && outcome.nodes >= AIMED_NODES) {
+        verdicts(ours, outcomes.iter().find(|peer| !peer.is_ours && peer.nodes == ours.nodes));
+    }
 }
 
 fn details(outcome: &Outcome) {
@@ -166,8 +169,21 @@ fn details(outcome: &Outcome) {
         "  killed and started again: as many looks at nodes as there are nodes after {:.1} s, deleted pods running after {:.1} s",
         outcome.looked_seconds, outcome.recovered_seconds
     );
-    if outcome.is_ours && *nodes >= 5000 {
-        let word = if rest.resident <= RESIDENT_AIM { "met" } else { "missed" };
-        println!("  {word}: {:.0} MiB with {nodes} nodes, aim at most {RESIDENT_AIM:.0}", rest.resident);
+}
+
+/// Holds a run of ours against the aims, and against the Go operator's run of its size if there is one.
+fn verdicts(ours: &Outcome, peer: Option<&Outcome>) {
+    let Outcome { nodes, ramp, rest, .. } = ours;
+    println!("aims with {nodes} nodes:");
+    let time = peer.map(|peer| ("times the Go operator's time", ours.ready_seconds / peer.ready_seconds, 1.2));
+    let others = [
+        ("writes a node", writes_per_node(ours), 6.0),
+        ("reads a node", ramp.requests.reads() as f64 / *nodes as f64, 1.0),
+        ("MiB", ours.resident_most, 150.0),
+        ("cores at rest", rest.cpu_seconds / rest.seconds, 0.05),
+        ("writes at rest", rest.writes() as f64, 0.0),
+    ];
+    for (what, figure, aim) in time.into_iter().chain(others) {
+        println!("  {} {figure:.3} {what}, aim at most {aim}", if figure <= aim { "met   " } else { "missed" });
     }
 }

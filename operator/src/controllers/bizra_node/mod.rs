@@ -1,6 +1,7 @@
 //! `BizraNode`: one pod of the same name, its volume and configuration.
 
 pub(super) mod act;
+pub(super) mod first_volume;
 pub mod heal;
 pub mod observe;
 pub mod plan;
@@ -10,8 +11,12 @@ use std::{sync::Arc, time::Duration};
 
 use kube::{Resource as _, ResourceExt as _};
 
-use super::{Action, Context, ReconcileError, Source};
-use crate::{api::BizraNode, probe::Word};
+use super::{Action, Context, ReconcileError, Source, network::canary};
+use crate::{
+    api::{BizraNode, Signing},
+    probe::{Pace, Word},
+    runtime::key_of,
+};
 
 /// How soon a node is looked at again that is not as it should be.
 const SOON: Duration = Duration::from_secs(15);
@@ -23,7 +28,10 @@ const UNASKED: Duration = Duration::from_secs(5);
 pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = node.uid().unwrap_or_default();
     let mut looked = look(&context, Source::Cache, &node).await?;
-    if looked.as_ref().is_some_and(|(node, _, plan)| plan.needs_live_reads(node)) {
+    if let Some((cached, observed, plan)) = &looked
+        && plan.needs_live_reads(cached)
+        && !first_volume::is_confirmed(&context, cached, observed, plan).await?
+    {
         looked = look(&context, Source::Live, &node).await?;
     }
     let Some((node, observed, plan)) = looked else {
@@ -43,6 +51,10 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         return Ok(Action::requeue(UNASKED));
     }
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
+    // Of a repair something is left to do after the node is ready: to forget it.
+    let settled = ready && plan.healing.repair.is_none();
+    let pace = if settled && may_rest(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
+    context.probes.set_pace(&key_of(&node), pace);
     outcome?;
     context.succeeded(&uid);
     if let Some(again) = again {
@@ -52,11 +64,19 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         return Ok(Action::requeue(super::context::ON_THE_WAY));
     }
     let patience = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(SOON);
-    // Of a repair something is left to do after the node is ready: to forget it.
-    let settled = ready && plan.healing.repair.is_none();
     let interval = context.settings.status_interval;
-    let wait = if settled { interval } else { SOON.min(interval).min(patience) };
+    let wait = if settled { interval.max(context.probes.round(pace)) } else { SOON.min(interval).min(patience) };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
+}
+
+/// True of a node by whose word nothing is decided while it is well. That it is not any more its kubelet tells.
+fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
+    let name = node.name_any();
+    let follows = observed.followers.contains(&name) && !observed.voters.contains(&name);
+    let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
+    let is_watched =
+        is_canary || node.spec.template.storage.auto_grow.is_some() || node.spec.signing == Signing::Fenced;
+    follows && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
 }
 
 /// The node, what there is of it and what is to be done; none if it is gone or another one, or another operator's.

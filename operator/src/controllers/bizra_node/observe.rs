@@ -36,7 +36,7 @@ pub struct Observed {
     /// The genesis of the network.
     pub genesis: Option<ConfigMap>,
     /// The certificates of the network.
-    pub certificates: Option<ConfigMap>,
+    pub certificates: Option<Arc<ConfigMap>>,
     /// Names of the network's nodes that are not in its genesis: those that validate or are to, then the others, oldest first.
     pub followers: Vec<String>,
     /// Names of those among them that validate, or are to.
@@ -78,19 +78,12 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let claim: Option<PersistentVolumeClaim> =
         reading::one(context, source, &namespace, &names::claim(&name), "the volume claim").await?;
     // Without a volume all that is planned is to make one; configuration and pod only show how things stand.
-    let config = names::config(&name);
-    let (of_pod, config) = if claim.is_some() {
-        (source, reading::one(context, source, &namespace, &config, "the configuration").await?)
-    } else {
-        let config = reading::made_by_others(context, Source::Cache, &namespace, &config, "the configuration");
-        (Source::Cache, config.await?)
-    };
+    let of_pod = if claim.is_some() { source } else { Source::Cache };
+    let config = reading::if_watched(context, of_pod, &namespace, &names::config(&name), "the configuration").await?;
     let genesis = names::genesis(network_name);
-    let genesis = reading::made_by_others(context, source, &namespace, &genesis, "the genesis").await?;
+    let genesis = reading::if_watched(context, source, &namespace, &genesis, "the genesis").await?;
     // Nothing that cannot be taken back depends on them, and those of a hundred nodes are a hundred kilobytes.
-    let certificates = names::certificates(network_name);
-    let certificates =
-        reading::made_by_others(context, Source::Cache, &namespace, &certificates, "the certificates").await?;
+    let certificates = context.caches.config_maps.last_told(&(namespace.clone(), names::certificates(network_name)));
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
     // A list that is a moment old harms nobody, and whoever is missing in it brings this node back.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);

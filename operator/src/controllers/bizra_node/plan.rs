@@ -375,7 +375,10 @@ impl Planner<'_> {
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
         let desired = config_map::config(self.node, &self.name, &self.namespace, text);
-        if let Some(write) = needs_apply(self.observed.config.as_ref(), &desired)? {
+        if self.observed.config.is_none() {
+            // Meets a stranger's of this name, which no cache has.
+            self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
+        } else if let Some(write) = needs_apply(self.observed.config.as_ref(), &desired)? {
             self.step(write, None);
         }
         Ok(Some(pod_part))
@@ -459,7 +462,8 @@ impl Planner<'_> {
                 annotations.insert(labels::DOCUMENTS.to_owned(), documents);
             }
             let message = format!("created pod {name} on volume claim {}", names::claim(&name));
-            self.step(Write::Create(Manifest::of(&desired)?), Some(Reason::new("PodCreated", message)));
+            let has_run = self.node.status.as_ref().is_some_and(|status| status.public_key.is_some());
+            self.step(Write::Create(Manifest::of(&desired)?), has_run.then(|| Reason::new("PodCreated", message)));
             return Ok(());
         };
         let revision = |pod| pod::annotation(pod, labels::REVISION);

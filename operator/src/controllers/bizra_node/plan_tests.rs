@@ -44,7 +44,7 @@ fn the_claim_comes_first_and_the_pod_knows_its_uid() {
     assert_eq!(targets(&plan_of(&observed)), ["create PersistentVolumeClaim default/demo-v0-data"]);
     observed.claim = Some(claim_of(0));
     let plan = plan_of(&observed);
-    assert_eq!(targets(&plan), ["apply ConfigMap default/demo-v0-config", "create Pod default/demo-v0"]);
+    assert_eq!(targets(&plan), ["create ConfigMap default/demo-v0-config", "create Pod default/demo-v0"]);
     let pod: Pod = written(&plan.steps[1].write);
     let arguments = pod.spec.unwrap().init_containers.unwrap()[0].args.clone().unwrap();
     assert_eq!(arguments.last().map(String::as_str), Some("volume-0"));
@@ -166,7 +166,7 @@ fn new_documents_touch_the_pod() {
     let planned = targets(&plan_of(&observed));
     assert_eq!(planned, ["patch PersistentVolumeClaim default/demo-v0-data"]);
     let certificate = [(config_map::certificate_key("demo-v0"), "certificate".to_owned())];
-    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() });
+    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() }.into());
     let planned = targets(&plan_of(&observed));
     assert_eq!(planned, ["patch PersistentVolumeClaim default/demo-v0-data", "patch Pod default/demo-v0"]);
 }
@@ -177,7 +177,7 @@ fn what_is_made_after_the_genesis_needs_no_second_write_for_it() {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     observed.genesis = Some(genesis_map(&reports));
     let certificate = [(config_map::certificate_key("demo-v0"), "certificate".to_owned())];
-    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() });
+    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() }.into());
     let mut claim: PersistentVolumeClaim = written(&plan_of(&observed).steps[0].write);
     claim.metadata.uid = Some("volume-0".to_owned());
     observed.claim = Some(claim);
@@ -360,7 +360,7 @@ fn a_validator_lists_who_follows_and_restarts_for_nobody() {
     // The kubelet is told to look, unless the pod waits for more that it is told of.
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
     let certificate = [(config_map::certificate_key("demo-v0"), "certificate".to_owned())];
-    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() });
+    observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() }.into());
     let touched = |observed: &Observed| {
         let plan = plan_of(observed);
         let Some(Write::Merge { patch, .. }) = plan.steps.first().map(|step| &step.write) else { panic!("{plan:?}") };
@@ -630,4 +630,15 @@ fn a_key_that_was_rotated_in_is_as_good_as_one_of_the_genesis() {
     assert!(plan_of(&observed).key_not_in_genesis);
     observed.word = Word::Status(Box::new(with_power(1)));
     assert!(!plan_of(&observed).key_not_in_genesis);
+}
+
+#[test]
+fn who_follows_gets_its_volume_when_there_is_a_genesis() {
+    let (mut follower, mut observed) = (node(7), node_observed());
+    follower.metadata.owner_references = None;
+    let early = plan(&follower, &observed, &default_image()).unwrap();
+    assert_eq!((early.steps.len(), obstacle(&early)), (0, "WaitingForGenesis"));
+    observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
+    let claim: PersistentVolumeClaim = written(&plan(&follower, &observed, &default_image()).unwrap().steps[0].write);
+    assert!(claim.labels().contains_key(labels::GENESIS_HASH));
 }

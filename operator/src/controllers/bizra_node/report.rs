@@ -45,17 +45,22 @@ pub async fn report(
     if !changed && (old == new || !context.numbers_are_due(&uid)) {
         return Ok(ready);
     }
+    let mut news = announcements(&old.conditions, &new.conditions);
     // On the way up there is much news of little worth; whatever is out of the ordinary is told at once.
     let is_on_the_way = old.version.is_none()
-        && !old.conditions.is_empty()
         && is_step(find(&new.conditions, condition::READY))
+        && outcome.is_ok()
+        && news.is_empty()
         && !is_true(&new.conditions, condition::STALLED)
         && old.repair == new.repair;
     if changed && is_on_the_way && !context.may_report_on_the_way(&uid) {
         return Ok(false);
     }
     let mut written = node.clone();
-    let news = announcements(&old.conditions, &new.conditions);
+    // That a new node is up is the last of the ordinary steps.
+    if old.version.is_none() && (old.conditions.is_empty() || is_step(find(&old.conditions, condition::READY))) {
+        news.retain(|announcement| announcement.reason != "InSync");
+    }
     let trouble =
         |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|told| told.reason.clone());
     let begun = trouble(&new).filter(|reason| trouble(&old).as_ref() != Some(reason));

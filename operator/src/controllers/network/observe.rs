@@ -162,17 +162,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let is_read = |name: &str| !bystanders.contains_key(name);
     let pods: Vec<Pod> = reading::some_of_network(context, source, (&namespace, &name), "the pods", is_read).await?;
     words.extend(pods.iter().map(|pod| (pod.name_any(), word(&pod.name_any(), &pod.uid().unwrap_or_default()))));
-    let selector = format!("{}={}", labels::NETWORK_UID, network.uid().unwrap_or_default());
-    let own = &context.settings.operator_namespace;
-    let secrets: Vec<Secret> = reading::list(&context.client, own, &selector, "the certificate authorities").await?;
-    let (mut authorities, mut unreadable_authority) = (Vec::new(), None);
-    for secret in secrets {
-        let secret_name = secret.name_any();
-        match Kept::read(secret) {
-            Ok(kept) => authorities.extend(kept),
-            Err(error) => unreadable_authority = Some(format!("Secret {own}/{secret_name} cannot be read: {error}")),
-        }
-    }
+    let (authorities, unreadable_authority) = authorities(context, source, network).await?;
     let one = (context, source, namespace.as_str());
     let genesis = single(one, &names::genesis(&name), "the genesis").await?;
     let has_clients_policy = network.spec.service.backends == ServiceBackends::FullNodes;
@@ -219,6 +209,37 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     })
 }
 
+/// The network's authorities, and what is wrong with a Secret that should hold one. No watch tells of Secrets, and a network that grows is
+/// looked at all the time: an authority that is alone is remembered for a moment. None is made or deleted without a live look.
+async fn authorities(
+    context: &Context,
+    source: Source,
+    network: &Network,
+) -> Result<(Vec<Kept>, Option<String>), ReconcileError> {
+    let uid = network.uid().unwrap_or_default();
+    if source == Source::Cache
+        && let Some(sole) = context.sole_authority(network)
+    {
+        return Ok((vec![sole], None));
+    }
+    context.note_sole_authority(network, None);
+    let (own, selector) = (&context.settings.operator_namespace, format!("{}={uid}", labels::NETWORK_UID));
+    let secrets: Vec<Secret> = reading::list(&context.client, own, &selector, "the certificate authorities").await?;
+    let (mut authorities, mut unreadable) = (Vec::new(), None);
+    for secret in secrets {
+        let name = secret.name_any();
+        match Kept::read(secret) {
+            Ok(kept) => authorities.extend(kept),
+            Err(error) => unreadable = Some(format!("Secret {own}/{name} cannot be read: {error}")),
+        }
+    }
+    // What follows a live look may change them.
+    if let (Source::Cache, [sole], None) = (source, authorities.as_slice(), &unreadable) {
+        context.note_sole_authority(network, Some(sole.clone()));
+    }
+    Ok((authorities, unreadable))
+}
+
 /// Reads what may be there. Only what is to be there is asked for again where a cache knows of none.
 async fn wanted<K: caches::Kept>(
     (context, source, namespace): (&Context, Source, &str),
@@ -229,7 +250,7 @@ async fn wanted<K: caches::Kept>(
     if is_wanted {
         return reading::one(context, source, namespace, name, what).await;
     }
-    reading::made_by_others(context, source, namespace, name, what).await
+    reading::if_watched(context, source, namespace, name, what).await
 }
 
 async fn gateway(one: (&Context, Source, &str), network: &Network) -> Result<gateway::Parts, ReconcileError> {

@@ -567,10 +567,11 @@ impl Planner<'_> {
             self.observed.nodes.iter().filter(|node| node.spec.network_ref.name == self.name).collect();
         for node in &mine {
             let name = node.name_any();
-            let Some(request) = self.request_of(node) else { continue };
             let current = part(&config_map::certificate_key(&name)).and_then(certificates::inspect);
             let current = current.filter(|facts| authorities::is_signed_by(facts, &issuer.authority));
-            if certificates::needs_issue(current.as_ref(), &request, lifetime, now) {
+            // A pod that has its certificate is not read, and the status of its node may not have the request yet.
+            let is_due = |request: &String| certificates::needs_issue(current.as_ref(), request, lifetime, now);
+            if let Some(request) = self.request_of(node).filter(is_due) {
                 requests.insert(name, request);
             } else if current.is_some() {
                 keep.push(name);
@@ -578,8 +579,10 @@ impl Planner<'_> {
         }
         // Of a node that is gone; a pool scaled up and down would otherwise fill the object with them.
         let mut certified = data.into_iter().flat_map(BTreeMap::keys).filter_map(|key| key.strip_suffix(".crt"));
-        let of_nobody = certified
-            .any(|name| !matches!(name, "ca" | "operator-ca") && !mine.iter().any(|node| node.name_any() == name));
+        let of_nobody = certified.any(|name| {
+            !matches!(name, "ca" | "operator-ca")
+                && !mine.iter().any(|node| node.metadata.name.as_deref() == Some(name))
+        });
         if !requests.is_empty() || of_nobody || (live.is_some() && !same_authorities) {
             self.plan.steps.push(Step::IssueCertificates { requests, keep });
         }

@@ -345,3 +345,19 @@ fn whoever_came_to_vote_later_counts_in_the_budget() {
         );
     }
 }
+
+#[test]
+fn a_certificate_stays_although_the_request_of_its_node_is_not_at_hand() {
+    let (network, mut observed) = (network("demo-1"), after_the_reports());
+    observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
+    let late = observed.pods.split_off(3);
+    for pods in [late, Vec::new()] {
+        let plan = plan_of(&network, &observed);
+        let Step::IssueCertificates { requests, keep } = &plan.steps[0] else { panic!("no certificates") };
+        let seconds = u64::try_from(now().as_second()).unwrap();
+        let write = super::super::act::issue(&network, &observed, &plan, requests, keep, seconds).unwrap().unwrap();
+        (observed.certificates, observed.pods) = (Some(written(&write)), pods);
+    }
+    let data = observed.certificates.unwrap().data.unwrap();
+    assert_eq!(data.keys().filter(|key| key.starts_with("demo-v")).count(), 4);
+}

@@ -77,7 +77,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         observed = observe::observe(&context, Source::Live, &validator).await?;
         plan = plan::plan(&validator, &observed);
     }
-    if plan.needs_key(&validator) && observed.owner.is_none() {
+    if plan.needs_key(&validator, &observed) && observed.owner.is_none() {
         observed.owner = Some(observe::owner(&context, &validator, observed.network.as_ref()).await?);
         plan = plan::plan(&validator, &observed);
     }

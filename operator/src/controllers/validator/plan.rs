@@ -62,8 +62,8 @@ pub struct Plan {
 
 impl Plan {
     /// True if it can only be carried out, or judged, with the owner's key.
-    pub fn needs_key(&self, validator: &Validator) -> bool {
-        matches!(self.step, Some(Step::Hold | Step::Prepare(_))) || !replacement::is_replaceable(validator)
+    pub fn needs_key(&self, validator: &Validator, observed: &Observed) -> bool {
+        matches!(self.step, Some(Step::Hold | Step::Prepare(_))) || replacement::is_key_in_doubt(validator, observed)
     }
 }
 

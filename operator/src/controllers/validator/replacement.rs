@@ -18,7 +18,7 @@ use super::{observe::Observed, plan::key_trouble, saga};
 use crate::{
     api::{Activity, BizraNode, BizraNodeSpec, Reconciliation, Signing, Validator, ValidatorStatus, condition},
     domain::{
-        conditions::{Reason, is_true},
+        conditions::{Reason, find, is_true},
         hosts,
         ownership::{Ownership, ownership},
     },
@@ -112,6 +112,14 @@ pub fn is_replaceable(validator: &Validator) -> bool {
     status_of(validator).is_some_and(|status| is_true(&status.conditions, condition::KEY_REPLACEABLE))
 }
 
+/// False if the owner's key was there when it was looked at last, and either could sign a rotation or could not be held against a chain that
+/// is silent still.
+pub fn is_key_in_doubt(validator: &Validator, observed: &Observed) -> bool {
+    let told = status_of(validator).and_then(|status| find(&status.conditions, condition::KEY_REPLACEABLE));
+    let stays_silent = told.is_some_and(|told| told.reason == "ChainSilent") && matches!(observed.view, Some(Err(_)));
+    !is_replaceable(validator) && !stays_silent
+}
+
 /// True if the validator can do without this node's key: its owner puts another in its place.
 pub fn may_rotate(validator: &Validator, node: &str) -> bool {
     is_replaceable(validator)
@@ -141,7 +149,7 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     match &observed.owner {
         Some(Err(reason)) => return Some(reason.clone()),
         // It was there when it was asked for last.
-        None if is_replaceable(validator) => {}
+        None if !is_key_in_doubt(validator, observed) => {}
         None => return Some(Reason::new("OwnerUnread", "the owner's key has not been looked at")),
         Some(Ok(_)) => {}
     }

@@ -34,6 +34,10 @@ impl Planner<'_> {
                 self.stall("NetworkMissing", format!("there is no Network {network}, and the volume is gone"));
                 return Ok(None);
             }
+            if self.plan.genesis_hash.is_none() && !self.is_of_network() {
+                self.wait("WaitingForGenesis", format!("Network {network} has no genesis yet"));
+                return Ok(None);
+            }
             let mut claim = claim::claim(&self.name, &self.namespace, &network, chain_id, storage);
             if let Some(hash) = &self.plan.genesis_hash {
                 claim::set_genesis(&mut claim, hash);
@@ -41,7 +45,7 @@ impl Planner<'_> {
             if planted::is(Bug::VolumeOwned) {
                 claim.metadata.owner_references = Some(vec![controlled_by(self.node)]);
             }
-            // The first volume is told of with the pod; that there is another, empty one is news.
+            // The first volume is no news; that there is another, empty one is.
             let had_volume = self.node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
             let message = format!("created volume claim {}; its volume is a new one", names::claim(&self.name));
             let event = had_volume.then(|| Reason::new("VolumeClaimCreated", message));

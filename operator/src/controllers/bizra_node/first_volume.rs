@@ -1,0 +1,167 @@
+//! The live look before the first volume of a node that follows. Such nodes come by the hundred, and all would read the same Network and genesis:
+//! those that need a look at the same time share one. It begins after each of them has made its plan, so that it is as fresh as one of their own.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{Api, ResourceExt as _, api::ListParams};
+use tokio::sync::OnceCell;
+
+use super::{observe::Observed, plan::Plan};
+use crate::{
+    api::{BizraNode, Network},
+    controllers::{Context, ReconcileError, reading},
+    domain::ownership::{Ownership, ownership},
+    resources::names,
+    runtime::{ObjectKey, key_of},
+};
+
+/// How long the first node waits for others.
+const GATHER_TIME: Duration = Duration::from_millis(50);
+/// Nodes of a namespace that a look takes in; the others look for themselves.
+const NODES_MAX: u32 = 500;
+
+/// What the API server has said.
+struct Look {
+    network: Option<Network>,
+    genesis: Option<ConfigMap>,
+    /// Resource versions of nodes, by name.
+    versions: BTreeMap<String, String>,
+}
+
+/// Looks that have not begun, by network.
+#[derive(Default)]
+pub(in crate::controllers) struct Looks(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<Look>>>>);
+
+impl Looks {
+    /// What `read` gives, called after this was, by this caller or by another one.
+    async fn share<E>(
+        &self,
+        network: &ObjectKey,
+        read: impl Future<Output = Result<Look, E>>,
+    ) -> Result<Arc<OnceCell<Look>>, E> {
+        let open = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let look = {
+            let mut open = open();
+            let look = open.get(network).and_then(Weak::upgrade).unwrap_or_default();
+            open.insert(network.clone(), Arc::downgrade(&look));
+            look
+        };
+        let begin = || async {
+            tokio::time::sleep(GATHER_TIME).await;
+            open().remove(network);
+            read.await
+        };
+        look.get_or_try_init(begin).await?;
+        Ok(look)
+    }
+}
+
+/// True if all that the plan does is to make the first volume of a node that follows, and what it was made from is so by live reads. A claim that
+/// is there after all is met by its creation.
+pub(super) async fn is_confirmed(
+    context: &Context,
+    node: &BizraNode,
+    observed: &Observed,
+    plan: &Plan,
+) -> Result<bool, ReconcileError> {
+    let Some(network) = &observed.network else { return Ok(false) };
+    let follows = ownership(&node.metadata, network) != Ownership::Ours && !observed.voters.contains(&node.name_any());
+    let is_new = node.status.as_ref().is_none_or(|status| status.volume_id.is_none() && status.public_key.is_none());
+    let makes_it = observed.claim.is_none() && observed.pod.is_none() && plan.steps.len() == 1;
+    if !(follows && is_new && makes_it) {
+        return Ok(false);
+    }
+    let key = key_of(network);
+    let look = context.looks.share(&key, Box::pin(read(context, &key))).await?;
+    Ok(look.get().is_some_and(|look| look.confirms(node, observed) && context.looks_after(look.network.as_ref())))
+}
+
+impl Look {
+    fn confirms(&self, node: &BizraNode, observed: &Observed) -> bool {
+        // Not its version: its status changes all the time while nodes come.
+        let orders = |network: &Network| {
+            (network.uid(), network.metadata.generation, network.metadata.deletion_timestamp.is_some())
+        };
+        let version = |genesis: &ConfigMap| genesis.resource_version();
+        self.versions.get(&node.name_any()) == node.metadata.resource_version.as_ref()
+            && self.network.as_ref().map(orders) == observed.network.as_ref().map(orders)
+            && self.genesis.as_ref().map(version) == observed.genesis.as_ref().map(version)
+    }
+}
+
+async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Look, ReconcileError> {
+    let (client, genesis) = (&context.client, names::genesis(network));
+    let nodes = async {
+        let api = Api::<BizraNode>::namespaced(client.clone(), namespace);
+        let listed = api.list_metadata(&ListParams::default().limit(NODES_MAX)).await;
+        listed.map_err(|source| ReconcileError::Observe { what: "the BizraNodes", source })
+    };
+    let (network, genesis, nodes) = futures::try_join!(
+        reading::get(client, namespace, network, "the Network"),
+        reading::get(client, namespace, &genesis, "the genesis"),
+        nodes,
+    )?;
+    context.metrics.cache_reads.with_label_values(&["live"]).inc_by(3);
+    let versions = nodes.into_iter().filter_map(|node| node.metadata.name.zip(node.metadata.resource_version));
+    Ok(Look { network, genesis, versions: versions.collect() })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use tokio::sync::Notify;
+
+    use super::*;
+    use crate::controllers::fixtures::{node, node_observed, now};
+
+    fn look(version: &str) -> Look {
+        let Observed { network, genesis, .. } = node_observed();
+        Look { network, genesis, versions: [("demo-v0".to_owned(), version.to_owned())].into() }
+    }
+
+    #[test]
+    fn whatever_has_changed_behind_the_cache_confirms_nothing() {
+        let (mut node, observed) = (node(0), node_observed());
+        node.metadata.resource_version = Some("7".to_owned());
+        assert!(look("7").confirms(&node, &observed));
+        let changes: [fn(&mut Look); 7] = [
+            |live| live.versions.clear(),
+            |live| *live = look("8"),
+            |live| live.network = None,
+            |live| live.network.as_mut().unwrap().metadata.uid = Some("another".to_owned()),
+            |live| live.network.as_mut().unwrap().metadata.generation = Some(99),
+            |live| live.network.as_mut().unwrap().metadata.deletion_timestamp = Some(Time(now())),
+            |live| live.genesis.get_or_insert_default().metadata.resource_version = Some("99".to_owned()),
+        ];
+        for (number, change) in changes.into_iter().enumerate() {
+            let mut live = look("7");
+            change(&mut live);
+            assert!(!live.confirms(&node, &observed), "change {number}");
+        }
+    }
+
+    #[tokio::test]
+    async fn who_comes_before_a_look_begins_shares_it_and_who_comes_later_does_not() {
+        let (looks, begun) = (Looks::default(), Notify::new());
+        let share = async |version: &str| {
+            let read = async {
+                begun.notify_one();
+                tokio::time::sleep(GATHER_TIME).await;
+                Ok::<_, ()>(look(version))
+            };
+            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
+        };
+        let late = async {
+            begun.notified().await;
+            share("3").await
+        };
+        assert_eq!(<[String; 3]>::from(futures::join!(share("1"), share("2"), late)), ["1", "1", "3"]);
+        assert!(looks.0.lock().unwrap().is_empty());
+    }
+}

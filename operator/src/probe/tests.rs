@@ -1,0 +1,162 @@
+#![allow(clippy::unwrap_used)]
+use bizra_proto::parameters::Parameters;
+
+use super::*;
+use crate::{certificates::Authority, chain::fixtures::genesis};
+
+fn target(uid: &str) -> ProbeTarget {
+    ProbeTarget { pod_uid: uid.to_owned(), address: IpAddr::from([127, 0, 0, 1]), network_uid: "n".to_owned() }
+}
+
+fn status(height: u64) -> Word {
+    Word::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
+}
+
+fn answer(word: Word) -> Answer {
+    Answer { word, proof: None, connection: None }
+}
+
+#[test]
+fn an_answer_counts_for_its_pod_only_and_heights_wake_nobody() {
+    let probes = Probes::new(Duration::from_mins(1));
+    let key = ("default".to_owned(), "demo-v0".to_owned());
+    probes.ask(key.clone(), target("pod-1"));
+    assert!(probes.record(&key, &target("pod-1"), answer(status(1))));
+    assert!(!probes.record(&key, &target("pod-1"), answer(status(2))));
+    assert_eq!(probes.latest(&key, "pod-1"), status(2));
+    assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
+    probes.ask(key.clone(), target("pod-2"));
+    assert!(!probes.record(&key, &target("pod-1"), answer(status(3))));
+    assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
+}
+
+#[test]
+fn a_node_met_before_its_network_stays_unasked() {
+    let probes = Probes::new(Duration::from_mins(1));
+    let key = ("default".to_owned(), "demo-v0".to_owned());
+    probes.ask(key.clone(), target("pod-1"));
+    assert!(probes.questions(Duration::ZERO, 10).is_empty());
+    assert_eq!(probes.latest(&key, "pod-1"), Word::Unasked);
+    probes.trust("n", trust());
+    assert_eq!(probes.questions(Duration::ZERO, 0).len(), 1);
+}
+
+fn trust() -> Trust {
+    let authority = Authority::generate("default", "n", 1, Duration::from_mins(1), 0).unwrap();
+    Trust { roots: vec![authority.certificate.clone()], client: authority }
+}
+
+#[test]
+fn who_was_asked_longest_ago_is_asked_first_and_newcomers_do_not_wait() {
+    let probes = Probes::new(Duration::from_mins(1));
+    probes.trust("n", trust());
+    let key = |name: &str| ("default".to_owned(), name.to_owned());
+    for name in ["a", "b", "c"] {
+        probes.ask(key(name), target("pod-1"));
+    }
+    for name in ["c", "a"] {
+        probes.record(&key(name), &target("pod-1"), answer(status(1)));
+    }
+    let asked = |interval, others_max| {
+        let questions = probes.questions(interval, others_max);
+        questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
+    };
+    assert_eq!(asked(Duration::ZERO, 1), ["b", "c"]);
+    assert_eq!(asked(Duration::ZERO, 9), ["b", "c", "a"]);
+    assert_eq!(asked(Duration::from_mins(1), 9), ["b"]);
+}
+
+/// What one of five nodes of a network says: those with keys 1 to 4 validate.
+fn claims(key: u8, power: u64, height: u64) -> Word {
+    Word::Status(Box::new(NodeStatus {
+        public_key: hex::encode([key; 32]),
+        power,
+        total_power: power.max(4),
+        finalized_height: height,
+        ..NodeStatus::default()
+    }))
+}
+
+#[test]
+fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
+    let probes = Probes::new(Duration::from_mins(1));
+    let node = |name: &str| ("default".to_owned(), name.to_owned());
+    let record = |name: &str, key: u8, proven: Option<u8>| {
+        probes.ask(node(name), target("pod-1"));
+        let proof = proven.map(|key| Proof { at: Instant::now(), key: [key; 32] });
+        let word = claims(key, 1 << 62, u64::MAX);
+        probes.record(&node(name), &target("pod-1"), Answer { word, proof, connection: None });
+    };
+    let power = |name: &str| {
+        let word = probes.latest(&node(name), "pod-1");
+        word.status().map(|said| (said.power, said.total_power))
+    };
+    record("v1", 1, Some(1));
+    assert_eq!(power("v1"), Some((0, 0)), "there is no chain yet");
+    let genesis = genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default());
+    probes.begin("n", &genesis, Digest::default(), None);
+    record("v1", 1, Some(1));
+    record("reader", 9, None);
+    assert_eq!((power("v1"), power("reader")), (Some((1, 4)), Some((0, 4))));
+    record("reader", 1, None);
+    assert_eq!(power("reader"), Some((0, 4)), "the key of another");
+    record("reader", 2, None);
+    assert_eq!(power("reader"), Some((0, 0)), "nobody has proven it yet");
+    record("copy", 1, Some(1));
+    assert_eq!((power("v1"), power("copy")), (Some((1, 4)), Some((0, 4))), "a key counts once");
+    probes.forget(&node("v1"));
+    record("copy", 1, Some(1));
+    assert_eq!(power("copy"), Some((1, 4)));
+}
+
+#[test]
+fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
+    let probes = Probes::new(Duration::from_mins(1));
+    probes.trust("n", trust());
+    let begin = |keys: [u8; 4]| {
+        let genesis = genesis(keys.into_iter().map(|key| [key; 32]), 1, Parameters::default());
+        probes.begin("n", &genesis, Digest([keys[3]; 32]), None);
+    };
+    begin([1, 2, 3, 4]);
+    for key in (1..=100).rev() {
+        let node = ("default".to_owned(), key.to_string());
+        probes.ask(node.clone(), target("pod-1"));
+        probes.record(&node, &target("pod-1"), answer(claims(key, 0, 1)));
+        probes.set_pace(&node, Pace::Rare);
+    }
+    let asked = || {
+        probes.review_paces();
+        let questions = probes.questions(Duration::ZERO, QUESTIONS_PER_SECOND);
+        questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
+    };
+    assert_eq!(asked()[..5], ["4", "3", "2", "1", "100"]);
+    assert_eq!(asked().len(), 4 + RARE_QUESTIONS_PER_SECOND);
+    begin([1, 2, 3, 9]);
+    assert_eq!(asked()[0], "9");
+}
+
+#[test]
+fn a_node_that_falls_silent_has_come_no_further_and_its_height_is_remembered() {
+    let probes = Probes::new(Duration::from_mins(1));
+    let key = ("default".to_owned(), "demo-v0".to_owned());
+    probes.ask(key.clone(), target("pod-1"));
+    probes.record(&key, &target("pod-1"), answer(status(7)));
+    std::thread::sleep(Duration::from_millis(5));
+    probes.record(&key, &target("pod-1"), answer(Word::Unknown("no answer".to_owned())));
+    probes.record(&key, &target("pod-1"), answer(status(7)));
+    assert!(probes.idle(&key, "pod-1") >= Duration::from_millis(5));
+    assert_eq!((probes.last_height(&key), probes.idle(&key, "pod-2")), (Some(7), Duration::ZERO));
+    let before = Instant::now();
+    probes.record(&key, &target("pod-1"), answer(status(8)));
+    assert!(probes.idle(&key, "pod-1") <= before.elapsed());
+}
+
+#[test]
+fn an_old_answer_is_no_answer() {
+    let probes = Probes::new(Duration::ZERO);
+    let key = ("default".to_owned(), "demo-v0".to_owned());
+    probes.ask(key.clone(), target("pod-1"));
+    probes.record(&key, &target("pod-1"), answer(status(1)));
+    std::thread::sleep(Duration::from_millis(2));
+    assert!(matches!(probes.latest(&key, "pod-1"), Word::Unknown(_)));
+}
