@@ -126,7 +126,7 @@ async fn wait_canary(stage: &Stage, tag: &str, reason: &str, with: &str) -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_that_crashes_hangs_dies_late_or_diverges_reaches_no_validator_and_a_good_one_does() -> Outcome {
+async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_validator_and_a_good_one_does() -> Outcome {
     let mut stage = Stage::start("canary", |network| {
         network["spec"]["updateDeadlineSeconds"] = json!(40);
         network["spec"]["canary"] = json!({ "pool": "readers", "soakSeconds": 15 });
@@ -135,7 +135,7 @@ async fn an_image_that_crashes_hangs_dies_late_or_diverges_reaches_no_validator_
     stage.scene.apply_readers(json!({ "replicas": 1 })).await?;
     stage.scene.wait_node_ready("readers-0", 120).await?;
     let (repository, present) = image();
-    for good in ["hangs", "dies", "diverges", "good"] {
+    for good in ["hangs", "dies", "good"] {
         tag(&stage.scene, &format!("{repository}:{present}"), good).await?;
     }
     tag(&stage.scene, "localhost/pause:latest", "crashes").await?;
@@ -168,35 +168,40 @@ async fn an_image_that_crashes_hangs_dies_late_or_diverges_reaches_no_validator_
     tokio::time::sleep(Duration::from_secs(10)).await;
     node(&stage).await?.kill()?;
     println!("{}", wait_canary(&stage, "dies", "CanaryFailed", "").await?);
-
-    // Going back repairs whatever an image has done.
-    let go_back = async |stage: &Stage| {
-        stage.change(json!({ "image": { "repository": image().0, "tag": image().1 } })).await?;
-        let is_back = || async {
-            let pod = stage.scene.api::<Pod>().get_opt("readers-0").await?.unwrap_or_default();
-            let mut containers = pod.status.and_then(|status| status.container_statuses).into_iter().flatten();
-            let has_it = pod.spec.and_then(|mut spec| spec.containers.remove(0).image);
-            let is_back = has_it.is_some_and(|has| has.ends_with(&image().1)) && containers.any(|node| node.ready);
-            Ok(if is_back { Ok(()) } else { Err("it is not ready with the former image".to_owned()) })
-        };
-        stage.scene.wait("the canary is back", 150, is_back).await?;
-        stage.scene.wait_node_ready("readers-0", 60).await
-    };
-    go_back(&stage).await?;
-    let mut sound = node(&stage).await?;
-    sound.pause()?;
-    Volume::of(&sound).falsify_balances().await?;
-    sound.resume()?;
-    give(&stage, "diverges").await?;
-    println!("{}", wait_canary(&stage, "diverges", "CanaryFailed", "another state").await?);
-    let diverged = stage.scene.pod_uid("readers-0").await?;
-    tokio::time::sleep(Duration::from_secs(20)).await;
-    assert_eq!(stage.scene.pod_uid("readers-0").await?, diverged, "a repair hides that the image diverges");
-    go_back(&stage).await?;
     assert_eq!(validators(&stage).await?, before, "a validator was touched");
     stage.end("images that fail in the canary").await?;
 
     change_image(&mut stage, "good").await?;
+    stage.finish().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make e2e` has it"]
+async fn a_canary_that_diverges_is_not_repaired_and_its_image_reaches_no_validator() -> Outcome {
+    let canary = json!({ "pool": "readers", "soakSeconds": 15 });
+    let stage = Stage::start("diverges", |network| network["spec"]["canary"] = canary).await?;
+    let (scene, (repository, present)) = (&stage.scene, image());
+    scene.apply_readers(json!({ "replicas": 1 })).await?;
+    scene.wait_node_ready("readers-0", 120).await?;
+    tag(scene, &format!("{repository}:{present}"), "diverges").await?;
+    let before = pods(scene).await?;
+
+    let mut sound = Process::of_pod(&scene.pod_uid("readers-0").await?, "bizra-node")?;
+    sound.pause()?;
+    Volume::of(&sound).falsify_balances().await?;
+    sound.resume()?;
+    stage.change(json!({ "image": { "repository": repository, "tag": "diverges" } })).await?;
+    println!("{}", wait_canary(&stage, "diverges", "CanaryFailed", "another state").await?);
+    let diverged = scene.pod_uid("readers-0").await?;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    let after = pods(scene).await?;
+    assert_eq!(after["readers-0"].0, diverged, "a repair hides that the image diverges");
+    for validator in VALIDATORS {
+        assert_eq!(after[validator], before[validator], "{validator} was touched");
+    }
+
+    stage.change(json!({ "image": { "repository": repository, "tag": present } })).await?;
+    scene.wait_node_ready("readers-0", 150).await?;
     stage.finish().await
 }
 
