@@ -142,7 +142,7 @@ impl Relay {
                 // One of a version that takes nothing from others would say so again and again.
                 if self.warning.allows() {
                     tracing::warn!(
-                        validator = hex::encode(from),
+                        public_key = hex::encode(from),
                         reason,
                         "a validator takes no transactions from this node"
                     );
