@@ -205,8 +205,9 @@ impl Shipped {
             let object = self.node(node, true, &NodeObject { image, told: Told::Nothing });
             let observed = self.observed_by_node(node, &network, None);
             let plan = bizra_node::plan::plan(&object, &observed, &fixtures::default_image()).unwrap();
-            let create = plan.steps.iter().find(|step| matches!(&step.write, Write::Create(_))).unwrap();
-            self.pods.insert((node, image), fixtures::written(&create.write));
+            let makes_pod = |write: &&Write| matches!(write, Write::Create(made) if made.target.kind() == "Pod");
+            let create = plan.steps.iter().map(|step| &step.write).find(makes_pod).unwrap();
+            self.pods.insert((node, image), fixtures::written(create));
         }
     }
 
@@ -290,6 +291,7 @@ impl Shipped {
                         create = Some(image(pod::image(&made).unwrap()));
                     }
                     // The configuration, and what is noted on volume and pod.
+                    Write::Create(manifest) if manifest.target.kind() == "ConfigMap" => {}
                     Write::Apply(_) | Write::Merge { .. } => {}
                     other => panic!("not modelled: {}", other.describe()),
                 }
