@@ -31,7 +31,9 @@ if [[ $status -eq 0 ]]; then
 else
     echo "$name: FAILED after $took s; failures and the end of $log:" >&2
     grep -aE -A 12 "^(thread '.*' .*panicked at|---- .* stdout ----)" "$log" | tail -n 120 >&2
-    grep -aE '^test .* FAILED$' "$log" >&2
+    # Tests whose output is not captured have their error and their name apart from their verdict.
+    grep -aE -B 2 '^Error: ' "$log" | cut -c 1-1000 | tail -n 40 >&2
+    grep -aE '^test .* FAILED$|^error: test failed' "$log" >&2
     tail -n 40 "$log" >&2
     exit "$status"
 fi

@@ -129,7 +129,8 @@ async fn wait_canary(stage: &Stage, tag: &str, reason: &str, with: &str) -> Resu
 async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_validator_and_a_good_one_does() -> Outcome {
     let mut stage = Stage::start("canary", |network| {
         network["spec"]["updateDeadlineSeconds"] = json!(40);
-        network["spec"]["canary"] = json!({ "pool": "readers", "soakSeconds": 15 });
+        // Long enough that what is done to the canary falls into it on a busy machine, too.
+        network["spec"]["canary"] = json!({ "pool": "readers", "soakSeconds": 60 });
     })
     .await?;
     stage.scene.apply_readers(json!({ "replicas": 1 })).await?;
@@ -171,6 +172,7 @@ async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_valid
     assert_eq!(validators(&stage).await?, before, "a validator was touched");
     stage.end("images that fail in the canary").await?;
 
+    stage.change(json!({ "canary": { "soakSeconds": 15 } })).await?;
     change_image(&mut stage, "good").await?;
     stage.finish().await
 }
