@@ -159,9 +159,9 @@ impl InitGenesis {
         let by_key = genesis.index_of_key(&key.public_key());
         let by_name = genesis.index_of_name(&self.node_name);
         match (by_key, by_name) {
-            (Some(index), Some(named)) if index == named => tracing::info!(%index, "this node is a validator"),
+            (Some(index), Some(named)) if index == named => tracing::info!(index = index.0, "this node is a validator"),
             (Some(index), _) => {
-                tracing::warn!(%index, "the genesis lists this node's key under another name");
+                tracing::warn!(index = index.0, "the genesis lists this node's key under another name");
             }
             (None, Some(_)) => tracing::warn!(
                 "KeyNotInGenesis: the genesis lists this node's name with another key; it runs as a full node until \

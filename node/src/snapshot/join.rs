@@ -282,7 +282,10 @@ impl Joiner {
             }
             Phase::Fetching(fetching) => {
                 if now.0.saturating_sub(fetching.last_progress.0) > STALLED {
-                    tracing::warn!(height = %fetching.cutoff, "no peer holds the snapshot any more; looking for a newer one");
+                    tracing::warn!(
+                        height = fetching.cutoff.0,
+                        "no peer holds the snapshot any more; looking for a newer one"
+                    );
                     self.phase = Phase::Idle(now);
                     self.looked = false;
                     return self.folders.forget_joining();
@@ -324,7 +327,7 @@ impl Joiner {
         }
         let (database, resumed) = self.open_joining(cutoff, root)?;
         tracing::info!(
-            height = %cutoff, executed = %around.executed, %root, resumed,
+            height = cutoff.0, executed = %around.executed, %root, resumed,
             "joining the chain at a snapshot from peers"
         );
         self.phase = Phase::Fetching(Box::new(Fetching {
@@ -477,7 +480,10 @@ impl Joiner {
             }
         }
         tracing::info!(
-            height = %cutoff, chunks = hashes.len(), missing = missing.len(), "the snapshot's chunks are known"
+            height = cutoff.0,
+            chunks = hashes.len(),
+            missing = missing.len(),
+            "the snapshot's chunks are known"
         );
         fetching.manifest = hashes;
         fetching.missing = missing;
@@ -519,7 +525,7 @@ impl Joiner {
         writes.commit_unsynced()?;
         fetching.missing.remove(&index);
         fetching.last_progress = now;
-        tracing::debug!(height = %cutoff, index, missing = fetching.missing.len(), "chunk stored");
+        tracing::debug!(height = cutoff.0, index, missing = fetching.missing.len(), "chunk stored");
         self.seal_if_whole(now)
     }
 
@@ -545,7 +551,7 @@ impl Joiner {
                 fetching.cutoff, checkpoint.state, fetching.boundary.height, named.state
             )));
         }
-        tracing::info!(height = %fetching.cutoff, state = %checkpoint.state, "the snapshot is whole; its commitment is right");
+        tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "the snapshot is whole; its commitment is right");
         fetching.sealed = true;
         fetching.last_progress = now;
         Ok(())
@@ -596,7 +602,7 @@ impl Joiner {
         }
         drop(database);
         self.folders.finish_joining()?;
-        tracing::info!(height = %cutoff, "the database is made from the snapshot; the node starts on it now");
+        tracing::info!(height = cutoff.0, "the database is made from the snapshot; the node starts on it now");
         Ok(())
     }
 }
