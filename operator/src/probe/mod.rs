@@ -228,6 +228,14 @@ impl Probes {
         }
     }
 
+    /// As [`Self::latest`], for what cannot be taken back: a node whose last word is from when it was asked rarely is asked now.
+    pub async fn recent(&self, key: &NodeKey, pod_uid: &str) -> Word {
+        let rested =
+            |entry: &Entry| entry.pace == Pace::Rare || entry.asked_at.is_some_and(|at| at < entry.known_since);
+        let has_rested = self.entries.lock().unwrap_or_else(PoisonError::into_inner).get(key).is_some_and(rested);
+        if has_rested { self.ask_now(key, pod_uid).await } else { self.latest(key, pod_uid) }
+    }
+
     /// For how long the node in this pod has come no further, as far as this operator has looked on.
     pub fn idle(&self, key: &NodeKey, pod_uid: &str) -> Duration {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);

@@ -135,6 +135,24 @@ fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
     assert_eq!(asked()[0], "9");
 }
 
+#[tokio::test]
+async fn nothing_is_taken_down_by_the_word_of_a_node_that_was_asked_rarely() {
+    // Without an authority nobody can be asked.
+    let probes = Probes::new(Duration::from_mins(1));
+    probes.begin("n", &genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default()), Digest::default(), None);
+    let node = ("default".to_owned(), "reader".to_owned());
+    probes.ask(node.clone(), target("pod-1"));
+    let answers = || probes.record(&node, &target("pod-1"), answer(claims(9, 0, 1)));
+    answers();
+    for pace in [Pace::Rare, Pace::Usual] {
+        probes.set_pace(&node, pace);
+        assert!(probes.latest(&node, "pod-1").status().is_some());
+        assert_eq!(probes.recent(&node, "pod-1").await, Word::Unasked, "{pace:?}");
+    }
+    answers();
+    assert!(probes.recent(&node, "pod-1").await.status().is_some());
+}
+
 #[test]
 fn a_node_that_falls_silent_has_come_no_further_and_its_height_is_remembered() {
     let probes = Probes::new(Duration::from_mins(1));

@@ -15,7 +15,6 @@ use super::{observe::Observed, plan::Plan};
 use crate::{
     api::{BizraNode, Network},
     controllers::{Context, ReconcileError, reading},
-    domain::ownership::{Ownership, ownership},
     resources::names,
     runtime::{ObjectKey, key_of},
 };
@@ -70,10 +69,9 @@ pub(super) async fn is_confirmed(
     plan: &Plan,
 ) -> Result<bool, ReconcileError> {
     let Some(network) = &observed.network else { return Ok(false) };
-    let follows = ownership(&node.metadata, network) != Ownership::Ours && !observed.voters.contains(&node.name_any());
     let is_new = node.status.as_ref().is_none_or(|status| status.volume_id.is_none() && status.public_key.is_none());
     let makes_it = observed.claim.is_none() && observed.pod.is_none() && plan.steps.len() == 1;
-    if !(follows && is_new && makes_it) {
+    if !(observed.follows(node) && is_new && makes_it) {
         return Ok(false);
     }
     let key = key_of(network);

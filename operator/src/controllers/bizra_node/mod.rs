@@ -71,12 +71,10 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
 
 /// True of a node by whose word nothing is decided while it is well. That it is not any more its kubelet tells.
 fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
-    let name = node.name_any();
-    let follows = observed.followers.contains(&name) && !observed.voters.contains(&name);
     let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
     let is_watched =
         is_canary || node.spec.template.storage.auto_grow.is_some() || node.spec.signing == Signing::Fenced;
-    follows && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
+    observed.follows(node) && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
 }
 
 /// The node, what there is of it and what is to be done; none if it is gone or another one, or another operator's.

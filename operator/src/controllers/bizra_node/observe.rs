@@ -17,7 +17,10 @@ use crate::{
         reading::{self, Source},
         validator::replacement,
     },
-    domain::quorum,
+    domain::{
+        ownership::{Ownership, ownership},
+        quorum,
+    },
     probe::{ProbeTarget, Word},
     resources::{names, platform::Platform},
 };
@@ -68,6 +71,15 @@ pub async fn node(context: &Context, source: Source, node: &BizraNode) -> Result
     Ok(live.filter(|live| live.uid() == node.uid()))
 }
 
+impl Observed {
+    /// True of a node that neither the Network nor a Validator means to validate.
+    pub fn follows(&self, node: &BizraNode) -> bool {
+        let name = node.name_any();
+        let is_own = self.network.as_ref().is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);
+        !is_own && self.followers.contains(&name) && !self.voters.contains(&name)
+    }
+}
+
 /// Reads everything.
 pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Result<Observed, ReconcileError> {
     let namespace = node.namespace().unwrap_or_default();
@@ -87,7 +99,9 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
     // A list that is a moment old harms nobody, and whoever is missing in it brings this node back.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);
-    let tries = |(network, pod)| canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref));
+    let default_image = &context.settings.default_image;
+    let tries =
+        |(network, pod)| canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref), default_image);
     let is_on_trial = network.as_ref().zip(pod.as_ref()).is_some_and(tries);
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
@@ -103,7 +117,10 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         let pod_uid = target.pod_uid.clone();
         context.probes.ask(key.clone(), target);
         idle = SignedDuration::try_from(context.probes.idle(&key, &pod_uid)).unwrap_or(SignedDuration::MAX);
-        context.probes.latest(&key, &pod_uid)
+        match source {
+            Source::Cache => context.probes.latest(&key, &pod_uid),
+            Source::Live => Box::pin(context.probes.recent(&key, &pod_uid)).await,
+        }
     } else {
         context.probes.forget(&key);
         Word::Unknown("its container is not running".to_owned())

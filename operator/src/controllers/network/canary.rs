@@ -15,7 +15,11 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum,
     },
-    resources::{labels, node::image_reference, pod},
+    resources::{
+        labels,
+        node::{image_reference, settled_image, template},
+        pod,
+    },
     runtime::{named, shorten},
 };
 
@@ -29,15 +33,20 @@ pub fn is_canary(network: &Network, node: &BizraNode) -> bool {
         && !quorum::has_power(node)
 }
 
-/// True of a canary whose pod has an image that none of the network's own validators, which are among `nodes`, has been given.
+/// True of a canary whose pod has the image that the network's own validators, which are among `nodes`, are to get, while none has it.
 pub fn is_on_trial<'a>(
     network: &Network,
     (node, pod): (&BizraNode, &Pod),
-    nodes: impl Iterator<Item = &'a BizraNode>,
+    nodes: impl Iterator<Item = &'a BizraNode> + Clone,
+    default_image: &ImageSpec,
 ) -> bool {
+    if !is_canary(network, node) {
+        return false;
+    }
     let mut validators = nodes.filter(|other| ownership(&other.metadata, network) == Ownership::Ours);
-    let has_it = |other: &BizraNode| pod::image(pod) == Some(&image_reference(&other.spec.template.image));
-    is_canary(network, node) && !validators.any(has_it)
+    let wanted = template(network, settled_image(validators.clone()).as_ref().unwrap_or(default_image)).image;
+    let runs = |image: &ImageSpec| pod::image(pod) == Some(&image_reference(image));
+    runs(&wanted) && !validators.any(|other| runs(&other.spec.template.image))
 }
 
 /// Why validators do not get this image yet; none if they may, or if the network has no canary.

@@ -97,9 +97,12 @@ fn what_shows_nothing_of_the_image_is_told() {
 fn an_image_is_on_trial_until_a_validator_has_it() {
     let (mut network, observed) = world();
     let (canary, mut validator) = ((&observed.nodes[0], &observed.pods[0]), node(1));
-    assert!(!is_on_trial(&network, canary, [&validator].into_iter()));
+    assert!(!is_on_trial(&network, canary, [&validator].into_iter(), &default_image()));
     validator.spec.template.image = crate::resources::node::parse_image("localhost/bizra:former");
-    assert!(is_on_trial(&network, canary, [&validator].into_iter()));
+    assert!(is_on_trial(&network, canary, [&validator].into_iter(), &default_image()));
+    let mut other = network.clone();
+    other.spec.template.image = validator.spec.template.image.clone();
+    assert!(!is_on_trial(&other, canary, [&validator].into_iter(), &default_image()), "an image of the pool's own");
     network.spec.canary = None;
-    assert!(!is_on_trial(&network, canary, [&validator].into_iter()));
+    assert!(!is_on_trial(&network, canary, [&validator].into_iter(), &default_image()));
 }
