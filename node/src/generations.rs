@@ -1,7 +1,8 @@
 //! A bounded cache that forgets what nobody touched for long.
 
-use std::collections::HashMap;
 use std::hash::Hash;
+
+use ahash::HashMap;
 
 /// Two generations: when the young one holds half of the bound it becomes the old one, and what was not asked for since
 /// the last change is forgotten.
@@ -14,7 +15,7 @@ pub(crate) struct Generations<K, V> {
 impl<K: Copy + Eq + Hash, V: Copy> Generations<K, V> {
     /// Keeps at most `entries_max` entries.
     pub(crate) fn new(entries_max: usize) -> Self {
-        Self { young: HashMap::new(), old: HashMap::new(), generation_max: entries_max / 2 }
+        Self { young: HashMap::default(), old: HashMap::default(), generation_max: entries_max / 2 }
     }
 
     /// What is known under `key`; it counts as touched.

@@ -238,8 +238,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    pub(crate) fn batch_verified(&mut self, batch: Batch, valid: bool) -> Result<(), Halt> {
-        let digest = self.digest_of(&batch);
+    pub(crate) fn batch_verified(&mut self, digest: Digest, batch: Batch, valid: bool) -> Result<(), Halt> {
         if !valid && !planted(Bug::InvalidBatchTaken) {
             self.data.check_failed(digest);
             let origin = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin));

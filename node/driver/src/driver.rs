@@ -87,7 +87,7 @@ pub enum Input {
     /// Transactions admitted and verified here, packed for ordering.
     Payload(Bytes),
     /// Answer to [`Output::verify`].
-    BatchVerified(Batch, bool),
+    BatchVerified(Digest, Batch, bool),
 }
 
 /// Where a message goes.
@@ -105,8 +105,8 @@ pub struct Output {
     /// Messages, in order.
     pub sends: Vec<(Destination, PeerMessage)>,
     /// Batches of other validators whose transactions are to be checked; the origin's signature is valid. Answer each
-    /// with [`Input::BatchVerified`].
-    pub verify: Vec<Batch>,
+    /// with [`Input::BatchVerified`] and the digest that it came with.
+    pub verify: Vec<(Digest, Batch)>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
     /// Payloads that this node may not send into the chain any more: its key has left the validators, or it is fenced.
@@ -386,7 +386,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 Input::Message(from, message) => self.receive(from, message)?,
                 Input::Holder(node, key) => self.note_holder(node, key),
                 Input::Payload(payload) => self.add_payload(payload),
-                Input::BatchVerified(batch, valid) => self.batch_verified(batch, valid)?,
+                Input::BatchVerified(digest, batch, valid) => self.batch_verified(digest, batch, valid)?,
             }
         }
         self.release_signing();

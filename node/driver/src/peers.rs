@@ -53,7 +53,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.keep(digest, batch);
         } else if batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
             self.data.start_check(digest, &batch);
-            self.output.verify.push(batch);
+            self.output.verify.push((digest, batch));
         }
         Ok(())
     }

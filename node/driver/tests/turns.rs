@@ -185,7 +185,7 @@ fn a_wrong_signature_under_a_batch_says_nothing_about_the_batch() {
     let output = driver.turn(Millis(1), 0, [Input::Message(3, PeerMessage::Batch(forged))]).unwrap();
     assert!(output.verify.is_empty());
     let output = driver.turn(Millis(2), 0, [Input::Message(2, PeerMessage::Batch(sound.clone()))]).unwrap();
-    assert_eq!(output.verify, [sound]);
+    assert_eq!(output.verify, [(sound.digest(GENESIS), sound)]);
 }
 
 /// A batch of validator 2 with its valid signature.
@@ -209,7 +209,8 @@ fn a_leader_that_wasted_its_last_view_is_told_what_there_is_to_order() {
         driver.turn(Millis(view), 0, [Input::Message(1, message)]).unwrap();
     }
     let batch = batch(1, Bytes::from_static(b"x"));
-    let output = driver.turn(Millis(20), 0, [Input::BatchVerified(batch.clone(), true)]).unwrap();
+    let output =
+        driver.turn(Millis(20), 0, [Input::BatchVerified(batch.digest(GENESIS), batch.clone(), true)]).unwrap();
     let told = (Destination::One(leader(&driver, last + 1)), PeerMessage::FetchHeld(vec![batch.digest(GENESIS)]));
     assert!(output.sends.contains(&told), "{:?}", output.sends);
     let output = driver.turn(Millis(21), 0, [Input::Tick]).unwrap();
@@ -238,7 +239,7 @@ fn an_origin_has_no_more_under_way_than_its_share() {
     let output = driver.turn(Millis(1), 0, pushes).unwrap();
     assert_eq!(output.verify.len(), full);
     // Held instead of under way is the same.
-    driver.turn(Millis(2), 0, [Input::BatchVerified(batches[0].clone(), true)]).unwrap();
+    driver.turn(Millis(2), 0, [Input::BatchVerified(batches[0].digest(GENESIS), batches[0].clone(), true)]).unwrap();
     let last = || Input::Message(2, PeerMessage::Batch(batches[full].clone()));
     assert!(driver.turn(Millis(3), 0, [last()]).unwrap().verify.is_empty());
 }

@@ -1,7 +1,6 @@
 //! Accounts, and those that one block touches.
 
-use std::collections::HashMap;
-
+use ahash::HashMap;
 use bizra_transaction::Address;
 
 use crate::stored::{Fields, StorageError};

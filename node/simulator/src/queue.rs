@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bizra_driver::Batch;
-use bizra_simplex::types::Epoch;
+use bizra_simplex::types::{Digest, Epoch};
 use bytes::Bytes;
 
 /// Something that will happen.
@@ -12,7 +12,7 @@ pub(crate) enum Happening {
     Wake { node: usize, incarnation: u64 },
     Turn { node: usize },
     Release { node: usize },
-    Verified { node: usize, incarnation: u64, batch: Batch },
+    Verified { node: usize, incarnation: u64, digest: Digest, batch: Batch },
     Snapshot { node: usize, incarnation: u64, epoch: Epoch },
     Restart { node: usize },
     PowerLoss { node: usize },

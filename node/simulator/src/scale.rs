@@ -225,8 +225,8 @@ impl Field {
                 }
             }
         }
-        for batch in output.verify {
-            let input = Input::BatchVerified(batch, true);
+        for (digest, batch) in output.verify {
+            let input = Input::BatchVerified(digest, batch, true);
             self.turn(node, vec![input]);
         }
         for (destination, message) in output.sends {

@@ -321,11 +321,11 @@ impl World {
                     self.turn(node);
                 }
             }
-            Happening::Verified { node, incarnation, batch } => {
+            Happening::Verified { node, incarnation, digest, batch } => {
                 // What the shipped verifier checks: the origin's signature and the transactions.
                 if self.nodes[node].incarnation == incarnation {
                     let valid = self.oracle.accepts(&batch);
-                    self.give(node, Input::BatchVerified(batch, valid));
+                    self.give(node, Input::BatchVerified(digest, batch, valid));
                 }
             }
             Happening::Snapshot { node, incarnation, epoch } => {
@@ -584,9 +584,9 @@ impl World {
         }
         self.transmit(node, frames);
         let incarnation = self.nodes[node].incarnation;
-        for batch in verify {
+        for (digest, batch) in verify {
             let delay = self.random.between(0, 5);
-            self.schedule(delay, Happening::Verified { node, incarnation, batch });
+            self.schedule(delay, Happening::Verified { node, incarnation, digest, batch });
         }
         if let Some(wake) = wake {
             let at = self.nodes[node].moment(wake.0).max(self.now + 1);

@@ -1,7 +1,6 @@
 //! Accounts in memory: a bounded cache over the database, and between it and the accounts of the block being executed.
 
-use std::collections::{HashMap, HashSet};
-
+use ahash::{HashMap, HashSet};
 use bizra_ledger::{Account, BlockAccounts, Touched};
 
 use crate::storage::{Database, Family, StorageError, Writes};
@@ -23,7 +22,7 @@ pub(super) struct AccountCache {
 
 impl Default for AccountCache {
     fn default() -> Self {
-        Self { young: HashMap::new(), old: HashMap::new(), generation_max: CACHED_ACCOUNTS_MAX / 2 }
+        Self { young: HashMap::default(), old: HashMap::default(), generation_max: CACHED_ACCOUNTS_MAX / 2 }
     }
 }
 

@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bizra_driver::{Batch, Input};
-use bizra_simplex::types::{Epoch, ValidatorIndex};
+use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
 
 use crate::transaction::{ChainId, PayloadVerifier};
 
@@ -30,9 +30,12 @@ const GATHER_TIME: Duration = Duration::from_millis(5);
 const FULL_BYTES: usize = 12 << 10;
 const GATHER_TIME_FULL: Duration = Duration::from_millis(15);
 
+/// A batch with its digest.
+type Unchecked = (Digest, Batch);
+
 /// Hands batches to the thread. The thread ends when this is dropped.
 pub(super) struct Verifier {
-    sender: mpsc::Sender<Batch>,
+    sender: mpsc::Sender<Unchecked>,
 }
 
 impl Verifier {
@@ -42,19 +45,19 @@ impl Verifier {
         answers: tokio::sync::mpsc::UnboundedSender<Input>,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
         // Unbounded, but fed only by the driver, which caps the bytes of an origin that are being checked or unordered.
-        let (sender, receiver) = mpsc::channel::<Batch>();
+        let (sender, receiver) = mpsc::channel::<Unchecked>();
         let thread = std::thread::Builder::new().name("verifier".to_owned()).spawn(move || {
             let mut verifier = PayloadVerifier::new(chain);
             let mut waiting = Waiting::default();
             while let Some(batches) = gather(&mut waiting, &receiver) {
-                let payloads: Vec<_> = batches.iter().map(|batch| batch.payload.clone()).collect();
+                let payloads: Vec<_> = batches.iter().map(|(_, batch)| batch.payload.clone()).collect();
                 let verdicts = verifier.verify(&payloads);
-                for (batch, verdict) in batches.into_iter().zip(verdicts) {
+                for ((digest, batch), verdict) in batches.into_iter().zip(verdicts) {
                     let valid = verdict.is_ok();
                     if let Err(error) = verdict {
                         tracing::warn!(origin = %batch.origin, reason = error.reason(), %error, "invalid batch");
                     }
-                    if answers.send(Input::BatchVerified(batch, valid)).is_err() {
+                    if answers.send(Input::BatchVerified(digest, batch, valid)).is_err() {
                         return;
                     }
                 }
@@ -64,13 +67,13 @@ impl Verifier {
     }
 
     /// Queues a batch; false if the thread is gone.
-    pub(super) fn check(&self, batch: Batch) -> bool {
+    pub(super) fn check(&self, batch: Unchecked) -> bool {
         self.sender.send(batch).is_ok()
     }
 }
 
 /// What is to be checked next, as soon as there is something; none when the driver is gone.
-fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Batch>) -> Option<Vec<Batch>> {
+fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unchecked>) -> Option<Vec<Unchecked>> {
     if waiting.is_empty() {
         waiting.add(receiver.recv().ok()?);
     }
@@ -83,7 +86,7 @@ fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Batch>) -> Option<Vec
         while bytes < BYTES_AT_ONCE
             && let Some(batch) = waiting.take()
         {
-            bytes += batch.payload.len();
+            bytes += batch.1.payload.len();
             batches.push(batch);
         }
         if !(BUSY_BYTES..ENOUGH_BYTES).contains(&bytes) {
@@ -101,22 +104,22 @@ type Origin = (Epoch, ValidatorIndex);
 
 /// Batches by origin; the origin whose turn it is comes first.
 #[derive(Default)]
-struct Waiting(VecDeque<(Origin, VecDeque<Batch>)>);
+struct Waiting(VecDeque<(Origin, VecDeque<Unchecked>)>);
 
 impl Waiting {
     fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    fn add(&mut self, batch: Batch) {
-        let origin = (batch.epoch, batch.origin);
+    fn add(&mut self, batch: Unchecked) {
+        let origin = (batch.1.epoch, batch.1.origin);
         match self.0.iter_mut().find(|(known, _)| *known == origin) {
             Some((_, batches)) => batches.push_back(batch),
             None => self.0.push_back((origin, VecDeque::from([batch]))),
         }
     }
 
-    fn take(&mut self) -> Option<Batch> {
+    fn take(&mut self) -> Option<Unchecked> {
         let (origin, mut batches) = self.0.pop_front()?;
         let batch = batches.pop_front();
         if !batches.is_empty() {
@@ -135,9 +138,10 @@ mod tests {
 
     use super::*;
 
-    fn batch(origin: u16, sequence: u64, bytes: usize) -> Batch {
+    fn batch(origin: u16, sequence: u64, bytes: usize) -> Unchecked {
         let payload = Bytes::from(vec![0; bytes]);
-        Batch { epoch: Epoch(0), origin: ValidatorIndex(origin), sequence, payload, signature: Signature([0; 64]) }
+        let (origin, signature) = (ValidatorIndex(origin), Signature([0; 64]));
+        (Digest::default(), Batch { epoch: Epoch(0), origin, sequence, payload, signature })
     }
 
     #[test]
@@ -152,7 +156,7 @@ mod tests {
         let mut waiting = Waiting::default();
         let checked: Vec<Vec<(u16, u64)>> = (0..3)
             .map(|_| gather(&mut waiting, &receiver).unwrap())
-            .map(|batches| batches.into_iter().map(|batch| (batch.origin.0, batch.sequence)).collect())
+            .map(|batches| batches.into_iter().map(|(_, batch)| (batch.origin.0, batch.sequence)).collect())
             .collect();
         assert_eq!(checked[0], [(0, 0), (1, 0), (2, 0), (3, 0), (0, 1)]);
         assert_eq!(checked[1], [(1, 1), (2, 1), (3, 1), (0, 2), (0, 3)]);

@@ -4,9 +4,10 @@
 //! that all nodes choose alike. If it gets nowhere with them, the next one gets the whole run, in the order of the nonces. Handing a
 //! transaction over twice does no harm: it is ordered once.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use ahash::HashMap;
 use bizra_transaction::{Address, TransactionId};
 use sha2::{Digest as _, Sha256};
 

@@ -9,11 +9,11 @@
 //!
 //! Whatever a crash interrupts begins again with step 2: nothing is lost, and what is there twice is there alike.
 
-use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
 
+use ahash::HashMap;
 use rocksdb::{
     ColumnFamily, DB, IngestExternalFileOptions, IteratorMode, Options, SstFileWriter, WriteBatch, WriteOptions,
 };

@@ -1,10 +1,11 @@
 //! Transactions that were admitted here and are not finalised yet, and whoever waits for a receipt.
 
+use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ahash::HashMap;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
@@ -53,11 +54,11 @@ pub(super) fn lock(set: &Mutex<PendingSet>) -> MutexGuard<'_, PendingSet> {
 impl Default for PendingSet {
     fn default() -> Self {
         Self {
-            entries: HashMap::new(),
+            entries: HashMap::default(),
             early: BTreeMap::new(),
             backlog: Backlog::new(Instant::now()),
             senders: Senders::default(),
-            waiters: HashMap::new(),
+            waiters: HashMap::default(),
             waiting: 0,
             next_waiter: 0,
         }
@@ -297,7 +298,7 @@ mod tests {
         let mut waiter = FinalityWaiter::register(&set, id(1)).unwrap();
         drop(FinalityWaiter::register(&set, id(2)));
         let receipt = Receipt { id: id(1), height: 1, index: 0, failure: None, trace: TraceId::default() };
-        lock(&set).resolve(&receipt, true, Instant::now(), &mut Notices::new());
+        lock(&set).resolve(&receipt, true, Instant::now(), &mut Notices::default());
         assert_eq!(waiter.receipt().await, Some(receipt));
         drop(waiter);
         assert!(lock(&set).waiters.is_empty() && lock(&set).waiting == 0);

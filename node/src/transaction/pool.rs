@@ -213,7 +213,7 @@ impl TransactionPool {
     pub fn on_finalized(&self, outcome: &BlockOutcome) {
         let shared = &self.shared;
         shared.finalized_height.send_replace(outcome.height.0);
-        let mut notices = Notices::new();
+        let mut notices = Notices::default();
         // A copy became final before; whoever submitted it here wants that receipt.
         let copies = outcome.skipped.iter().filter(|skipped| matches!(skipped.reason, Skip::Known | Skip::Used));
         let earlier: Vec<_> = copies.filter_map(|skipped| self.receipt_of_copy(&skipped.id)).collect();

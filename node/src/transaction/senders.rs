@@ -1,7 +1,8 @@
 //! The nonces under way of each sender, and which one is next.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use ahash::HashMap;
 use bizra_transaction::Address;
 
 #[derive(Default)]

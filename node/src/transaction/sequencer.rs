@@ -1,9 +1,10 @@
 //! Admits each sender's transactions in the order of their nonces. What comes early is held back for a moment and follows what it
 //! waits for: a transaction that is ordered before its turn fails for good, and all that was signed after it with it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use ahash::HashMap;
 use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 

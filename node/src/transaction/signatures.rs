@@ -8,9 +8,9 @@
 //! arithmetic is `curve25519-dalek`'s, which zebra uses too; a signature checked alone, as after a failed batch, is
 //! checked by zebra itself.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use ahash::{HashMap, HashMapExt as _};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar;
