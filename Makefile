@@ -231,7 +231,7 @@ bench-projections: build-dist ## Measure how fast a chain of TRANSACTIONS=200000
 		$(BIN)/bizra-bench-projections $(if $(TRANSACTIONS),--transactions $(TRANSACTIONS)) $(if $(RATE),--rate $(RATE))
 
 .PHONY: bench-traces
-bench-traces: build-dist ## Measure throughput with and without traces to a real Jaeger, STARTS=4 times ten pairs of runs at RATE=40000
+bench-traces: build-dist ## Measure throughput with and without traces to a real Jaeger, STARTS=10 times ten pairs of runs at RATE=40000
 	@tests/step.sh build-jaeger tests/monitoring/go.sh jaeger
 	@tests/step.sh build-bench-traces cargo build --release --locked --workspace --bin bizra-bench-traces
 	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(BIN)/bizra-bench-traces

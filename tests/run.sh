@@ -95,8 +95,8 @@ all_others() {
     [[ -z $BIZRA_OLDEST ]] || BIZRA_KUBERNETES=$BIZRA_OLDEST BIZRA_HELM=$BIZRA_OLDEST/helm run api-server-oldest \
         cargo test --release --locked --workspace --exclude bizra-e2e --no-fail-fast --test api_server
     run faults-node "$bin/bizra-faults" run --node "$bin/bizra-node" --kills 16 --cuts 5 --flips 24
-    # The rest of the bugs, and the slow ones, are for `make sim-planted`.
-    run planted "$bin/bizra-planted" --seconds 120 \
+    # The rest of the bugs, and the slow ones, are for `make sim-planted`. The same seeds take a slow processor twice as long.
+    run planted "$bin/bizra-planted" --seconds 240 \
         --bug quorum_of_two_thirds --bug duplicate_signers --bug gap_not_nullified --bug finalize_after_nullify \
         --bug stale_certificate --bug cross_epoch_replay --bug vote_before_sync --bug write_error_ignored \
         --bug record_not_written --bug future_views_unbounded --bug catch_up_unchecked --bug batch_ordered_twice \

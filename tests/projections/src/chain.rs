@@ -21,7 +21,7 @@ pub struct Chain {
     /// Where nodes ask for the history of accounts.
     history: String,
     _held: TcpListener,
-    _devnet: Process,
+    devnet: Process,
     folder: tempfile::TempDir,
 }
 
@@ -54,12 +54,20 @@ impl Chain {
         let history = format!("127.0.0.1:{}", free_port());
         command.env("BIZRA_HISTORY", format!("http://{history}")).envs(variables.iter().copied());
         let devnet = Process::start(&command, &folder.path().join("devnet.log"));
-        let chain = Self { folder, base_port, history, _held: held, _devnet: devnet };
+        let chain = Self { folder, base_port, history, _held: held, devnet };
         for node in 0..5 {
             let port = chain.monitoring_port(node);
             wait("a node", || bizra_bench::http::is_well(port, "/readyz").then_some(()));
         }
         chain
+    }
+
+    /// Processor time of all nodes so far.
+    pub fn cpu_seconds(&self) -> f64 {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.devnet.pid())).unwrap().flatten();
+        let nodes: String =
+            threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("children"))).collect();
+        nodes.split_whitespace().map(|node| bizra_bench::processor::cpu_seconds(node.parse().unwrap()).unwrap()).sum()
     }
 
     /// Where a node's gRPC is; number 4 is the full node.
