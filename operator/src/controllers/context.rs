@@ -82,12 +82,19 @@ struct Book {
     sole_authority: Option<Box<SoleAuthority>>,
 }
 
-/// The only authority of a network, when it was read, and the version that the Network had then.
+/// The only authority of a network, when it was read, and how the Network had been edited by then.
 #[derive(Clone)]
 struct SoleAuthority {
     kept: authorities::Kept,
     read_at: Instant,
-    version: Option<String>,
+    edits: Edits,
+}
+
+/// Generation and annotations: not the version, which changes with each status.
+type Edits = (Option<i64>, BTreeMap<String, String>);
+
+fn edits(network: &Network) -> Edits {
+    (network.metadata.generation, network.annotations().clone())
 }
 
 /// First and longest wait after a failure.
@@ -202,13 +209,12 @@ impl Context {
     pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::Kept> {
         let counts = AUTHORITY_COUNTS.min(self.settings.status_interval);
         let sole = self.book(&network.uid()?, |book| book.sole_authority.clone())?;
-        (sole.read_at.elapsed() < counts && sole.version == network.metadata.resource_version).then_some(sole.kept)
+        (sole.read_at.elapsed() < counts && sole.edits == edits(network)).then_some(sole.kept)
     }
 
     /// Notes the only authority of a network, or that none is known to be.
     pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::Kept>) {
-        let (read_at, version) = (Instant::now(), network.resource_version());
-        let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at, version }));
+        let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at: Instant::now(), edits: edits(network) }));
         self.book(&network.uid().unwrap_or_default(), |book| book.sole_authority = sole);
     }
 

@@ -322,7 +322,8 @@ impl Probes {
         let Word::Status(mut said) = word else { return word };
         let validators = self.chain(&target.network_uid).and_then(|chain| chain.validators());
         weigh(&mut said, validators.as_deref(), |key| {
-            let others = entries.iter().filter(|(other, entry)| {
+            let namespace = entries.range((node.0.clone(), String::new())..).take_while(|(other, _)| other.0 == node.0);
+            let others = namespace.filter(|(other, entry)| {
                 entry.proof.is_some_and(|proof| proof.key == *key)
                     && entry.target.network_uid == target.network_uid
                     && *other != node
@@ -360,15 +361,22 @@ impl Probes {
     }
 
     /// Whom a changed validator set concerns is asked as usual again: a node may come to vote without a word to the operator.
-    fn review_paces(&self) {
+    /// `reviewed` are the sets of the last time, by network.
+    fn review_paces(&self, reviewed: &mut BTreeMap<String, Arc<Validators>>) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let mut sets = BTreeMap::new();
         for (network_uid, chain) in self.chains.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             sets.extend(chain.validators().map(|validators| (network_uid.clone(), validators)));
         }
+        if sets.len() == reviewed.len()
+            && sets.values().zip(reviewed.values()).all(|(now, then)| Arc::ptr_eq(now, then))
+        {
+            return;
+        }
         for entry in entries.values_mut().filter(|entry| entry.pace == Pace::Rare) {
             entry.set_pace(Pace::Rare, sets.get(&entry.target.network_uid).map(Arc::as_ref));
         }
+        *reviewed = sets;
     }
 
     /// Nodes that have never been asked, and at most `others_max` of those that were asked longer ago than `interval`, the
@@ -389,8 +397,12 @@ impl Probes {
             list.push((entry.asked_at, key, entry, if has_room { Keep::Yes } else { Keep::No }));
         }
         usual.sort_unstable_by_key(|(at, ..)| *at);
+        let share = (others_max * RARE_QUESTIONS_PER_SECOND).div_ceil(QUESTIONS_PER_SECOND);
+        if rare.len() > share {
+            rare.select_nth_unstable_by_key(share, |(at, ..)| *at);
+            rare.truncate(share);
+        }
         rare.sort_unstable_by_key(|(at, ..)| *at);
-        rare.truncate((others_max * RARE_QUESTIONS_PER_SECOND).div_ceil(QUESTIONS_PER_SECOND));
         usual.truncate(others_max - rare.len());
         let chosen = newcomers.into_iter().chain(usual).chain(rare);
         chosen.filter_map(|(_, key, entry, keep)| self.question_to(key, entry, keep)).collect()

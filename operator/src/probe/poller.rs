@@ -1,6 +1,7 @@
 //! Asks all nodes, again and again, some at a time and never more than so many a second.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -40,10 +41,11 @@ pub async fn poll_forever(
     let others_max = QUESTIONS_PER_SECOND * look.as_millis().max(1) as usize / 1000;
     let mut looks = tokio::time::interval(look);
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut reviewed = BTreeMap::new();
     loop {
         let others_max = tokio::select! {
             _ = looks.tick() => {
-                probes.review_paces();
+                probes.review_paces(&mut reviewed);
                 others_max.max(1)
             }
             () = probes.newcomer() => 0,

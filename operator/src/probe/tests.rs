@@ -124,8 +124,9 @@ fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
         probes.record(&node, &target("pod-1"), answer(claims(key, 0, 1)));
         probes.set_pace(&node, Pace::Rare);
     }
-    let asked = || {
-        probes.review_paces();
+    let mut reviewed = BTreeMap::new();
+    let mut asked = || {
+        probes.review_paces(&mut reviewed);
         let questions = probes.questions(Duration::ZERO, QUESTIONS_PER_SECOND);
         questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
     };

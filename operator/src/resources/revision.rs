@@ -7,7 +7,10 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
 use super::{node, short_hash};
-use crate::api::{NodeTemplate, PodMetadataSpec};
+use crate::{
+    api::{NodeTemplate, PodMetadataSpec},
+    memo::Memo,
+};
 
 /// The revision of a template: the same for every node that is meant to be like it. The one place that lists which fields
 /// may change a pod: a new field does not compile until it is decided here.
@@ -52,7 +55,11 @@ pub fn of_pod(
     annotations: &BTreeMap<String, String>,
     config: &str,
 ) -> Result<String, serde_json::Error> {
-    hash(json!({ "spec": spec, "labels": labels, "annotations": annotations, "config": config }))
+    // Every look at a node asks, and to write the inputs out costs a fraction of sorting them.
+    static REVISIONS: Memo<String> = Memo::new(16_384);
+    REVISIONS.result(&[&serde_json::to_vec(&(spec, labels, annotations))?, config.as_bytes()], || {
+        hash(json!({ "spec": spec, "labels": labels, "annotations": annotations, "config": config }))
+    })
 }
 
 /// Keys sorted, and what says nothing left out: a field that is absent and one that is empty are the same pod.

@@ -114,7 +114,7 @@ fn get(port: u16, path: &str) -> Option<String> {
 
 /// The text format of Prometheus.
 #[derive(Default)]
-pub(crate) struct Metrics(String);
+pub(crate) struct Metrics(pub(crate) String);
 
 impl Metrics {
     fn samples<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {

@@ -21,6 +21,7 @@ pub(crate) fn json(outcome: &Outcome) -> Value {
         resident_idle,
         resident_most,
         ready_seconds,
+        api_server_seconds,
         ramp,
         node_p99,
         network_p99,
@@ -34,6 +35,7 @@ pub(crate) fn json(outcome: &Outcome) -> Value {
         "nodes": nodes,
         "apiServerWritesPerSecondMax": { "before": ceiling_before, "after": ceiling_after },
         "secondsToAllReady": ready_seconds,
+        "apiServerCpuSecondsToAllReady": api_server_seconds,
         "writesPerNode": writes_per_node(outcome),
         "eventsPerNode": ramp.requests.events() as f64 / *nodes as f64,
         "readsPerNode": ramp.requests.reads() as f64 / *nodes as f64,
@@ -138,6 +140,11 @@ fn details(outcome: &Outcome) {
         ramp.requests.reads() as f64 / *nodes as f64,
         ramp.reconciles / outcome.ready_seconds,
         ramp.cpu_seconds * 1000.0 / ramp.writes().max(1) as f64,
+    );
+    println!(
+        "  processor time a node: {:.1} ms of the operator, {:.1} ms of the API server",
+        ramp.cpu_seconds * 1000.0 / *nodes as f64,
+        outcome.api_server_seconds * 1000.0 / *nodes as f64,
     );
     println!(
         "  99 of 100 reconciliations took at most {:.0} ms of a node, {:.0} ms of its owner",

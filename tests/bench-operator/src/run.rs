@@ -80,6 +80,8 @@ pub(crate) struct Outcome {
     pub(crate) resident_most: f64,
     /// Seconds until every node was ready.
     pub(crate) ready_seconds: f64,
+    /// Processor time of the API server until then, for the operator and the kubelets.
+    pub(crate) api_server_seconds: f64,
     /// From the first object to the end of settling.
     pub(crate) ramp: Stretch,
     /// 99 of 100 reconciliations of a node, and of a network, took at most this long, seconds.
@@ -163,6 +165,7 @@ impl<'a> Bench<'a> {
 
         eprintln!("{word}, {nodes} nodes: the ramp");
         let before = self.mark(&operator);
+        let api_server_before = self.api_server_seconds().await;
         let started = Instant::now();
         let progress = if self.is_ours() {
             let progress = Progress::of_nodes(&self.admin, nodes);
@@ -176,6 +179,7 @@ impl<'a> Bench<'a> {
         };
         progress.all_ready(|| operator.check()).await;
         let ready_seconds = started.elapsed().as_secs_f64();
+        let api_server_seconds = self.api_server_seconds().await - api_server_before;
         tokio::time::sleep(SETTLE).await;
         let ramp = self.stretch(&operator, &before);
         let metrics = operator.metrics();
@@ -221,6 +225,7 @@ impl<'a> Bench<'a> {
             resident_idle,
             resident_most,
             ready_seconds,
+            api_server_seconds,
             ramp,
             node_p99,
             network_p99,
@@ -229,6 +234,11 @@ impl<'a> Bench<'a> {
             looked_seconds,
             recovered_seconds,
         }
+    }
+
+    async fn api_server_seconds(&self) -> f64 {
+        let request = http::Request::get("/metrics").body(Vec::new()).unwrap();
+        Metrics(self.admin.request_text(request).await.unwrap()).sum("process_cpu_seconds_total", &[])
     }
 
     fn start(&self) -> Operator {

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How long the first node waits for others.
-const GATHER_TIME: Duration = Duration::from_millis(50);
+const GATHER_TIME: Duration = Duration::from_millis(200);
 /// Nodes of a namespace that a look takes in; the others look for themselves.
 const NODES_MAX: u32 = 500;
 

@@ -106,7 +106,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
-    let (voters, followers) = listed.map(|listed| followers(nodes, &listed, &validators)).unwrap_or_default();
+    let (voters, followers) = listed.map(|listed| followers(&nodes, &listed, &validators)).unwrap_or_default();
     let keeper = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
     let keeper = keeper.map(kube::ResourceExt::name_any);
     let replaced_by = validators.iter().find_map(|validator| replacement::successor(validator, node));
@@ -149,14 +149,11 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
 
 /// Those that validate or are to, and all, except for whom everybody lists. Oldest first, so that a new node never takes the place of
 /// another.
-fn followers(
-    mut nodes: Vec<Arc<BizraNode>>,
-    listed: &[String],
-    validators: &[Validator],
-) -> (Vec<String>, Vec<String>) {
-    nodes.retain(|node| node.metadata.deletion_timestamp.is_none() && !listed.contains(&node.name_any()));
-    nodes.sort_by_cached_key(|node| (node.creation_timestamp(), node.name_any()));
-    let names = nodes.iter().map(|node| node.name_any());
+fn followers(nodes: &[Arc<BizraNode>], listed: &[String], validators: &[Validator]) -> (Vec<String>, Vec<String>) {
+    let living = nodes.iter().map(|node| &node.metadata).filter(|node| node.deletion_timestamp.is_none());
+    let mut nodes: Vec<_> = living.filter_map(|node| Some((&node.creation_timestamp, node.name.as_ref()?))).collect();
+    nodes.sort_unstable();
+    let names = nodes.into_iter().map(|(_, name)| name).filter(|name| !listed.contains(name)).cloned();
     let is_voter = |name: &String| {
         validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name.as_str()))
     };
