@@ -46,8 +46,8 @@ impl Volume {
         self.done("damaging the database", damage())
     }
 
-    /// Puts a sound database with other balances in the place of the one that the process has open, which must be paused meanwhile. The next
-    /// process computes another state than its peers, as one with other rules would.
+    /// Puts a sound database with other balances in the place of the one that the process has open, which must be paused, and killed afterwards: it would
+    /// delete files of the new one. The next process computes another state than its peers, as one with other rules would.
     pub async fn falsify_balances(&self) -> Result<(), SceneError> {
         let [open, copy, former] = ["database", "falsified", "true"].map(|name| self.folder.join(name));
         let (from, to) = (open.display().to_string(), copy.display().to_string());

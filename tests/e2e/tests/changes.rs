@@ -191,8 +191,13 @@ async fn a_canary_that_diverges_is_not_repaired_and_its_image_reaches_no_validat
     let mut sound = Process::of_pod(&scene.pod_uid("readers-0").await?, "bizra-node")?;
     sound.pause()?;
     Volume::of(&sound).falsify_balances().await?;
-    sound.resume()?;
     stage.change(json!({ "image": { "repository": repository, "tag": "diverges" } })).await?;
+    let is_evicted = || async {
+        let ends = scene.pod("readers-0").await?.metadata.deletion_timestamp;
+        Ok(ends.map(drop).ok_or_else(String::new))
+    };
+    scene.wait("the canary is evicted", 60, is_evicted).await?;
+    sound.kill()?;
     println!("{}", wait_canary(&stage, "diverges", "CanaryFailed", "another state").await?);
     let diverged = scene.pod_uid("readers-0").await?;
     tokio::time::sleep(Duration::from_secs(20)).await;
