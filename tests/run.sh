@@ -86,6 +86,8 @@ build_cluster() {
 end_to_end() { run e2e tests/e2e/test.sh; }
 all_others() {
     renice --priority 10 --pid "$BASHPID" >/dev/null
+    # A program of tests that hangs fails by its name, and the others run.
+    export "CARGO_TARGET_$(rustc --print host-tuple | tr a-z- A-Z_)_RUNNER=timeout --foreground --verbose --kill-after 10 1200"
     run unit cargo test --release --locked --workspace --exclude bizra-e2e --no-fail-fast --lib --bins --test '[!a]*'
     # Not every machine can get MongoDB's server.
     [[ -z $BIZRA_MONGODB ]] || run stores cargo test --release --locked --workspace --test stores -- --include-ignored

@@ -17,7 +17,9 @@ set -m
 child=$!
 set +m
 stop() {
-    trap '' INT TERM HUP
+    trap '' INT TERM HUP PIPE
+    echo "$name: interrupted after $((SECONDS - started)) s; the end of $log:" >&2
+    tail -n 5 "$log" >&2
     kill -TERM -- "-$child" 2>/dev/null
     wait "$child"
     exit 130
@@ -33,7 +35,7 @@ else
     grep -aE -A 12 "^(thread '.*' .*panicked at|---- .* stdout ----)" "$log" | tail -n 120 >&2
     # Tests whose output is not captured have their error and their name apart from their verdict.
     grep -aE -B 2 '^Error: ' "$log" | cut -c 1-1000 | tail -n 40 >&2
-    grep -aE '^test .* FAILED$|^error: test failed' "$log" >&2
+    grep -aE '^test .* FAILED$|^error: test failed|^timeout: ' "$log" >&2
     tail -n 40 "$log" >&2
     exit "$status"
 fi

@@ -6,6 +6,14 @@ pub fn cpu_seconds(process: u32) -> Option<f64> {
     name_and_cpu_seconds(&text).map(|(_, seconds)| seconds)
 }
 
+/// The processes that a process has started; those of one thread in the order of their start.
+pub fn children(process: u32) -> std::io::Result<Vec<u32>> {
+    // A child belongs to the thread that started it, which may have ended since it was listed.
+    let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+    let lists: String = threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("children"))).collect();
+    Ok(lists.split_whitespace().flat_map(str::parse).collect())
+}
+
 /// From the text of a `stat` of `/proc`.
 pub fn name_and_cpu_seconds(text: &str) -> Option<(&str, f64)> {
     // The name, in parentheses, may hold anything; user and system time are the 12th and 13th field after it.

@@ -108,15 +108,7 @@ impl Totals {
 
 /// The processes a process has started.
 pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
-    let path = format!("/proc/{process}/task");
-    let failed = |error| BenchError::Io(path.clone(), error);
-    let mut children = Vec::new();
-    // A child belongs to the thread that started it.
-    for thread in std::fs::read_dir(&path).map_err(failed)? {
-        let list = std::fs::read_to_string(thread.map_err(failed)?.path().join("children")).map_err(failed)?;
-        children.extend(list.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
-    }
-    Ok(children)
+    bizra_bench::processor::children(process).map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
 }
 
 /// Adds the processor time of each thread to those of its name; numbers in names do not tell threads apart.

@@ -4,8 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use bizra_bench::processor::children;
+
 /// Whatever takes longer will not happen, also on a machine that compiles meanwhile.
 const PATIENCE: Duration = Duration::from_mins(2);
+/// Time a program has to end by itself. PostgreSQL waits for its last client.
+const GRACE: Duration = Duration::from_secs(20);
 /// Lines of a program's log that a failed test shows.
 const LINES: usize = 20;
 
@@ -22,7 +26,7 @@ pub fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
 }
 
 /// A running program. It is asked to end when this is dropped, or when this process ends, however it does: its shell notices that its
-/// standard input closes.
+/// standard input closes. A drop kills one that takes too long.
 #[derive(Debug)]
 pub struct Process {
     shell: Child,
@@ -46,16 +50,33 @@ impl Process {
 
     /// Number of the program's own process.
     pub fn pid(&self) -> u32 {
-        let children = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", self.shell.id())).unwrap();
         // Before the `cat` that waits beside it.
-        children.split_whitespace().next().unwrap().parse().unwrap()
+        children(self.shell.id()).unwrap()[0]
+    }
+
+    /// True once the program has ended: its shell has reaped it, and only the `cat` is left.
+    pub fn has_ended(&self) -> bool {
+        let is_cat = |child| std::fs::read_to_string(format!("/proc/{child}/comm")).is_ok_and(|name| name == "cat\n");
+        children(self.shell.id()).unwrap().first().is_some_and(is_cat)
+    }
+
+    /// Asks the program to end, and kills it after this time.
+    fn end(&mut self, grace: Duration) {
+        drop(self.shell.stdin.take());
+        let deadline = Instant::now() + grace;
+        while matches!(self.shell.try_wait(), Ok(None)) {
+            if Instant::now() > deadline {
+                let left = children(self.shell.id()).unwrap_or_default();
+                let _ = Command::new("kill").arg("-KILL").args(left.iter().map(u32::to_string)).status();
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        drop(self.shell.stdin.take());
-        let _ = self.shell.wait();
+        self.end(GRACE);
         if std::thread::panicking() {
             let text = std::fs::read(&self.log).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
@@ -63,5 +84,30 @@ impl Drop for Process {
             let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
             eprintln!("the end of {}:\n{end}", self.log.display());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_will_not_end_is_killed() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let script = "trap '' TERM; echo deaf; for _ in $(seq 60); do sleep 1; done; echo done";
+        let mut process = Process::start(Command::new("sh").args(["-c", script]), log.path());
+        let has_said = |word| std::fs::read_to_string(log.path()).unwrap().contains(word);
+        wait("the program", || has_said("deaf").then_some(()));
+        let folder = PathBuf::from(format!("/proc/{}", process.pid()));
+        assert!(!process.has_ended());
+        process.end(Duration::from_millis(100));
+        assert!(!folder.exists() && !has_said("done"));
+    }
+
+    #[test]
+    fn the_end_of_a_program_is_seen() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let process = Process::start(&Command::new("false"), log.path());
+        wait("its end", || process.has_ended().then_some(()));
     }
 }

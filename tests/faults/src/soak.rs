@@ -151,12 +151,7 @@ impl Devnet {
 
     /// Ids of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.0.id()));
-        // A child belongs to the thread that started it.
-        let children = threads.into_iter().flatten().flatten();
-        let children = children.filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok());
-        let ids = |list: String| list.split_whitespace().filter_map(|id| id.parse().ok()).collect::<Vec<u32>>();
-        children.flat_map(ids).collect()
+        bizra_bench::processor::children(self.0.id()).unwrap_or_default()
     }
 
     /// Waiting closes its standard input, which stops it.

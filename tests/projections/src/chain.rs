@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::process::Command;
 
+use bizra_bench::processor::{children, cpu_seconds};
 use bizra_edge::{Process, named, wait};
 use bizra_ports::{free_port, hundred_ports};
 use bizra_proto::v1;
@@ -64,10 +65,7 @@ impl Chain {
 
     /// Processor time of all nodes so far.
     pub fn cpu_seconds(&self) -> f64 {
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.devnet.pid())).unwrap().flatten();
-        let nodes: String =
-            threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("children"))).collect();
-        nodes.split_whitespace().map(|node| bizra_bench::processor::cpu_seconds(node.parse().unwrap()).unwrap()).sum()
+        children(self.devnet.pid()).unwrap().into_iter().map(|node| cpu_seconds(node).unwrap()).sum()
     }
 
     /// Where a node's gRPC is; number 4 is the full node.

@@ -83,21 +83,18 @@ impl Postgres {
 
     /// Starts the server again.
     pub fn resume(&mut self) {
+        let mut command = self.command("postgres");
+        command.args(["-p", &self.port.to_string(), "-c"]);
+        command.arg(format!("listen_addresses=127.0.0.1,{}", self.address)).args(["-c", "ssl=on"]);
+        command.arg("-c").arg(format!("unix_socket_directories={}", self.folder.path().display()));
+        // It ends at once while children of the last one are there, and is tried again. One that runs has all the time for its recovery.
+        let log = self.folder.path().join("server.log");
         wait("PostgreSQL", || {
-            let mut command = self.command("postgres");
-            command.args(["-p", &self.port.to_string(), "-c"]);
-            command.arg(format!("listen_addresses=127.0.0.1,{}", self.address)).args(["-c", "ssl=on"]);
-            command.arg("-c").arg(format!("unix_socket_directories={}", self.folder.path().display()));
-            // The last one's children may still be there: then this one ends at once.
-            self.process = Some(Process::start(&command, &self.folder.path().join("server.log")));
-            let started = std::time::Instant::now();
-            while started.elapsed().as_secs() < 2 {
-                if self.is_ready() {
-                    return Some(());
-                }
-                std::thread::sleep(std::time::Duration::from_millis(20));
+            if self.process.as_ref().is_none_or(Process::has_ended) {
+                self.process = None;
+                self.process = Some(Process::start(&command, &log));
             }
-            None
+            self.is_ready().then_some(())
         });
     }
 
