@@ -1,9 +1,9 @@
-//! PostgreSQL drops the oldest transactions, and keeps blocks and balances.
+//! PostgreSQL's partitions: they are made once, and those of the oldest transactions go while blocks and balances stay.
 #![allow(clippy::unwrap_used)]
 
 use bizra_ledger::events::{BlockRecord, WholeBlock};
 use bizra_projection::postgres::{Generation, Postgres as Store, PostgresSink};
-use bizra_projection::sink::{Sink as _, Tip};
+use bizra_projection::sink::{Sink as _, SinkError, Tip};
 use bizra_projections::Postgres;
 use bizra_proto::ceremony::Genesis;
 use bizra_simplex::Block;
@@ -13,12 +13,12 @@ use tokio_postgres::{Client, NoTls};
 const GENESIS: Digest = Digest([7; 32]);
 
 /// An empty block, far above the last one: each is in a partition of its own.
-async fn write_block(sink: &mut PostgresSink, height: u64) {
+async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkError> {
     let block = Block { height: Height(height), ..Block::genesis(GENESIS, 1) };
     let (hash, record) = (Digest([1; 32]), BlockRecord::default());
     let whole = WholeBlock { block, hash, view: 0, record, batches: Vec::new(), finalized_height: height };
     let rows = PostgresSink::rows("chain", std::slice::from_ref(&whole)).unwrap();
-    sink.write(rows, Tip::from(&whole)).await.unwrap();
+    sink.write(rows, Tip::from(&whole)).await
 }
 
 /// Heights that have transactions, how many blocks there are, and the height from which on readers may count on transactions.
@@ -29,9 +29,7 @@ async fn stored(client: &Client) -> (Vec<i64>, i64, i64) {
     (heights.iter().map(|row| row.get(0)).collect(), rest.get(0), rest.get(1))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them() {
-    let server = Postgres::start();
+fn store(server: &Postgres) -> Store {
     let genesis = Genesis {
         version: 1,
         chain_id: "chain".to_owned(),
@@ -41,13 +39,33 @@ async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them
         parameters: bizra_proto::parameters::Parameters::default(),
     };
     let url = format!("{}?sslmode=disable", server.url());
-    let store = Store::new(&url, None, genesis, GENESIS, 4 << 20).unwrap();
-    let mut sink = store.open(Generation::Current).await.unwrap();
+    Store::new(&url, None, genesis, GENESIS, 4 << 20).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_that_begin_a_partition_at_once_one_writes_and_the_other_goes_on_behind_it() {
+    let server = Postgres::start();
+    let store = store(&server);
+    for height in (0..10).map(|number| number * 200_000 + 1) {
+        let mut one = store.open(Generation::Current).await.unwrap();
+        let mut other = store.open(Generation::Current).await.unwrap();
+        let results = tokio::join!(write_block(&mut one, height), write_block(&mut other, height));
+        assert!(
+            matches!(results, (Ok(_), Err(SinkError::Overtaken)) | (Err(SinkError::Overtaken), Ok(_))),
+            "{results:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them() {
+    let server = Postgres::start();
+    let mut sink = store(&server).open(Generation::Current).await.unwrap();
     let (mut client, connection) = tokio_postgres::connect(&server.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
     let heights = [1, 100_001, 200_001];
     for height in heights {
-        write_block(&mut sink, height).await;
+        write_block(&mut sink, height).await.unwrap();
         // Two of them are more than is to be kept.
         let fill = "INSERT INTO bizra_1.transactions SELECT $1, n, decode(md5(n::text), 'hex'), '', 1, 'Transfer', NULL, NULL, 1, 1,
              decode(repeat(md5(n::text), 4), 'hex'), 1, NULL FROM generate_series(1, 20000) n";
@@ -70,6 +88,6 @@ async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them
     assert_eq!(stored(&client).await, (vec![200_001], 3, 200_000));
     // Nothing more: the partition that is written stays, and the chain goes on.
     sink.maintain().await.unwrap();
-    write_block(&mut sink, 200_002).await;
+    write_block(&mut sink, 200_002).await.unwrap();
     assert_eq!(stored(&client).await, (vec![200_001], 4, 200_000));
 }

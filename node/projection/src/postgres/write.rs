@@ -81,8 +81,10 @@ impl PostgresSink {
             }
             let (from, to) = (number * PARTITION_BLOCKS, (number + 1) * PARTITION_BLOCKS);
             for table in ["transactions", "account_transactions"] {
+                // Of two that make a table at once one fails, also with `IF NOT EXISTS`. This lock is in no reader's way.
                 let sql = format!(
-                    "CREATE TABLE IF NOT EXISTS {table}_{number} PARTITION OF {table} FOR VALUES FROM ({from}) TO ({to})"
+                    "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()));
+                     CREATE TABLE IF NOT EXISTS {table}_{number} PARTITION OF {table} FOR VALUES FROM ({from}) TO ({to})"
                 );
                 self.client.batch_execute(&sql).await?;
             }
