@@ -20,9 +20,6 @@ use crate::{
 /// Longest time without a new finalised block, whatever happens to one validator.
 pub const STILL_MAX: Duration = Duration::from_secs(3);
 
-/// A witness that hears nobody for longer was held up itself, as on a busy machine: of that time the blocks' own stamps tell.
-const BLIND_MAX: Duration = Duration::from_secs(1);
-
 /// Longest time that a client may wait for its transfers: one address does not answer, nor does the next, and the third one does. That takes 7 s
 /// on a machine that has nothing else to do, and 13 s beside all other tests.
 const WAIT_MAX: Duration = Duration::from_secs(18);
@@ -109,8 +106,7 @@ impl Stage {
             tally.longest_wait.as_secs_f64(),
             tally.failures,
         );
-        let unseen = if still.blind > BLIND_MAX { still.blind } else { Duration::ZERO };
-        if still.longest > STILL_MAX + unseen || between_blocks > STILL_MAX {
+        if still.witnessed > STILL_MAX || between_blocks > STILL_MAX {
             let limit = STILL_MAX.as_secs();
             return Err(SceneError::Unexpected(format!(
                 "{what}: no block for {:?} by wall clock, {between_blocks:?} by block times; the limit is {limit} s",

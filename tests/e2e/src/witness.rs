@@ -15,6 +15,8 @@ use crate::scene::{Scene, SceneError};
 const INTERVAL: Duration = Duration::from_millis(120);
 /// Time a validator has to answer. One that is silent does not hold up the questions to the others.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// A witness that hears nobody for longer was held up itself, as on a busy machine: of that time the blocks' own stamps tell.
+const BLIND_MAX: Duration = Duration::from_secs(1);
 
 /// What a validator said last.
 #[derive(Clone, Debug)]
@@ -42,12 +44,16 @@ pub struct Stillness {
     pub at_height: u64,
     /// Longest time without an answer from anybody: what the witness itself cannot tell from a chain that stands still.
     pub blind: Duration,
+    /// As `longest`, each pause less the time within it in which the witness was held up.
+    pub witnessed: Duration,
 }
 
 struct Record {
     head: u64,
     head_at: Instant,
     answered_at: Instant,
+    /// Time since `head_at` in which the witness was held up.
+    held_up: Duration,
     stillness: Stillness,
     validators: BTreeMap<String, Sighting>,
     conflicts: u64,
@@ -66,11 +72,15 @@ impl Record {
         };
         let ready = number("bizra_ready") == Some(1);
         self.conflicts = self.conflicts.max(conflicts);
-        self.stillness.blind = self.stillness.blind.max(now - self.answered_at);
+        let silence = now - self.answered_at;
+        self.stillness.blind = self.stillness.blind.max(silence);
+        if silence > BLIND_MAX {
+            self.held_up += silence;
+        }
         self.answered_at = now;
         if height > self.head {
             self.rest(now);
-            (self.head, self.head_at) = (height, now);
+            (self.head, self.head_at, self.held_up) = (height, now, Duration::ZERO);
         }
         let fresh = Sighting { process, height, voted, ready, voted_at: now, vote_gap: Duration::ZERO };
         let before = self.validators.entry(validator.to_owned()).or_insert_with(|| fresh.clone());
@@ -82,6 +92,7 @@ impl Record {
     /// Counts the time since the height advanced last.
     fn rest(&mut self, now: Instant) {
         let still = now - self.head_at;
+        self.stillness.witnessed = self.stillness.witnessed.max(still.saturating_sub(self.held_up));
         if still > self.stillness.longest {
             (self.stillness.longest, self.stillness.at_height) = (still, self.head);
         }
@@ -110,6 +121,7 @@ impl Witness {
             head: 0,
             head_at: now,
             answered_at: now,
+            held_up: Duration::ZERO,
             stillness: Stillness::default(),
             validators: BTreeMap::new(),
             conflicts: 0,
@@ -273,6 +285,7 @@ mod tests {
             head: 0,
             head_at: start,
             answered_at: start,
+            held_up: Duration::ZERO,
             stillness: Stillness::default(),
             validators: BTreeMap::new(),
             conflicts: 0,
@@ -285,6 +298,7 @@ mod tests {
         assert_eq!(record.stillness.longest, Duration::from_millis(1_600));
         assert_eq!(record.stillness.at_height, 6);
         assert_eq!(record.stillness.blind, Duration::from_millis(1_100));
+        assert_eq!(record.stillness.witnessed, Duration::from_millis(800), "that silence excuses no other pause");
         assert_eq!(record.validators["a"].vote_gap, Duration::from_millis(2_400));
         assert_eq!(record.validators["b"].vote_gap, Duration::from_millis(700));
         assert_eq!(record.conflicts, 0);
