@@ -297,7 +297,7 @@ fn is_told_to_be_fenced(node: &BizraNode) -> bool {
     node.spec.signing == Signing::Fenced || told.is_some_and(|told| told.status == "True" && told.reason == "Jailed")
 }
 
-/// True of a node whose key has no power by the chain: only such a one is repaired without a permit.
+/// True of a node whose key had no power when that was last known.
 pub fn is_full_node(node: &BizraNode) -> bool {
     node.status.as_ref().and_then(|status| status.power.as_deref()) == Some("0")
 }

@@ -368,12 +368,13 @@ impl Probes {
         for (network_uid, chain) in self.chains.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             sets.extend(chain.validators().map(|validators| (network_uid.clone(), validators)));
         }
-        if sets.len() == reviewed.len()
-            && sets.values().zip(reviewed.values()).all(|(now, then)| Arc::ptr_eq(now, then))
-        {
+        let has_changed = |uid: &String| sets.get(uid).map(Arc::as_ptr) != reviewed.get(uid).map(Arc::as_ptr);
+        if !sets.keys().chain(reviewed.keys()).any(has_changed) {
             return;
         }
-        for entry in entries.values_mut().filter(|entry| entry.pace == Pace::Rare) {
+        for entry in
+            entries.values_mut().filter(|entry| entry.pace == Pace::Rare && has_changed(&entry.target.network_uid))
+        {
             entry.set_pace(Pace::Rare, sets.get(&entry.target.network_uid).map(Arc::as_ref));
         }
         *reviewed = sets;

@@ -25,7 +25,7 @@ use crate::{
     domain::{
         conditions::{Reason, is_true},
         hosts,
-        quorum::{self, container_runs},
+        quorum::container_runs,
     },
     probe::Word,
     resources::{labels, pod},
@@ -265,7 +265,7 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
 
 /// True of a node without a vote, and of one whose lost key its owner can replace on the chain.
 pub fn may_have_new_keys(node: &BizraNode, observed: &Observed) -> bool {
-    quorum::is_full_node(node) || observed.keeper.is_some()
+    observed.is_full_node(node) || observed.keeper.is_some()
 }
 
 /// What a node that does not run said last, if it was that its keys are gone or refuse. It may have said so before it began, too.

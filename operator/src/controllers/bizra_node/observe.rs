@@ -72,6 +72,11 @@ pub async fn node(context: &Context, source: Source, node: &BizraNode) -> Result
 }
 
 impl Observed {
+    /// True of a node that has no power by its status, nor by what it has said since: only such a one is repaired without a permit.
+    pub fn is_full_node(&self, node: &BizraNode) -> bool {
+        quorum::is_full_node(node) && !quorum::has_power_now(node, self.word.status())
+    }
+
     /// True of a node that neither the Network nor a Validator means to validate.
     pub fn follows(&self, node: &BizraNode) -> bool {
         let name = node.name_any();

@@ -528,7 +528,7 @@ impl Planner<'_> {
         if self.observed.network.is_none() {
             return Leave::Missing;
         }
-        if quorum::is_full_node(self.node) {
+        if self.observed.is_full_node(self.node) {
             return Leave::NotNeeded;
         }
         let permit = self.permit_to_repair(repair).filter(|permit| self.observed.now < permit.expires_at.0);
@@ -538,7 +538,7 @@ impl Planner<'_> {
     /// What a new pod is to repair: what was decided when the one before was still there, with the same leave.
     fn order_for_new_pod(&self) -> Option<pod::RepairOrder<'_>> {
         let repair = self.node.status.as_ref()?.repair.as_ref().filter(|_| self.observed.pod.is_none())?;
-        if !quorum::is_full_node(self.node) {
+        if !self.observed.is_full_node(self.node) {
             self.permit_to_repair(repair)?;
         }
         let database = match (repair.action, repair.cause) {

@@ -547,6 +547,26 @@ fn a_validator_whose_claim_was_deleted_gets_another_volume_only_with_a_keeper_an
 }
 
 #[test]
+fn a_node_that_has_come_to_vote_since_its_status_was_written_is_not_repaired_as_a_full_node() {
+    let mut observed = settled();
+    observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
+    observed.claim = observed.claim.map(deleting);
+    observed.keeper = Some("demo-v0".to_owned());
+    network_says(&mut observed, true, false);
+    let mut planned = |power| {
+        let said = bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
+        observed.word = Word::Status(Box::new(said));
+        let mut node = node(0);
+        node.status = Some(BizraNodeStatus { power: Some("0".to_owned()), ..BizraNodeStatus::default() });
+        plan_and_keep(&mut node, &observed);
+        plan_and_keep(&mut node, &observed)
+    };
+    assert_eq!(targets(&planned(0)), ["delete Pod default/demo-v0"]);
+    let voting = planned(1);
+    assert_eq!((targets(&voting), leave_of(&voting)), (Vec::new(), Some(&Leave::Missing)));
+}
+
+#[test]
 fn a_lost_claim_of_a_validator_is_deleted_only_when_its_pod_is_gone_and_a_quorum_does_without() {
     let mut observed = settled();
     observed.keeper = Some("demo-v0".to_owned());

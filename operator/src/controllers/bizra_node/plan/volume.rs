@@ -83,11 +83,11 @@ impl Planner<'_> {
     fn replace_volume(&mut self, existing: &PersistentVolumeClaim) {
         let name = names::claim(&self.name);
         let is_going = existing.metadata.deletion_timestamp.is_some();
-        if let Some(keeper) = self.observed.keeper.as_ref().filter(|_| !quorum::is_full_node(self.node)) {
+        if let Some(keeper) = self.observed.keeper.as_ref().filter(|_| !self.observed.is_full_node(self.node)) {
             self.replace_validators_volume(existing, keeper);
             return;
         }
-        if !quorum::is_full_node(self.node) {
+        if !self.observed.is_full_node(self.node) {
             if is_going {
                 self.wait(
                     "VolumeTerminating",
