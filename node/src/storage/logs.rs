@@ -4,7 +4,10 @@
 //! fatal in a log that is not recycled: in its first record it makes the reader take everything for the rest of an older
 //! log and forget it without a word; in a later one the reader comes back to the same record for ever, and the node would
 //! neither start nor say why. One flipped bit does it. No log here is recycled ([`super::RECOVERY`] excludes it), so such a
-//! type is damage. Everything else is for RocksDB to judge.
+//! type is damage.
+//!
+//! Nor does RocksDB miss its write-ahead logs if somebody has tidied `*.log` away: each family would go back to its own last flush.
+//! Everything else is for RocksDB to judge.
 //!
 //! A log is blocks of 32 KiB; in each, records of CRC (4), length (2, little-endian), type (1) and payload.
 
@@ -21,7 +24,7 @@ const HEADER_BYTES: u64 = 7;
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// Refuses a folder with such a record. Reads headers only.
+/// Refuses a folder with such a record, and a database without a write-ahead log. Reads headers only.
 pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
     let failed = |error: io::Error| StorageError::Failed(format!("{}: {error}", directory.display()));
     let entries = match std::fs::read_dir(directory) {
@@ -29,17 +32,30 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(failed)?,
     };
+    let (mut was_open, mut has_log) = (false, false);
     for entry in entries {
         let path = entry.map_err(failed)?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let number = name.strip_prefix("MANIFEST-").or_else(|| name.strip_suffix(".log"));
-        if number.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
+        let is_log = is_number(name.strip_suffix(".log"));
+        has_log |= is_log;
+        // RocksDB writes its options down after it has made a log.
+        was_open |= is_number(name.strip_prefix("OPTIONS-"));
+        if (is_log || is_number(name.strip_prefix("MANIFEST-")))
             && let Some(offset) = recycled_record(&path).map_err(failed)?
         {
             return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an impossible type")));
         }
     }
+    if was_open && !has_log {
+        let what =
+            format!("the write-ahead log (*.log) in {} is gone, and the last blocks with it", directory.display());
+        return Err(StorageError::Corrupt(what));
+    }
     Ok(())
+}
+
+fn is_number(text: Option<&str>) -> bool {
+    text.is_some_and(|text| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// Where the first record of a recycled log is.
@@ -111,6 +127,16 @@ mod tests {
             }
             std::fs::write(&path, sound).unwrap();
             Database::open(folder.path()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_database_whose_log_was_deleted_is_refused_instead_of_opened_without_its_last_writes() {
+        let folder = database();
+        std::fs::remove_file(log(folder.path(), |name| name.rsplit('.').next() == Some("log"))).unwrap();
+        for result in [Database::open_read_only(folder.path()), Database::open(folder.path())] {
+            let error = result.err().unwrap();
+            assert!(matches!(&error, StorageError::Corrupt(what) if what.contains("write-ahead log")), "{error}");
         }
     }
 
