@@ -179,6 +179,11 @@ bench: build-dist ## Measure four local validators, signed and opaque, at 10,000
 	@tests/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
 	@$(BIN)/bizra-bench --node $(DIST)/bizra-node
 
+.PHONY: bench-against
+bench-against: build-dist ## Measure what a change gains: this node and the binary OTHER side by side, at RATE=5000 each (five minutes)
+	@tests/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
+	@$(BIN)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) --duration 10 --runs 6 against $(OTHER)
+
 .PHONY: faults-node
 faults-node: build ## Kill real validators KILLS=300 times, cut their power CUTS=100 times a file system, flip FLIPS=240 bytes, under RATE=400 transfers a second (root; half an hour); JSON in target/faults/
 	@tests/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
@@ -231,7 +236,7 @@ bench-projections: build-dist ## Measure how fast a chain of TRANSACTIONS=200000
 		$(BIN)/bizra-bench-projections $(if $(TRANSACTIONS),--transactions $(TRANSACTIONS)) $(if $(RATE),--rate $(RATE))
 
 .PHONY: bench-traces
-bench-traces: build-dist ## Measure throughput with and without traces to a real Jaeger, STARTS=10 times ten pairs of runs at RATE=40000
+bench-traces: build-dist ## Measure throughput with and without traces to a real Jaeger, STARTS=10 times five pairs of runs at RATE=40000
 	@tests/step.sh build-jaeger tests/monitoring/go.sh jaeger
 	@tests/step.sh build-bench-traces cargo build --release --locked --workspace --bin bizra-bench-traces
 	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(BIN)/bizra-bench-traces

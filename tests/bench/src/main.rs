@@ -5,6 +5,7 @@
 //! load` submits and times; CPU, memory, syncs and disk are the validators' own, from `/metrics` and `/proc`. The load generator
 //! shares the machine with the validators; its CPU is not counted as theirs.
 
+mod against;
 mod devnet;
 mod load;
 mod peer;
@@ -20,7 +21,7 @@ use serde_json::{Value, json};
 use bizra_bench::signatures::{self, CheckCost};
 use devnet::Devnet;
 use load::Run;
-use report::{print_header, print_run, print_verdicts, spread};
+use report::{print_cost_near_saturation, print_header, print_run, print_verdicts, spread};
 
 /// Each step on the way to saturation offers so many times what the last one did, in percent.
 const STEP_PERCENT: u32 = 120;
@@ -99,6 +100,12 @@ struct Arguments {
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
     Peer(peer::PeerArguments),
+    /// Measure side by side with another build of the node.
+    Against {
+        /// Its `bizra-node` binary.
+        #[arg(value_name = "FILE")]
+        other: PathBuf,
+    },
 }
 
 fn main() -> ExitCode {
@@ -115,7 +122,11 @@ fn main() -> ExitCode {
     }
     let modes = arguments.mode.map_or(vec![Mode::Signed, Mode::Opaque], |mode| vec![mode]);
     for mode in modes {
-        if let Err(error) = bench(&arguments, mode) {
+        let result = match &arguments.action {
+            Some(Action::Against { other }) => against::compare(&arguments, mode, other),
+            _ => bench(&arguments, mode),
+        };
+        if let Err(error) = result {
             eprintln!("bench: {error}");
             return ExitCode::FAILURE;
         }
@@ -155,7 +166,11 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     print_verdicts(&runs, check);
     let all = || steps.iter().chain(&runs);
     let most = all().map(|run| run.number("/finalisedPerSecond")).fold(0.0, f64::max);
-    let held = all().filter(|run| run.kept_up()).map(|run| run.rate).max();
+    let fullest = all().filter(|run| run.kept_up()).max_by_key(|run| run.rate);
+    if let Some((run, check)) = fullest.zip(check) {
+        print_cost_near_saturation(run, check);
+    }
+    let held = fullest.map(|run| run.rate);
     match held {
         Some(held) => println!("  saturation: kept up at {held} a second, finalised {most:.0} a second at most"),
         None => println!("  saturation: below {} a second; finalised {most:.0} a second at most", arguments.rate),

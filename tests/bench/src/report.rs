@@ -7,8 +7,12 @@ use bizra_bench::signatures::CheckCost;
 const P95_MAX: f64 = 200.0;
 /// 99 of 100 transactions are final within this time, milliseconds.
 const P99_MAX: f64 = 500.0;
-/// A signed transaction costs a validator at most so many times its signature check.
+/// A signed transaction costs a validator at most so many batch checks of `ed25519-zebra`: a unit that no change of ours moves.
 const CHECKS_MAX: f64 = 2.0;
+/// The same at the highest rate that is kept up with.
+const CHECKS_NEAR_SATURATION_MAX: f64 = 1.5;
+/// A validator writes so many bytes for a transaction at most.
+const BYTES_MAX: f64 = 600.0;
 
 /// Names of threads on the line that says where the time goes.
 const THREADS_SHOWN: usize = 8;
@@ -45,8 +49,7 @@ pub(crate) fn spread(runs: &[Run], figure: impl Fn(&Run) -> f64) -> (f64, f64) {
 /// Holds the worst of the runs against the aims. `check` is none where signatures are not checked.
 pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     let line = |met: bool, what: &str, (least, most): (f64, f64), unit: &str, aim: &str| {
-        let word = if met { "met   " } else { "missed" };
-        println!("  {word} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", runs.len());
+        println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", word(met), runs.len());
     };
     let share = spread(runs, |run| run.applied_share() * 100.0);
     line(share.0 >= APPLIED_SHARE_MIN * 100.0, "finalised", share, " %", "at least 99.9 %");
@@ -58,8 +61,8 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     println!("         finalised a second: {least:.0} to {most:.0}");
     let (least, most) = spread(runs, |run| run.syncs_per_transaction().unwrap_or_default());
     println!("         syncs a transaction: {least:.4} to {most:.4}");
-    let (least, most) = spread(runs, Run::bytes_per_transaction);
-    println!("         bytes written a transaction: {least:.0} to {most:.0}");
+    let bytes = spread(runs, Run::bytes_per_transaction);
+    line(bytes.1 <= BYTES_MAX, "written a transaction", bytes, " B", "at most 600 B");
     let (least, most) = spread(runs, |run| run.usage.resident_bytes_max / f64::from(1 << 20));
     println!("         memory of the largest validator: {least:.0} to {most:.0} MiB");
     if let Some(run) = runs.last() {
@@ -72,9 +75,23 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     let (least, most) = spread(runs, |run| run.load_cpu_per_transaction().unwrap_or_default());
     println!("         the load, on the same processors: {least:.1} to {most:.1} us of CPU a transaction");
     if let Some(CheckCost { node, zebra }) = check {
-        let checks = spread(runs, |run| run.cpu_per_transaction() / node);
-        line(checks.1 <= CHECKS_MAX, "CPU a transaction, in bare checks", checks, "", "at most 2");
-        let (least, most) = spread(runs, |run| run.cpu_per_transaction() / zebra);
-        println!("         in batch checks of ed25519-zebra: {least:.1} to {most:.1}");
+        let checks = spread(runs, |run| run.cpu_per_transaction() / zebra);
+        line(checks.1 <= CHECKS_MAX, "CPU a transaction, in checks of ed25519-zebra", checks, "", "at most 2");
+        let (least, most) = spread(runs, |run| run.cpu_per_transaction() / node);
+        println!("         in the node's own checks: {least:.1} to {most:.1}");
     }
+}
+
+/// Holds the run with the highest rate that was kept up with against its aim.
+pub(crate) fn print_cost_near_saturation(run: &Run, check: CheckCost) {
+    let [checks, own] = [check.zebra, check.node].map(|unit| run.cpu_per_transaction() / unit);
+    println!(
+        "  {} the same at {} a second: {checks:.2}, aim at most {CHECKS_NEAR_SATURATION_MAX}; in the node's own checks {own:.2}",
+        word(checks <= CHECKS_NEAR_SATURATION_MAX),
+        run.rate
+    );
+}
+
+fn word(met: bool) -> &'static str {
+    if met { "met   " } else { "missed" }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::process::Command;
 
-use bizra_bench::processor::{children, cpu_seconds};
+use bizra_bench::processor::children;
 use bizra_edge::{Process, named, wait};
 use bizra_ports::{free_port, hundred_ports};
 use bizra_proto::v1;
@@ -63,9 +63,9 @@ impl Chain {
         chain
     }
 
-    /// Processor time of all nodes so far.
-    pub fn cpu_seconds(&self) -> f64 {
-        children(self.devnet.pid()).unwrap().into_iter().map(|node| cpu_seconds(node).unwrap()).sum()
+    /// The processes of its nodes.
+    pub fn processes(&self) -> Vec<u32> {
+        children(self.devnet.pid()).unwrap()
     }
 
     /// Where a node's gRPC is; number 4 is the full node.

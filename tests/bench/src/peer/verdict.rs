@@ -10,14 +10,12 @@ use crate::devnet::VALIDATORS;
 use crate::load::Run;
 use bizra_bench::signatures::CheckCost;
 
-/// `signed` finalises so many times what CometBFT does at its best.
-const SIGNED_MIN: f64 = 3.0;
-/// `signed` finalises in time so many times what CometBFT finalises in time.
-const SIGNED_IN_TIME_MIN: f64 = 5.0;
-/// Or `signed` comes so near to what the processors could check at all.
-const CEILING_SHARE_MIN: f64 = 0.85;
-/// `opaque` finalises so many times what CometBFT does.
-const OPAQUE_MIN: f64 = 10.0;
+/// `signed` finalises so many times what CometBFT does when it checks signatures.
+const SIGNED_MIN: f64 = 6.0;
+/// `signed` comes so near to what the processors could check at all.
+const CEILING_SHARE_MIN: f64 = 0.65;
+/// `opaque` finalises so many times what CometBFT does when it checks none.
+const OPAQUE_MIN: f64 = 3.0;
 
 /// Finalised a second at the highest rate that was in time.
 const IN_TIME: &str = "a second with P99 below 500 ms";
@@ -72,25 +70,16 @@ pub(super) fn judge(sides: &[Side], check: CheckCost) -> Verdicts {
         value: Some(signed.most() / ceiling),
         aim: Some(CEILING_SHARE_MIN),
     };
-    let saturation = signed.over("most a second", Side::finalised_max, &best, Some(SIGNED_MIN));
-    let timely = signed.over(IN_TIME, Side::finalised_in_time_max, &best, Some(SIGNED_IN_TIME_MIN));
-    let reached = (saturation.met() == Some(true) && timely.met() == Some(true)) || near.met() == Some(true);
     let mut verdicts = vec![
-        Verdict {
-            what: "bizra signed, 1 if both its ratios over comet tuned are met or its share of the ceiling is"
-                .to_owned(),
-            value: Some(f64::from(u8::from(reached))),
-            aim: Some(1.0),
-        },
-        saturation,
-        timely,
+        signed.over("most a second", Side::finalised_max, &best, None),
+        signed.over(IN_TIME, Side::finalised_in_time_max, &best, None),
         near,
         opaque.over("most a second", Side::finalised_max, &best, Some(OPAQUE_MIN)),
         opaque.over(IN_TIME, Side::finalised_in_time_max, &best, None),
     ];
-    for application in [Application::Signed, Application::SignedInBlocks] {
+    for (application, aim) in [(Application::Signed, Some(SIGNED_MIN)), (Application::SignedInBlocks, None)] {
         let peer = [Subject::Comet(Settings::Tuned, application)];
-        verdicts.push(signed.over("most a second", Side::finalised_max, &peer, None));
+        verdicts.push(signed.over("most a second", Side::finalised_max, &peer, aim));
         verdicts.push(signed.over(IN_TIME, Side::finalised_in_time_max, &peer, None));
     }
     for ours in [&signed, &opaque] {

@@ -1,74 +1,119 @@
-//! What traces cost: two chains, of which one sends spans to a real Jaeger on the same processors, get more than they can take, in turn.
+//! What traces cost: two chains, of which one sends spans to a real Jaeger on the same processors, get more than they can take at once.
 //!
-//! The load records its trace, so that every block has spans, not one in a hundred. Runs differ by more than traces cost; hence many short ones,
-//! in pairs, and the error of their mean. Throughput ends where the processors do, and their time is measured more exactly: of both chains at once,
-//! so that they meet the same noise.
+//! The load records its trace, so that every block has spans, not one in a hundred. From one second to the next a machine's speed changes by more
+//! than traces cost. So the chains take turns many times a second, each with all processors while the other one is stopped.
 #![allow(clippy::unwrap_used, reason = "a bench that cannot go on stops and says where")]
 
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, ChildStderr, Stdio};
+use std::time::{Duration, Instant};
+
+use bizra_bench::pairs::difference;
 use bizra_monitoring_tests::Jaeger;
 use bizra_projections::Chain;
-use serde_json::Value;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Offered for a second; it has to be more than the machine finalises.
 const RATE: u32 = 40_000;
 /// Pairs of runs on the same chains. Those of a process are alike by chance, too.
-const PAIRS_A_START: usize = 10;
-/// The same of runs at once.
-const COSTS_A_START: usize = 2;
+const PAIRS_A_START: usize = 5;
+/// Far less than the timers of a view.
+const TURN: Duration = Duration::from_millis(25);
+
+/// A chain with its load.
+struct Run {
+    load: Child,
+    complaints: BufReader<ChildStderr>,
+    nodes: Vec<u32>,
+    /// Of all its turns.
+    time: Duration,
+}
+
+impl Run {
+    /// Stops the load when it has signed everything.
+    fn prepare(chain: &Chain, rate: u32, trace: &str) -> Self {
+        let mut load = chain.load_command(rate, 2_000, 1);
+        load.args(["--drain", "120"]).env("TRACEPARENT", format!("00-{trace}-b7ad6b7169203331-01"));
+        let mut load = load.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut complaints = BufReader::new(load.stderr.take().unwrap());
+        let begins = (&mut complaints).lines().any(|line| line.unwrap().starts_with("submitting"));
+        // Until it has started its clock.
+        std::thread::sleep(Duration::from_millis(10));
+        send(load.id(), Signal::STOP);
+        let run = Self { load, complaints, nodes: chain.processes(), time: Duration::ZERO };
+        assert!(begins, "the load does not begin");
+        run
+    }
+
+    fn signal(&self, signal: Signal) {
+        for process in self.nodes.iter().chain(&[self.load.id()]) {
+            send(*process, signal);
+        }
+    }
+
+    /// Lets it work for a turn; false if all is final.
+    fn take_turn(&mut self) -> bool {
+        if let Some(status) = self.load.try_wait().unwrap() {
+            assert!(status.success(), "{}", std::io::read_to_string(&mut self.complaints).unwrap());
+            return false;
+        }
+        let begun = Instant::now();
+        self.signal(Signal::CONT);
+        std::thread::sleep(TURN);
+        self.signal(Signal::STOP);
+        self.time += begun.elapsed();
+        true
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.load.kill();
+        let _ = self.load.wait();
+        for node in &self.nodes {
+            send(*node, Signal::CONT);
+        }
+    }
+}
+
+/// Who has ended needs none.
+fn send(process: u32, signal: Signal) {
+    let _ = kill_process(Pid::from_raw(process.cast_signed()).unwrap(), signal);
+}
 
 /// The number in a variable of the environment.
 fn setting(name: &str, default: u32) -> u32 {
     std::env::var(name).map_or(default, |number| number.parse().unwrap())
 }
 
-/// Transactions a second of one run under this trace.
-fn throughput(chain: &Chain, trace: &str) -> f64 {
-    let mut load = chain.load_command(setting("RATE", RATE), 2_000, 1);
-    load.args(["--output", "json"]).env("TRACEPARENT", format!("00-{trace}-b7ad6b7169203331-01"));
-    let output = load.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice::<Value>(&output.stdout).unwrap()["finalisedPerSecond"].as_f64().unwrap()
-}
-
-/// Processor time of each chain's nodes for the same load at the same time.
-fn cost(chains: &[Chain; 2], trace: &str) -> [f64; 2] {
-    let run = |chain: &Chain| {
-        let before = chain.cpu_seconds();
-        throughput(chain, trace);
-        chain.cpu_seconds() - before
-    };
-    std::thread::scope(|scope| chains.each_ref().map(|chain| scope.spawn(|| run(chain))).map(|run| run.join().unwrap()))
-}
-
-/// By how much the second of a pair is larger.
-fn difference(pairs: &[[f64; 2]]) -> String {
-    let percents = pairs.iter().map(|[without, with]| (with / without).ln() * 100.0);
-    let count = pairs.len() as f64;
-    let mean = percents.clone().sum::<f64>() / count;
-    let variance = percents.map(|percent| (percent - mean).powi(2)).sum::<f64>() / (count - 1.0);
-    format!("{mean:+.1} % ± {:.1} (two standard errors, {count} pairs)", 2.0 * (variance / count).sqrt())
+/// Transactions a second of each chain under this trace.
+fn throughputs(chains: &[Chain; 2], trace: &str) -> [f64; 2] {
+    let rate = setting("RATE", RATE);
+    let mut runs = std::thread::scope(|scope| {
+        let runs = chains.each_ref().map(|chain| scope.spawn(move || Run::prepare(chain, rate, trace)));
+        runs.map(|run| run.join().unwrap())
+    });
+    // Until all of both loads is due.
+    std::thread::sleep(Duration::from_millis(1_200));
+    for run in &runs {
+        run.signal(Signal::STOP);
+    }
+    while runs.each_mut().map(Run::take_turn).contains(&true) {}
+    runs.map(|run| f64::from(rate) / run.time.as_secs_f64())
 }
 
 fn main() {
     let jaeger = Jaeger::start();
-    let (mut throughputs, mut costs) = (Vec::new(), Vec::new());
+    let mut pairs = Vec::new();
     for _ in 0..setting("STARTS", 10) {
         let chains = [Chain::start_traced(None), Chain::start_traced(Some(&jaeger.collector()))];
-        // First, so that no throughput is that of a cold process.
-        for _ in 0..COSTS_A_START {
-            costs.push(cost(&chains, &format!("2{:031x}", costs.len())));
-        }
-        for pair in 0..PAIRS_A_START {
-            let trace = format!("1{:031x}", throughputs.len());
-            let mut rates = [0.0; 2];
-            for which in [pair % 2, 1 - pair % 2] {
-                rates[which] = throughput(&chains[which], &trace);
-            }
-            assert!(!jaeger.spans(&trace).is_empty(), "Jaeger has nothing of trace {trace}");
-            println!("{:.0} a second without traces, {:.0} with", rates[0], rates[1]);
-            throughputs.push(rates);
+        for _ in 0..PAIRS_A_START {
+            let trace = format!("1{:031x}", pairs.len());
+            let [without, with] = throughputs(&chains, &trace);
+            bizra_edge::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
+            println!("{without:.0} a second without traces, {with:.0} with");
+            pairs.push([without, with]);
         }
     }
-    println!("processor time of nodes with traces: {}", difference(&costs));
-    println!("throughput with traces: {}; aim: within 2 %", difference(&throughputs));
+    println!("throughput with traces: {}; aim: within 2 %", difference(&pairs));
 }
