@@ -175,10 +175,13 @@ fn order(
         let mut writes = database.writes();
         let outcome = ledger.execute(&block, std::slice::from_ref(&batch), &mut writes).unwrap();
         event_store::append(&mut writes, &outcome).unwrap();
-        writes.commit_unsynced().unwrap();
         parent = outcome.hash;
         blocks.batches.lock().unwrap().insert(digest, batch);
-        blocks.blocks.lock().unwrap().push(view(&block));
+        // As in a node, whoever finds a receipt finds its block.
+        let mut finalized = blocks.blocks.lock().unwrap();
+        writes.commit_unsynced().unwrap();
+        finalized.push(view(&block));
+        drop(finalized);
         executed(&outcome);
     }
 }
