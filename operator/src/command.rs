@@ -129,8 +129,12 @@ impl CommandLine {
         };
         match result {
             Ok(()) => ExitCode::SUCCESS,
+            // Only `run` has a log. Its collector refuses a line that is no JSON, and this one matters most.
+            Err(error) if tracing::enabled!(tracing::Level::ERROR) => {
+                tracing::error!("stopped: {error}");
+                ExitCode::FAILURE
+            }
             Err(error) => {
-                // Before logging is set up, and for people at a terminal.
                 eprintln!("error: {error}");
                 ExitCode::FAILURE
             }

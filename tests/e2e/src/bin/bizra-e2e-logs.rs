@@ -97,6 +97,13 @@ async fn main() -> ExitCode {
                     errors.first().map_or(answer.body.clone(), ToString::to_string)
                 );
             }
+            for (line, _) in lines.iter().zip(&items).filter(|(_, item)| !item["index"]["error"].is_null()) {
+                eprintln!("  {line}");
+            }
+            // Why a program stopped is gone with its pod.
+            for line in lines.iter().filter(|line| line.contains(r#""message":"stopped: "#)) {
+                eprintln!("{}: {line}", path.display());
+            }
             taken += lines.len() - count;
             refused += count;
         }
