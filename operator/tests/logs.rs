@@ -10,18 +10,7 @@ fn why_it_stops_is_a_line_of_its_log() {
     let mut operator = Command::new(env!("CARGO_BIN_EXE_bizra-operator"));
     // No cluster is known.
     operator.env_clear().env("KUBECONFIG", "/dev/null");
-    let output = operator
-        .args([
-            "run",
-            "--operator-namespace",
-            "bizra",
-            "--identity",
-            "one",
-            "--default-node-image",
-            "localhost/bizra:dev",
-        ])
-        .output()
-        .unwrap();
+    let output = operator.arg("run").output().unwrap();
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8(output.stderr).unwrap();
     let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
