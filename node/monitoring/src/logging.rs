@@ -1,5 +1,6 @@
 //! Logs to standard error, as text or JSON lines.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::IsTerminal as _;
 
 use tracing_subscriber::EnvFilter;
@@ -47,7 +48,64 @@ pub fn start(format: LogFormat) {
             registry.with(lines.with_writer(std::io::stderr)).try_init()
         }
     };
-    if let (Ok(()), Some(error)) = (started, refused) {
+    if started.is_err() {
+        return;
+    }
+    if format == LogFormat::Json {
+        log_panics();
+    }
+    if let Some(error) = refused {
         tracing::warn!(variable = FILTER_VARIABLE, value = wanted, %error, "the log filter is not valid; using `info`");
+    }
+}
+
+/// Rust tells of a panic in several lines of text, which a store of logs refuses: just those that say why a program ended.
+fn log_panics() {
+    let as_text = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        // No filter hides one.
+        if !tracing::enabled!(tracing::Level::ERROR) {
+            return as_text(panic);
+        }
+        let backtrace = Backtrace::capture();
+        tracing::error!(
+            thread = std::thread::current().name(),
+            location = panic.location().map(tracing::field::display),
+            backtrace = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string()),
+            "panicked, which is a bug: {}",
+            panic.payload_as_str().unwrap_or("it gives no reason")
+        );
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::panic)]
+
+    use std::process::Command;
+
+    use serde_json::Value;
+
+    use super::*;
+
+    /// What a process of this test's program writes when it panics under a filter.
+    fn last_words(filter: &str) -> String {
+        let mut program = Command::new(std::env::current_exe().unwrap());
+        program.args(["a_panic_is_one_line_of_json", "--nocapture"]);
+        let output = program.envs([("PANIC", ""), (FILTER_VARIABLE, filter), ("RUST_BACKTRACE", "1")]).output();
+        String::from_utf8(output.unwrap().stderr).unwrap()
+    }
+
+    #[test]
+    fn a_panic_is_one_line_of_json() {
+        if std::env::var_os("PANIC").is_some() {
+            start(LogFormat::Json);
+            panic!("two\nlines");
+        }
+        let said = last_words("info");
+        let line: Value = serde_json::from_str(&said).unwrap_or_else(|error| panic!("{error}: {said}"));
+        assert_eq!(line["message"], "panicked, which is a bug: two\nlines");
+        assert!(line["location"].as_str().unwrap().contains("logging.rs") && line["backtrace"].is_string(), "{said}");
+        assert!(last_words("off").contains("two\nlines"));
     }
 }
