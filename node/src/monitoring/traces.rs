@@ -1,10 +1,10 @@
-//! Spans of transactions and blocks, sent to a collector by OTLP. They are made after the fact, from times that the node has anyway, and sent by a
-//! task of their own: nothing waits for them. What does not fit, or is not taken, is dropped and counted.
+//! Spans of transactions and blocks, sent to a collector by OTLP. They are made after the fact, from times that the node has anyway, and sent by
+//! tasks of their own: nothing waits for them. What does not fit, or is not taken, is dropped and counted.
 //!
 //! A block's trace has the first half of its digest as id, so that the spans of all nodes meet in one trace although no header travels with it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bizra_ledger::{BlockOutcome, Failure, Receipt};
@@ -23,6 +23,8 @@ use super::{MonitoringError, Registry};
 use crate::light::endpoint;
 use crate::transaction::TraceId;
 
+/// Blocks that wait for their spans at most.
+const BLOCKS_MAX: usize = 256;
 /// Spans that wait for the collector at most.
 const WAITING_MAX: usize = 8_192;
 /// Spans sent together at most.
@@ -54,7 +56,10 @@ pub struct TraceParent {
 
 /// Where spans go, if anywhere. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Traces(Option<Arc<Tracer>>);
+pub struct Traces(Option<(Arc<Tracer>, mpsc::Sender<Executed>)>);
+
+/// A block, and when it was executed here.
+type Executed = (Arc<BlockOutcome>, SystemTime);
 
 struct Tracer {
     /// Makes the ids of this node's spans its own.
@@ -87,6 +92,13 @@ impl Expectations {
             self.traces.retain(|_, known| !is_older(known.since, EXPECTED_TIME));
         }
         self.traces.len() < EXPECTED_MAX
+    }
+
+    /// Awaits so many more transactions of a trace. Receipts name the trace alone, so all go under the span of its latest request.
+    fn add(&mut self, parent: &TraceParent, transactions: usize, now: SystemTime) {
+        let earlier = self.traces.get(&parent.trace).map_or(0, |known| known.left);
+        let left = transactions.saturating_add(earlier).clamp(1, TRANSACTIONS_MAX);
+        self.traces.insert(parent.trace, Expected { parent: parent.span, since: now, left });
     }
 
     /// The trace that a transaction belongs to, if it is to have a span.
@@ -124,35 +136,52 @@ impl Traces {
         let (spans, waiting) = mpsc::channel(WAITING_MAX);
         tokio::spawn(send(waiting, TraceServiceClient::new(channel), resource, dropped.clone()));
         let salt = std::array::from_fn(|index| public_key[index]);
-        Ok(Self(Some(Arc::new(Tracer { salt, expected: Mutex::default(), spans, dropped }))))
+        let tracer = Arc::new(Tracer { salt, expected: Mutex::default(), spans, dropped });
+        let (blocks, mut executed) = mpsc::channel::<Executed>(BLOCKS_MAX);
+        let maker = Arc::clone(&tracer);
+        tokio::spawn(async move {
+            while let Some((outcome, end)) = executed.recv().await {
+                maker.make_spans(&outcome, end);
+            }
+        });
+        Ok(Self(Some((tracer, blocks))))
     }
 
     /// Takes note of a trace under which so many transactions are submitted.
     pub fn expect(&self, parent: &TraceParent, transactions: usize) {
-        let Some(tracer) = self.0.as_ref().filter(|_| parent.is_sampled) else { return };
+        let Some((tracer, _)) = self.0.as_ref().filter(|_| parent.is_sampled) else { return };
         let now = SystemTime::now();
-        let mut expected = tracer.expected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut expected = tracer.expected();
         if expected.has_room(now) {
-            let left = transactions.clamp(1, TRANSACTIONS_MAX);
-            expected.traces.insert(parent.trace, Expected { parent: parent.span, since: now, left });
+            expected.add(parent, transactions, now);
         } else {
             tracer.dropped.inc();
         }
     }
 
-    /// Makes the spans of a block that was executed here just now.
-    pub fn executed(&self, outcome: &BlockOutcome) {
-        let Some(tracer) = &self.0 else { return };
-        let digest = outcome.hash.0;
-        let followed = || outcome.receipts.iter().filter(|receipt| receipt.trace != TraceId::default());
-        if followed().next().is_none() && !u16::from_be_bytes([digest[30], digest[31]]).is_multiple_of(BLOCKS_PER_TRACE)
-        {
-            return;
+    /// Takes note of a block that was executed here just now. The thread of consensus calls it: it takes no lock and writes no log.
+    pub fn executed(&self, outcome: &Arc<BlockOutcome>) {
+        let Some((tracer, blocks)) = &self.0 else { return };
+        let [.., high, low] = outcome.hash.0;
+        let is_drawn = u16::from_be_bytes([high, low]).is_multiple_of(BLOCKS_PER_TRACE);
+        let is_traced = is_drawn || outcome.receipts.iter().any(|receipt| receipt.trace != TraceId::default());
+        if is_traced && blocks.try_send((Arc::clone(outcome), SystemTime::now())).is_err() {
+            tracer.dropped.inc();
         }
-        let end = SystemTime::now();
+    }
+}
+
+impl Tracer {
+    fn expected(&self) -> MutexGuard<'_, Expectations> {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Those of a block and of its awaited transactions.
+    fn make_spans(&self, outcome: &BlockOutcome, end: SystemTime) {
+        let digest = outcome.hash.0;
         let block = Span {
             trace_id: digest[..16].to_vec(),
-            span_id: tracer.span_id(&digest[16..24]),
+            span_id: self.span_id(&digest[16..24]),
             name: "block".to_owned(),
             kind: SpanKind::Internal.into(),
             start_time_unix_nano: outcome.time_milliseconds.saturating_mul(1_000_000),
@@ -165,17 +194,17 @@ impl Traces {
             ],
             ..Span::default()
         };
-        let mut expected = tracer.expected.lock().unwrap_or_else(PoisonError::into_inner);
-        for receipt in followed() {
-            let Some(known) = expected.take(receipt.trace) else { continue };
-            tracer.put(tracer.transaction(receipt, known, end, &block));
+        // Requests need the lock, and must not wait for lines of the log.
+        let awaited: Vec<_> = {
+            let mut expected = self.expected();
+            outcome.receipts.iter().filter_map(|receipt| Some((receipt, expected.take(receipt.trace)?))).collect()
+        };
+        for (receipt, known) in awaited {
+            self.put(self.transaction(receipt, known, end, &block));
         }
-        drop(expected);
-        tracer.put(block);
+        self.put(block);
     }
-}
 
-impl Tracer {
     fn span_id(&self, bytes: &[u8]) -> Vec<u8> {
         bytes.iter().zip(self.salt).map(|(byte, salt)| byte ^ salt).collect()
     }
@@ -297,7 +326,7 @@ mod tests {
     }
 
     /// A block with a transaction under each of these traces.
-    fn outcome(traces: &[u8]) -> BlockOutcome {
+    fn outcome(traces: &[u8]) -> Arc<BlockOutcome> {
         let receipt = |&number: &u8| Receipt {
             id: TransactionId([number; 32]),
             height: 7,
@@ -305,7 +334,7 @@ mod tests {
             failure: None,
             trace: TraceId([number; 16]),
         };
-        BlockOutcome {
+        Arc::new(BlockOutcome {
             height: Height(7),
             hash: Digest([0xab; 32]),
             parent: Digest([0; 32]),
@@ -317,7 +346,7 @@ mod tests {
             skipped_views: 0,
             effects: Vec::new(),
             reports: Vec::new(),
-        }
+        })
     }
 
     #[tokio::test]
@@ -339,6 +368,30 @@ mod tests {
         assert_eq!((&payment.trace_id, &payment.parent_span_id), (&vec![1; 16], &vec![1; 8]));
         assert_eq!((block.trace_id.as_slice(), block.start_time_unix_nano), (&[0xab; 16][..], 1_000_000_000));
         assert_eq!((&payment.links[0].trace_id, &payment.links[0].span_id), (&block.trace_id, &block.span_id));
+    }
+
+    #[tokio::test]
+    async fn consensus_waits_neither_for_requests_nor_for_spans() {
+        let traces = Traces::start("http://127.0.0.1:1", ("n0", "demo-1", &[1; 32]), &Registry::new()).unwrap();
+        let (tracer, _) = traces.0.clone().unwrap();
+        let _request = tracer.expected();
+        let (done, returned) = std::sync::mpsc::channel();
+        // No task runs before this test awaits something.
+        std::thread::spawn(move || {
+            (0..BLOCKS_MAX + 3).for_each(|_| traces.executed(&outcome(&[1])));
+            done.send(()).unwrap();
+        });
+        returned.recv_timeout(Duration::from_secs(30)).unwrap();
+        assert_eq!(tracer.dropped.get(), 3);
+    }
+
+    #[test]
+    fn each_request_of_one_trace_gets_its_span() {
+        let (mut expected, client) = (Expectations::default(), parent(1, true));
+        for _ in 0..2 {
+            expected.add(&client, 1, SystemTime::now());
+        }
+        assert_eq!(std::iter::from_fn(|| expected.take(client.trace)).count(), 2);
     }
 
     #[test]
