@@ -20,10 +20,10 @@ stop() {
 trap stop INT TERM HUP
 
 # run NAME COMMAND...: a step whose end `sum` will find. In the background, because a shell that waits for a command in the
-# foreground hears no signal.
+# foreground hears no signal. `starter` may name a program that starts it.
 run() {
     local status
-    tests/step.sh "$@" &
+    "${starter:-env}" tests/step.sh "$@" &
     wait "$!"
     status=$?
     echo "$status" >"$results/$1"
@@ -110,7 +110,7 @@ all_others() {
 }
 # The simulator needs processors and nothing else: it takes what all others leave.
 simulation() {
-    run simulation nice -n 19 "$bin/bizra-sim" \
+    starter=tests/idle.sh run simulation "$bin/bizra-sim" \
         --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
 }
 
