@@ -21,6 +21,11 @@ fn anybody() -> Value {
     json!([{"ipBlock": {"cidr": "0.0.0.0/0"}}])
 }
 
+/// Volumes that an hour of payments does not fill, which would rightly bring an alert.
+pub fn roomy_storage() -> Value {
+    json!({"size": "4Gi"})
+}
+
 /// Starts a Prometheus that looks at everything so often, and may tell an Alertmanager.
 pub async fn watch(interval: &str, alertmanager: Option<&Alertmanager>) -> Result<Prometheus, SceneError> {
     let chart = from_root("charts/bizra-operator").display().to_string();
@@ -44,6 +49,7 @@ pub async fn watched_network(name: &str) -> Result<Scene, SceneError> {
     let scene = Scene::start(name).await?;
     let mut network = small_network(&format!("{name}-1"))?;
     network["spec"]["genesis"] = json!({ "accounts": traffic::accounts() });
+    network["spec"]["storage"] = roomy_storage();
     network["spec"]["service"] = json!({ "type": "NodePort" });
     network["spec"]["networkPolicy"] = json!({ "monitoring": anybody() });
     scene.apply(&network).await?;

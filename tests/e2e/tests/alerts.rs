@@ -11,7 +11,7 @@ use bizra_e2e::{
     stage::NETWORK,
     traffic::Traffic,
     volume::Volume,
-    watch::{lose, watch, watched_network},
+    watch::{lose, roomy_storage, watch, watched_network},
 };
 use bizra_monitoring_tests::{Alertmanager, Prometheus};
 use bizra_operator::{
@@ -115,7 +115,7 @@ async fn age_certificate(scene: &Scene, node: &str) -> Outcome {
 async fn each_fault_brings_its_alert_in_time_and_nothing_else_does() -> Outcome {
     let quiet: u64 = std::env::var("QUIET").ok().and_then(|minutes| minutes.parse().ok()).unwrap_or(60);
     let (steady, halting) = (watched_network("alerts-steady").await?, watched_network("alerts-halting").await?);
-    steady.apply_readers(json!({"replicas": 1})).await?;
+    steady.apply_readers(json!({"replicas": 1, "storage": roomy_storage()})).await?;
     steady.wait_node_ready("readers-0", 120).await?;
     let watch = Watch::start().await?;
 
