@@ -2,6 +2,8 @@
 //!
 //! The load records its trace, so that every block has spans, not one in a hundred. From one second to the next a machine's speed changes by more
 //! than traces cost. So the chains take turns many times a second, each with all processors while the other one is stopped.
+//!
+//! With `CONTROL=1` neither sends spans: what differs then is the error of the method.
 #![allow(clippy::unwrap_used, reason = "a bench that cannot go on stops and says where")]
 
 use std::io::{BufRead as _, BufReader};
@@ -104,16 +106,24 @@ fn throughputs(chains: &[Chain; 2], trace: &str) -> [f64; 2] {
 
 fn main() {
     let jaeger = Jaeger::start();
+    let collector = (setting("CONTROL", 0) == 0).then(|| jaeger.collector());
     let mut pairs = Vec::new();
-    for _ in 0..setting("STARTS", 10) {
-        let chains = [Chain::start_traced(None), Chain::start_traced(Some(&jaeger.collector()))];
+    for start in 0..setting("STARTS", 10) as usize {
+        // Each is the first to start, and to have its turn, every other time.
+        let mut collectors = [None, collector.as_deref()];
+        collectors.rotate_left(start % 2);
+        let chains = collectors.map(Chain::start_traced);
         for _ in 0..PAIRS_A_START {
             let trace = format!("1{:031x}", pairs.len());
-            let [without, with] = throughputs(&chains, &trace);
-            bizra_edge::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
-            println!("{without:.0} a second without traces, {with:.0} with");
-            pairs.push([without, with]);
+            let mut pair = throughputs(&chains, &trace);
+            pair.rotate_left(start % 2);
+            if collector.is_some() {
+                bizra_edge::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
+            }
+            println!("{:.0} a second without traces, {:.0} on the other chain", pair[0], pair[1]);
+            pairs.push(pair);
         }
     }
-    println!("throughput with traces: {}; aim: within 2 %", difference(&pairs));
+    let other = if collector.is_some() { "with traces" } else { "of the control" };
+    println!("throughput {other}: {}; aim: within 2 %", difference(&pairs));
 }
