@@ -373,8 +373,8 @@ mod tests {
     #[tokio::test]
     async fn consensus_waits_neither_for_requests_nor_for_spans() {
         let traces = Traces::start("http://127.0.0.1:1", ("n0", "demo-1", &[1; 32]), &Registry::new()).unwrap();
-        let (tracer, _) = traces.0.clone().unwrap();
-        let _request = tracer.expected();
+        let (shared, _) = traces.0.clone().unwrap();
+        let _request = shared.expected();
         let (done, returned) = std::sync::mpsc::channel();
         // No task runs before this test awaits something.
         std::thread::spawn(move || {
@@ -382,7 +382,7 @@ mod tests {
             done.send(()).unwrap();
         });
         returned.recv_timeout(Duration::from_secs(30)).unwrap();
-        assert_eq!(tracer.dropped.get(), 3);
+        assert_eq!(shared.dropped.get(), 3);
     }
 
     #[test]
