@@ -16,9 +16,12 @@ struct Arguments {
     /// Longest search for one bug, in seconds of the processor, all threads together.
     #[arg(long, default_value_t = 120)]
     seconds: u64,
-    /// Search for these bugs alone; all without.
-    #[arg(long = "bug", value_parser = bug_of)]
-    bugs: Vec<Bug>,
+    /// Try so many seeds for one bug instead, however long they take: then every machine gives the same verdict.
+    #[arg(long, conflicts_with = "seconds")]
+    seeds: Option<u64>,
+    /// Search for these bugs alone; all without. Each may have a first seed of its own.
+    #[arg(long = "bug", value_name = "NAME[:SEED]", value_parser = bug_of)]
+    bugs: Vec<(Bug, Option<u64>)>,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     start: u64,
@@ -27,9 +30,12 @@ struct Arguments {
     jobs: u32,
 }
 
-fn bug_of(name: &str) -> Result<Bug, String> {
+fn bug_of(text: &str) -> Result<(Bug, Option<u64>), String> {
+    let (name, seed) = text.split_once(':').map_or((text, None), |(name, seed)| (name, Some(seed)));
+    let seed = seed.map(str::parse).transpose().map_err(|error| format!("the seed is no number: {error}"))?;
     let names = || Bug::ALL.iter().map(|bug| bug.name()).collect::<Vec<_>>().join(", ");
-    Bug::ALL.iter().copied().find(|bug| bug.name() == name).ok_or_else(|| format!("one of: {}", names()))
+    let bug = Bug::ALL.iter().find(|bug| bug.name() == name).ok_or_else(|| format!("one of: {}", names()))?;
+    Ok((*bug, seed))
 }
 
 struct Found {
@@ -57,7 +63,9 @@ fn violation_of(seed: u64) -> Option<String> {
 
 /// Runs seeds on all threads until one shows the bug. Which one is found does not depend on their number: seeds are handed
 /// out in order, and none that was begun is given up.
-fn search(bug: Bug, start: u64, limit: Duration, jobs: u32) -> Found {
+fn search(bug: Bug, start: u64, arguments: &Arguments) -> Found {
+    let jobs = arguments.jobs.max(1);
+    let limit = Duration::from_secs(arguments.seconds) / jobs;
     let began = Instant::now();
     let (next, shown) = (AtomicU64::new(start), AtomicBool::new(false));
     let work = || {
@@ -68,8 +76,10 @@ fn search(bug: Bug, start: u64, limit: Duration, jobs: u32) -> Found {
             _ => began.elapsed(),
         };
         let mut violation = None;
-        while violation.is_none() && !shown.load(Ordering::Relaxed) && elapsed() < limit / jobs {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
+        while violation.is_none() && !shown.load(Ordering::Relaxed) {
+            let is_allowed = |seed| arguments.seeds.map_or_else(|| elapsed() < limit, |seeds| seed - start < seeds);
+            let take = |seed| is_allowed(seed).then(|| seed + 1);
+            let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) else { break };
             violation = violation_of(seed).map(|found| (seed, found));
             shown.fetch_or(violation.is_some(), Ordering::Relaxed);
         }
@@ -88,14 +98,14 @@ fn search(bug: Bug, start: u64, limit: Duration, jobs: u32) -> Found {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let limit = Duration::from_secs(arguments.seconds);
-    let bugs = if arguments.bugs.is_empty() { Bug::ALL.to_vec() } else { arguments.bugs };
+    let all: Vec<_> = Bug::ALL.iter().map(|bug| (*bug, None)).collect();
+    let bugs = if arguments.bugs.is_empty() { &all } else { &arguments.bugs };
     // A panic is an oracle too; its message is in the violation.
     std::panic::set_hook(Box::new(|_| {}));
     println!("{:<32} {:>6} {:>8} {:>8}  found by", "planted bug", "seed", "seconds", "real");
     let mut found = Vec::new();
-    for bug in bugs {
-        let result = search(bug, arguments.start, limit, arguments.jobs.max(1));
+    for &(bug, start) in bugs {
+        let result = search(bug, start.unwrap_or(arguments.start), &arguments);
         let (seed, by) = result.violation.as_ref().map_or(("-".to_owned(), "NOT FOUND".to_owned()), |(seed, found)| {
             (seed.to_string(), found.chars().take(90).collect::<String>().replace('\n', " "))
         });
