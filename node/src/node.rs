@@ -23,7 +23,9 @@ use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, Si
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
 use crate::event_store;
-use crate::gateway::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
+use crate::gateway::{
+    BlockReader as _, Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http,
+};
 use crate::identity::SignerFolder;
 use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
@@ -125,7 +127,7 @@ impl Node {
             .map_err(|error| rebuild_hint(error.into(), &data_dir))?
             .with_restarts(restarts.ledger());
         folders.unmark_corrupt()?;
-        let empty = unfinished || ledger.executed() == Height(0);
+        let empty = unfinished || blocks.finalized().0 == Height(0);
         let snapshots = SnapshotStore::open(&folders.snapshots()).map_err(StorageError::from)?;
 
         let (event_sender, events) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -197,7 +199,8 @@ impl Node {
             returned: Box::new(move |payload| origin.on_returned(payload)),
             status: status.clone(),
             metrics,
-        })?;
+        })
+        .await?;
 
         let (ledger, network_handle, connector) = (reader.clone(), network.handle(), network.connector());
         let relaying = RelaySetup { pool: pool.clone(), ledger, network: network_handle, connector, outgoing };

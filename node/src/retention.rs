@@ -29,7 +29,7 @@ const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// may need the length of another epoch to fetch it.
 const EPOCHS_MIN: u64 = 3;
 
-/// Fewest blocks kept: key proofs and the recomputation of a checkpoint look back 116.
+/// Fewest blocks kept: key proofs and the recomputation of a checkpoint look back 116, from a height that a crash may set back by 15.
 const BLOCKS_MIN: u64 = 256;
 
 /// The running thread; dropping it ends it after its step.

@@ -90,7 +90,8 @@ pub trait Disk {
 
     /// Applies the changes atomically. With `sync`, returns when they and everything applied before are durable. Signing
     /// blocks are written and synced too, in parallel if the disk can. Executed blocks become readable only with this.
-    /// A sync of what is durable already costs nothing.
+    /// A sync of what is durable already costs nothing. Effects of execution need to be durable only up to the last checkpoint, and up
+    /// to the last block before a restart (E6): a start executes again from [`Recovered::executed`].
     fn commit(&mut self, changes: Vec<Change>, signing: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError>;
 
     /// A finalised block.

@@ -154,6 +154,19 @@ impl SimulatedDisk {
         inner.live = inner.durable.clone();
     }
 
+    /// The effects of the blocks since the last checkpoint go with the process; false if there are none.
+    pub(crate) fn lose_effects(&self) -> bool {
+        let inner = &mut *self.0.borrow_mut();
+        let executed = inner.live.tip().2;
+        inner.live.apply(&Written::EffectsLost);
+        if inner.journal.is_empty() {
+            inner.durable.apply(&Written::EffectsLost);
+        } else {
+            inner.journal.push(Commit { changes: vec![Written::EffectsLost], signing: Vec::new(), sync: false });
+        }
+        inner.live.tip().2 < executed
+    }
+
     /// One copy of some slot rots; the other must do.
     pub(crate) fn rot(&self, random: &mut Random) -> bool {
         let inner = &mut *self.0.borrow_mut();

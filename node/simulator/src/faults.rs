@@ -31,6 +31,8 @@ faults! {
     CrashOfAll = "crash_of_all",
     /// Unsynced database writes were lost in a crash.
     LostWrites = "lost_writes",
+    /// A process ended before it had written the effects of its last blocks.
+    LostEffects = "lost_effects",
     /// A block of the signing record was lost in a crash.
     LostSigningBlock = "lost_signing_block",
     /// A block of the signing record was garbled in a crash.

@@ -24,6 +24,8 @@ pub(crate) enum Written {
     Forget(Vec<Digest>),
     Evidence(PublicKey, Contradiction),
     HighestVote(PublicKey, SignedVote),
+    /// A process has ended with the effects since the last checkpoint in its memory.
+    EffectsLost,
 }
 
 impl From<Change> for Written {
@@ -66,6 +68,8 @@ pub(crate) struct Store {
     snapshots: BTreeMap<Epoch, Digest>,
     /// Accounts, stakes, validators.
     pub(crate) ledger: Ledger,
+    /// The same at the last checkpoint, and the state there.
+    sealed: (Rc<Ledger>, Digest),
     /// The same before the first block.
     origin: Rc<Ledger>,
     /// Blocks from one cut-off to the next.
@@ -78,6 +82,7 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn new(genesis: Block, ledger: Ledger, epoch_blocks: Option<u64>) -> Self {
+        let origin = Rc::new(ledger.clone());
         Self {
             anchor: Anchor::first(genesis.clone()),
             genesis,
@@ -93,7 +98,8 @@ impl Store {
             state: Digest::default(),
             checkpoints: BTreeMap::new(),
             snapshots: BTreeMap::new(),
-            origin: Rc::new(ledger.clone()),
+            sealed: (Rc::clone(&origin), Digest::default()),
+            origin,
             ledger,
             epoch_blocks,
             highest_votes: BTreeMap::new(),
@@ -141,13 +147,18 @@ impl Store {
             Written::Execute(digest, block, batches) => {
                 self.executed = block.height;
                 self.state = next_state(self.state, *digest);
+                self.ledger.execute(*digest, block, batches);
                 if block.height.0.is_multiple_of(CHECKPOINT_INTERVAL) {
                     self.checkpoints.insert(block.height, checkpoint(block.height, self.state));
+                    self.sealed = (Rc::new(self.ledger.clone()), self.state);
                 }
-                self.ledger.execute(*digest, block, batches);
                 for (digest, batch) in block.batches.iter().zip(batches) {
                     self.batches.insert(*digest, batch.clone());
                 }
+            }
+            Written::EffectsLost => {
+                (self.ledger, self.state) = (Ledger::clone(&self.sealed.0), self.sealed.1);
+                self.executed = Height(self.ledger.height());
             }
             Written::Forget(digests) => digests.iter().for_each(|digest| drop(self.batches.remove(digest))),
             Written::Evidence(key, told) => {

@@ -30,6 +30,7 @@ impl World {
         self.say(node, || "loses power".into());
         self.nodes[node].stop();
         self.nodes[node].disk.crash(&mut self.random, &mut self.faults);
+        self.lose_effects(node);
         if self.random.chance(100) && self.nodes[node].disk.rot(&mut self.random) {
             self.faults.count(Fault::RottenSigningBlock);
         }
@@ -45,12 +46,20 @@ impl World {
         self.say(node, || "is killed".into());
         self.faults.count(Fault::Kill);
         self.nodes[node].stop();
+        self.lose_effects(node);
         self.note_held(node);
         let delay = self.random.between(1, 40);
         self.schedule(delay, Happening::Restart { node });
         if self.random.chance(500) {
             let delay = self.random.between(1, 200);
             self.schedule(delay, Happening::PowerLoss { node });
+        }
+    }
+
+    /// Mostly: the turn of a checkpoint writes the effects of its later blocks, too, and so does a node that is stopped.
+    fn lose_effects(&mut self, node: usize) {
+        if self.random.chance(800) && self.nodes[node].disk.lose_effects() {
+            self.faults.count(Fault::LostEffects);
         }
     }
 

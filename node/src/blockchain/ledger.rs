@@ -289,6 +289,10 @@ impl Ledger {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
         }
         self.state = state;
+        // A start needs the validators of the last finalised block. Those that a restart names are known only once this block is executed.
+        if self.restarts.iter().any(|restart| restart.height == height) {
+            writes.include_deferred();
+        }
         if height.is_multiple_of(CHECKPOINT_INTERVAL) {
             let checkpoint = self.seal(writes)?;
             self.checkpoints.insert(height, checkpoint);
@@ -323,7 +327,7 @@ impl Ledger {
         })
     }
 
-    /// Forgets the unwritten effects if the database has caught up.
+    /// Forgets the unwritten effects once they are committed.
     fn forget_written(&mut self) -> Result<(), StorageError> {
         let written = self.database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
         if written == Some(self.state) {

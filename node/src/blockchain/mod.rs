@@ -1,7 +1,7 @@
 //! The ledger: accounts, receipts and totals, changed only by executing finalised blocks in height order.
 //!
 //! Owns the families `Accounts`, `State`, `History`, `Transactions` and `Ledger`. What enters: finalised blocks with the bodies of their
-//! batches ([`Ledger::execute`], on the driver thread; the writes join the turn's atomic batch). What leaves: one
+//! batches ([`Ledger::execute`], on the driver thread; the writes join the turn's, and reach the disk with their checkpoint). What leaves: one
 //! [`BlockOutcome`] a block, and reads through [`LedgerReader`].
 
 mod accounts;

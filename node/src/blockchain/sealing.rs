@@ -78,6 +78,7 @@ pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, S
 impl Ledger {
     /// Seals the executed height, which is a checkpoint's.
     pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
+        writes.include_deferred();
         let height = self.state.executed;
         let mut changes = std::mem::take(&mut self.changes);
         changes.sort_unstable_by_key(|change| (change.key, change.height));

@@ -26,6 +26,7 @@ use crate::transaction::{
 };
 use crate::validator::{Domain, EntryKey, Stake, ValidatorStatus};
 
+mod deferred;
 mod protocol;
 mod reputation;
 mod restart;

@@ -57,6 +57,13 @@ impl NodeDisk {
         self.ledger.power_signalling(version.0)
     }
 
+    /// Writes the effects of the blocks since the last checkpoint: the database of a node that was stopped is whole without executing anything.
+    pub(super) fn close(self) -> Result<(), DiskError> {
+        let mut writes = self.database.writes_deferring_effects();
+        writes.include_deferred();
+        writes.commit_synced().map_err(disk_error)
+    }
+
     fn write(&mut self, mut changes: Vec<Change>, sync: bool) -> Result<(), StorageError> {
         if changes.is_empty() && !self.unsynced {
             return Ok(());
@@ -64,7 +71,7 @@ impl NodeDisk {
         self.unsynced = !sync;
         // A batch that is kept and ordered in the same turn must not stay listed as unordered.
         changes.sort_by_key(|change| !matches!(change, Change::Batch(..)));
-        let mut writes = self.database.writes();
+        let mut writes = self.database.writes_deferring_effects();
         let mut outcomes = Vec::new();
         let mut last_finalized = None;
         let mut ends = Vec::new();

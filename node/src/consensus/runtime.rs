@@ -163,17 +163,27 @@ pub struct Consensus {
     ended: oneshot::Receiver<()>,
 }
 
+/// What the thread is told, and tells.
+struct Signals {
+    recovered: oneshot::Sender<()>,
+    stopped: oneshot::Receiver<()>,
+}
+
 impl Consensus {
-    /// Starts the thread. Recovery happens there; failures come out of [`Self::ended`] and [`Self::stop`].
-    pub fn start(setup: ConsensusSetup) -> Result<Self, ConsensusError> {
+    /// Starts the thread, and returns when it has executed again what the last process left unwritten: nobody is told less than that one
+    /// had told. Failures, also of the recovery, come out of [`Self::ended`] and [`Self::stop`].
+    pub async fn start(setup: ConsensusSetup) -> Result<Self, ConsensusError> {
         let (stop, stopped) = oneshot::channel();
+        let (recovered, recovery) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let thread = std::thread::Builder::new().name("consensus".to_owned()).spawn(move || {
-            let result = run(setup, stopped);
+            let result = run(setup, Signals { recovered, stopped });
             // The receiver is gone only when the node is stopping anyway.
             let _ = end.send(());
             result
         })?;
+        // An error means that the thread has ended.
+        let _ = recovery.await;
         Ok(Self { thread, stop, ended })
     }
 
@@ -191,14 +201,14 @@ impl Consensus {
     }
 }
 
-fn run(setup: ConsensusSetup, stopped: oneshot::Receiver<()>) -> Result<Ended, ConsensusError> {
+fn run(setup: ConsensusSetup, signals: Signals) -> Result<Ended, ConsensusError> {
     // A test of what watching nodes see: this one does not believe its peers that its key signs elsewhere (S5).
     #[cfg(feature = "planted")]
     bizra_simplex::planted::plant(
         std::env::var_os("BIZRA_PLANTED").map(|_| bizra_simplex::planted::Bug::ClaimUnchecked),
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-    runtime.block_on(turns(setup, stopped))
+    runtime.block_on(turns(setup, signals))
 }
 
 /// What the record of a key on this volume belongs to (S1).
@@ -231,7 +241,7 @@ pub(crate) fn is_record_refused(signer: &SignerFolder, binding: &Binding) -> Res
     }
 }
 
-async fn turns(setup: ConsensusSetup, mut stopped: oneshot::Receiver<()>) -> Result<Ended, ConsensusError> {
+async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signals) -> Result<Ended, ConsensusError> {
     let ConsensusSetup {
         genesis,
         restarts,
@@ -309,6 +319,8 @@ async fn turns(setup: ConsensusSetup, mut stopped: oneshot::Receiver<()>) -> Res
         validator = driver.core().config().me.map(|index| index.0),
         "consensus started"
     );
+    // Nobody waits if the node is stopping.
+    let _ = recovered.send(());
     let mut status_due = Instant::now();
     loop {
         let mut sleep = output.wake.map_or(WAKE_MAX, |wake| Duration::from_millis(wake.0.saturating_sub(now().0)));
@@ -329,7 +341,10 @@ async fn turns(setup: ConsensusSetup, mut stopped: oneshot::Receiver<()>) -> Res
         let mut inputs = Vec::new();
         tokio::select! {
             biased;
-            _ = &mut stopped => return Ok(Ended::Stopped),
+            _ = &mut stopped => {
+                driver.into_disk().close().map_err(Halt::Disk)?;
+                return Ok(Ended::Stopped);
+            }
             Ok(result) = &mut snapshot_ready => {
                 result.map_err(|error| Halt::Disk(disk_error(error)))?;
                 return Ok(Ended::SnapshotReady);

@@ -48,6 +48,9 @@ impl Family {
         Self::Events,
     ];
 
+    /// Those whose entries wait in memory for their checkpoint, as receipts do. History is made by the checkpoint.
+    pub(super) const DEFERRED: [Self; 4] = [Self::Accounts, Self::State, Self::Ledger, Self::Events];
+
     /// Those that grow with the chain and are merged by size.
     pub(super) const MERGED_BY_SIZE: [Self; 2] = [Self::Transactions, Self::History];
 

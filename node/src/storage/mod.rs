@@ -1,28 +1,31 @@
 //! One RocksDB for the node. Every context owns its column families and is the only one to read or write them; the
-//! driver's turn collects the writes of all contexts into one atomic, synced batch.
+//! driver's turn collects the writes of all contexts into one atomic, synced batch. Effects of blocks join that of their checkpoint.
 
+mod deferred;
 mod families;
 mod files;
 mod logs;
 mod merge;
 mod recent;
+mod writes;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use rocksdb::{
-    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, ReadOptions, WriteBatch, WriteOptions,
-};
+use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, ReadOptions};
 
 pub(crate) use bizra_ledger::Fields;
 pub use bizra_ledger::StorageError;
+use deferred::{Deferred, Found};
 pub use families::Family;
 use families::{COMPRESSION, FORGOTTEN_PERCENT_MAX};
 pub use files::{FilesReport, check_files};
 pub(crate) use merge::merge;
 pub use recent::RECEIPT_BYTES;
 use recent::{RECENT, Recent};
+use writes::Effects;
+pub use writes::Writes;
 
 /// Damage at the tail of the log is a torn, never acknowledged write; anywhere else it is corruption. RocksDB's default
 /// would forget everything after a damaged record without a word.
@@ -60,14 +63,8 @@ struct Horizons {
 pub struct Database {
     db: Arc<DB>,
     recent: Arc<Recent>,
+    deferred: Arc<RwLock<Deferred>>,
     horizons: Arc<Horizons>,
-}
-
-/// Writes to be applied together.
-pub struct Writes<'a> {
-    database: &'a Database,
-    batch: WriteBatch,
-    receipts: Vec<([u8; 32], [u8; RECEIPT_BYTES])>,
 }
 
 /// Half of the files that this process may open: an archive has more tables than that, one day, and connections need the rest.
@@ -102,7 +99,7 @@ impl Database {
         let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain([recent])).map_err(failed)?;
         crate::background::yield_rocksdb();
         let recent = Arc::new(Recent::load(&db)?);
-        let database = Self { db: Arc::new(db), recent, horizons };
+        let database = Self { db: Arc::new(db), recent, deferred: Arc::default(), horizons };
         database.set_options(&families::merge_by_size())?;
         Ok(database)
     }
@@ -118,7 +115,7 @@ impl Database {
             names.iter().filter(|name| *name == RECENT || Family::ALL.iter().any(|family| family.name() == *name));
         let db = DB::open_cf_for_read_only(&options, directory, names, false).map_err(failed)?;
         let recent = Arc::new(Recent::load(&db)?);
-        Ok(Self { db: Arc::new(db), recent, horizons: Arc::default() })
+        Ok(Self { db: Arc::new(db), recent, deferred: Arc::default(), horizons: Arc::default() })
     }
 
     /// True if a process, this one included, has the database in `directory` open. RocksDB holds a lock on a file there.
@@ -141,8 +138,19 @@ impl Database {
             .ok_or_else(|| StorageError::Corrupt(format!("column family {} is missing", family.name())))
     }
 
+    fn deferred(&self) -> RwLockReadGuard<'_, Deferred> {
+        self.deferred.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn deferred_mut(&self) -> RwLockWriteGuard<'_, Deferred> {
+        self.deferred.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reads one value.
     pub fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        if let Found::Here(value) = self.deferred().get(family, key) {
+            return Ok(value.map(<[u8]>::to_vec));
+        }
         if family == Family::Transactions
             && let Some(value) = self.recent.get(key)
         {
@@ -157,19 +165,23 @@ impl Database {
         family: Family,
         keys: impl Iterator<Item = &'k [u8]>,
     ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        let handle = self.family(family)?;
-        let many = |keys: &mut dyn Iterator<Item = &'k [u8]>| -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-            let values = self.db.batched_multi_get_cf(handle, keys, false).into_iter();
-            values.map(|value| Ok(value.map_err(failed)?.map(|v| v.to_vec()))).collect()
-        };
-        if family != Family::Transactions {
-            return many(&mut { keys });
+        let (mut values, mut missing) = (Vec::new(), Vec::new());
+        let deferred = self.deferred();
+        for (place, key) in keys.enumerate() {
+            values.push(match deferred.get(family, key) {
+                Found::Here(value) => value.map(<[u8]>::to_vec),
+                Found::Elsewhere => {
+                    let recent = if family == Family::Transactions { self.recent.get(key) } else { None };
+                    missing.extend(recent.is_none().then_some((place, key)));
+                    recent
+                }
+            });
         }
-        let keys: Vec<&[u8]> = keys.collect();
-        let mut values = self.recent.get_many(&keys);
-        let others = keys.iter().zip(&values).filter(|(_, value)| value.is_none()).map(|(key, _)| *key);
-        let found = many(&mut others.collect::<Vec<_>>().into_iter())?;
-        values.iter_mut().filter(|value| value.is_none()).zip(found).for_each(|(value, found)| *value = found);
+        drop(deferred);
+        let found = self.db.batched_multi_get_cf(self.family(family)?, missing.iter().map(|(_, key)| *key), false);
+        for ((place, _), value) in missing.iter().zip(found) {
+            values[*place] = value.map_err(failed)?.map(|value| value.to_vec());
+        }
         Ok(values)
     }
 
@@ -183,10 +195,15 @@ impl Database {
         // Without it a family with hashed write buffers would be walked by hash.
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
+        // Held until the walk has begun, so that no effects move in between.
+        let deferred = self.deferred();
         // What is sorted in between is in both.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let iterator = self.db.iterator_cf_opt(self.family(family)?, options, mode);
-        Ok(merge(recent.into_iter().map(Ok), iterator.map(|item| item.map_err(failed))))
+        let written = merge(recent.into_iter().map(Ok), iterator.map(|item| item.map_err(failed)));
+        let written = written.map(|item| item.map(|(key, value)| (key, Some(value))));
+        let all = merge(deferred.sorted(family, from).into_iter().map(Ok), written);
+        Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))
     }
 
     /// Sorts the receipts of the last blocks: a [`View`] has those alone that are.
@@ -194,7 +211,7 @@ impl Database {
         self.recent.settle(&self.db)
     }
 
-    /// The database as it is now, whatever is written while it is read. Held long, it keeps what is deleted meanwhile.
+    /// The database as it is now, without deferred effects, whatever is written while it is read. Held long, it keeps what is deleted meanwhile.
     pub fn view(&self) -> View<'_> {
         View { database: self, snapshot: self.db.snapshot() }
     }
@@ -245,7 +262,12 @@ impl Database {
 
     /// Starts an empty set of writes.
     pub fn writes(&self) -> Writes<'_> {
-        Writes { database: self, batch: WriteBatch::default(), receipts: Vec::new() }
+        Writes::new(self, Effects::Now)
+    }
+
+    /// The same for the one thread that executes blocks. Their effects stay in memory until [`Writes::include_deferred`].
+    pub fn writes_deferring_effects(&self) -> Writes<'_> {
+        Writes::new(self, Effects::Deferred)
     }
 }
 
@@ -315,60 +337,6 @@ impl Cursor<'_> {
             self.0.next();
         }
         self.0.seek(to);
-    }
-}
-
-impl Writes<'_> {
-    /// Sets a value.
-    pub fn put(&mut self, family: Family, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        if family == Family::Transactions {
-            self.receipts.push(recent::entry(key, value)?);
-        } else {
-            self.batch.put_cf(self.database.family(family)?, key, value);
-        }
-        Ok(())
-    }
-
-    /// Removes a value, if it is there.
-    pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
-        if family == Family::Transactions {
-            // No node does it: old receipts go by compaction.
-            self.database.settle()?;
-        }
-        self.batch.delete_cf(self.database.family(family)?, key);
-        Ok(())
-    }
-
-    /// Removes all keys from `from` up to but without `to`, at the cost of one.
-    pub fn delete_range(&mut self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageError> {
-        self.batch.delete_range_cf(self.database.family(family)?, from, to);
-        Ok(())
-    }
-
-    /// True if there is nothing to write.
-    pub fn is_empty(&self) -> bool {
-        self.batch.is_empty() && self.receipts.is_empty()
-    }
-
-    /// Applies all writes atomically and returns when they are durable.
-    pub fn commit_synced(self) -> Result<(), StorageError> {
-        self.commit(true)
-    }
-
-    /// Applies all writes atomically; a later synced commit makes them durable too.
-    pub fn commit_unsynced(self) -> Result<(), StorageError> {
-        self.commit(false)
-    }
-
-    fn commit(self, sync: bool) -> Result<(), StorageError> {
-        let Database { db, recent, .. } = self.database;
-        let mut options = WriteOptions::default();
-        options.set_sync(sync);
-        if self.receipts.is_empty() {
-            return db.write_opt(self.batch, &options).map_err(failed);
-        }
-        recent.write(db, (self.batch, &options), &self.receipts)?;
-        recent.sort_when_full(db)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Ids of transactions come in no order. RocksDB would sort them when it flushes its write buffer, all at once and at the cost of several
 //! signature checks each, and while it does the chain waits as soon as the next buffers are full. So an entry gets there in three steps:
-//! 1. It is written with the other changes of its turn: into the family [`RECENT`], all of the turn as one value. Memory has it too, and
+//! 1. It is written with the other effects of its checkpoint: into the family [`RECENT`], all as one value. Memory has it too, and
 //!    answers for it.
 //! 2. [`ENTRIES_MAX`] of them are sorted on a thread of their own, become a table, and RocksDB takes that in whole.
 //! 3. What stood in [`RECENT`] is removed.
@@ -38,8 +38,8 @@ const ENTRIES_WAITING_MAX: usize = 8 * ENTRIES_MAX;
 /// The table that is being written.
 const TABLE_NAME: &str = "receipts.tmp";
 
-type Key = [u8; KEY_BYTES];
-type Value = [u8; RECEIPT_BYTES];
+pub(super) type Key = [u8; KEY_BYTES];
+pub(super) type Value = [u8; RECEIPT_BYTES];
 type Table = HashMap<Key, Value>;
 
 /// What is not in RocksDB's own tables yet.
@@ -111,12 +111,6 @@ impl Recent {
     /// The value of a key, if it is one of these.
     pub(super) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         read(&self.tables).get(key).map(|value| value.to_vec())
-    }
-
-    /// The values of many keys, in their order.
-    pub(super) fn get_many(&self, keys: &[&[u8]]) -> Vec<Option<Vec<u8>>> {
-        let tables = read(&self.tables);
-        keys.iter().map(|key| tables.get(key).map(|value| value.to_vec())).collect()
     }
 
     /// All entries from a key on, in the order of their keys.

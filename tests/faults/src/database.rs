@@ -3,7 +3,7 @@
 //!
 //! Families and keys: `blocks` has `b` + height → format, view, block; `h` + block hash → format, height; `f` + height →
 //! format, certificate; `z` → format, last height. `transactions` has id → height, and more; `recent` has the same of the last blocks,
-//! one behind the other.
+//! one behind the other. `ledger` has `state` → format, chain, the height up to which effects are written, and more.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -19,6 +19,9 @@ const VOTE: usize = 49;
 
 /// Bytes of an id and what is stored of its transaction.
 const RECENT: usize = 32 + 37;
+
+/// Blocks from one checkpoint to the next.
+const CHECKPOINT_BLOCKS: u64 = 16;
 
 /// An open database.
 pub(crate) struct RawDatabase {
@@ -79,6 +82,14 @@ impl RawDatabase {
     /// Height of the last finalised block; 0 of an empty database.
     pub(crate) fn last_height(&self) -> Result<u64, Unreadable> {
         Ok(self.db.get_cf(self.family("blocks")?, b"z")?.map_or(0, |value| number(value.get(1..9))))
+    }
+
+    /// True if the block of this height is here, its effects are not, and no checkpoint lies between them and it: the next start executes it.
+    pub(crate) fn awaits_execution(&self, height: u64) -> Result<bool, Unreadable> {
+        let executed = self.db.get_cf(self.family("ledger")?, b"state")?.map_or(0, |value| number(value.get(33..41)));
+        Ok(executed < height
+            && executed / CHECKPOINT_BLOCKS == height / CHECKPOINT_BLOCKS
+            && self.block(height)?.is_some())
     }
 
     /// Height of a finalised block.

@@ -22,6 +22,8 @@ pub(crate) struct Checked {
     pub(crate) votes: u64,
     pub(crate) receipts: u64,
     pub(crate) blocks: u64,
+    /// Receipts of blocks that were on the disk and waited for their checkpoint. At the end they must be there, with the same height.
+    pub(crate) receipts_deferred: u64,
     /// Receipts that a validator had given and its own disk did not hold after a power cut. The network must bring each
     /// of them back, with the same height.
     pub(crate) receipts_behind: u64,
@@ -83,6 +85,7 @@ pub(crate) fn check_dead(
         checked.receipts += 1;
         match database.receipt(&receipt.id)? {
             Some(height) if height == receipt.height => {}
+            None if database.awaits_execution(receipt.height)? => checked.receipts_deferred += 1,
             None if death == Death::PowerCut => checked.receipts_behind += 1,
             other => {
                 let id = hex::encode(receipt.id);

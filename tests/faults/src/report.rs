@@ -40,9 +40,9 @@ impl Recovery {
 
 impl Checked {
     fn json(self) -> Value {
-        let Self { votes, receipts, blocks, receipts_behind, blocks_behind } = self;
+        let Self { votes, receipts, blocks, receipts_deferred, receipts_behind, blocks_behind } = self;
         json!({
-            "votes": votes, "receipts": receipts, "blocks": blocks,
+            "votes": votes, "receipts": receipts, "blocks": blocks, "receiptsToExecuteAgain": receipts_deferred,
             "receiptsBehindOnOwnDisk": receipts_behind, "blocksBehindOnOwnDisk": blocks_behind,
         })
     }
@@ -142,8 +142,9 @@ impl Flips {
 }
 
 fn print_checked(checked: Checked, settled: Settled) {
-    let Checked { votes, receipts, blocks, .. } = checked;
+    let Checked { votes, receipts, blocks, receipts_deferred, .. } = checked;
     println!("              on the dead: {votes} votes, {receipts} receipts, {blocks} announced blocks looked for");
+    println!("              {receipts_deferred} of these receipts were to be made again from their blocks");
     let Settled { height, receipts, blocks, votes } = settled;
     println!(
         "              at the end, height {height}: {receipts} receipts, {blocks} announced blocks on all four; {votes} votes"

@@ -24,7 +24,7 @@ fn member(owner: u8, consensus: u8, power: u64) -> Member {
 
 /// A chain of 45 blocks with a fifth validator, and a restart there: owners 3 and 4 have new keys, 2 and 5 are left out,
 /// and 6 is new, with the name of 2's node.
-fn stopped() -> (World, LedgerRestart) {
+pub(super) fn stopped() -> (World, LedgerRestart) {
     let mut world = world();
     world.join(5, 50_000);
     assert_eq!(world.act(1, &Operation::ReserveStake { amount: 3_000 }), None);

@@ -1,0 +1,62 @@
+//! Effects that wait for their checkpoint (ADR 0046), against a ledger that writes them with every block.
+
+use std::sync::Arc;
+
+use super::super::LedgerRestart;
+use super::*;
+
+fn content(database: &Database) -> Vec<crate::storage::Entry> {
+    let families = [Family::Accounts, Family::State, Family::History, Family::Transactions, Family::Ledger];
+    families.into_iter().flat_map(|family| database.scan(family, &[]).unwrap().map(Result::unwrap)).collect()
+}
+
+/// A process: opens the database, executes up to a height, and ends without a word. Says at which height it began.
+fn live(
+    folder: &std::path::Path,
+    chain: &World,
+    until: u64,
+    restarts: &[LedgerRestart],
+    look: impl Fn(&Database),
+) -> u64 {
+    let database = Database::open(folder).unwrap();
+    let mut ledger = open_ledger(&database).with_restarts(Arc::new(restarts.to_vec()));
+    let begun = ledger.executed().0;
+    for (block, batches) in &chain.executed[begun as usize..until as usize] {
+        let mut writes = database.writes_deferring_effects();
+        ledger.execute(block, batches, &mut writes).unwrap();
+        writes.commit_unsynced().unwrap();
+    }
+    look(&database);
+    begun
+}
+
+#[test]
+fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_same() {
+    let mut chain = world();
+    busy(&mut chain, false);
+    let (folder, last) = (tempfile::tempdir().unwrap(), chain.ledger.executed().0);
+    let mut ended = 0;
+    for until in [5, 15, 16, 17, 31, 33, 47, 64, 79, last] {
+        let begun = live(folder.path(), &chain, until, &[], |database| {
+            verify_conservation(database).unwrap();
+            verify_commitment(database).unwrap();
+            let reader = LedgerReader::new(database.clone());
+            for height in 0..=until {
+                let account = |reader: &LedgerReader| reader.account(&address(6), Some(height)).unwrap();
+                assert_eq!(account(&reader), account(&chain.reader()), "at {height} of {until}");
+            }
+            assert!(until < last || content(database) == content(&chain.database));
+        });
+        assert_eq!(begun, ended - ended % 16);
+        ended = until;
+    }
+}
+
+/// E6: without it a start could not tell who validates the blocks above.
+#[test]
+fn the_last_block_before_a_restart_is_written_at_once() {
+    let (chain, restart) = restart::stopped();
+    let (folder, height) = (tempfile::tempdir().unwrap(), restart.height);
+    live(folder.path(), &chain, height, &[restart], |_| {});
+    assert_eq!(live(folder.path(), &chain, height, &[], |_| {}), height);
+}

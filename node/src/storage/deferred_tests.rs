@@ -1,0 +1,106 @@
+#![allow(clippy::unwrap_used)]
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::super::{Database, Family, RECEIPT_BYTES};
+
+const ID: [u8; 32] = [7; 32];
+
+fn all(database: &Database, family: Family) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let entries = database.scan(family, &[]).unwrap().map(Result::unwrap);
+    entries.map(|(key, value)| (key.into_vec(), value.into_vec())).collect()
+}
+
+/// `a`, `b` and `c` are written; then `b` changes, `c` goes, and `d`, a receipt and a block come.
+fn with_a_turn(database: &Database) {
+    let mut writes = database.writes();
+    for key in [b"a", b"b", b"c"] {
+        writes.put(Family::State, key, b"old").unwrap();
+    }
+    writes.commit_synced().unwrap();
+    let mut writes = database.writes_deferring_effects();
+    writes.put(Family::State, b"b", b"new").unwrap();
+    writes.delete(Family::State, b"c").unwrap();
+    writes.put(Family::State, b"d", b"new").unwrap();
+    writes.put(Family::Transactions, &ID, &[1; RECEIPT_BYTES]).unwrap();
+    writes.put(Family::Blocks, b"block", b"final").unwrap();
+    writes.commit_synced().unwrap();
+}
+
+fn assert_has_the_turn(database: &Database) {
+    let (old, new) = (b"old".to_vec(), b"new".to_vec());
+    let keys: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
+    let values = [Some(old.clone()), Some(new.clone()), None, Some(new.clone())];
+    assert_eq!(keys.map(|key| database.get(Family::State, key).unwrap()), values);
+    assert_eq!(database.get_many(Family::State, keys.into_iter()).unwrap(), values);
+    assert_eq!(all(database, Family::State), [(b"a".into(), old), (b"b".into(), new.clone()), (b"d".into(), new)]);
+    assert_eq!(database.scan(Family::State, b"c").unwrap().count(), 1);
+    let receipt = vec![1; RECEIPT_BYTES];
+    assert_eq!(database.get(Family::Transactions, &ID).unwrap().as_ref(), Some(&receipt));
+    let ids = [[8; 32], ID];
+    let found = database.get_many(Family::Transactions, ids.iter().map(<[u8; 32]>::as_slice)).unwrap();
+    assert_eq!(found, [None, Some(receipt.clone())]);
+    assert_eq!(all(database, Family::Transactions), [(ID.into(), receipt)]);
+}
+
+#[test]
+fn deferred_effects_are_read_at_once_and_a_crash_loses_all_of_them_and_nothing_else() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    with_a_turn(&database);
+    assert_has_the_turn(&database);
+    // Sorting takes no receipt whose block would be executed again.
+    database.settle().unwrap();
+    drop(database);
+    let database = Database::open(folder.path()).unwrap();
+    assert!(all(&database, Family::State).iter().map(|(_, value)| value).eq([b"old"; 3]));
+    assert_eq!(all(&database, Family::Transactions), []);
+    assert_eq!(database.get(Family::Blocks, b"block").unwrap().unwrap(), b"final");
+}
+
+#[test]
+fn effects_that_are_due_take_the_earlier_ones_along() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    with_a_turn(&database);
+    let mut writes = database.writes_deferring_effects();
+    writes.put(Family::Ledger, b"log", b"of one block").unwrap();
+    writes.include_deferred();
+    writes.delete(Family::Ledger, b"log").unwrap();
+    writes.commit_synced().unwrap();
+    assert_has_the_turn(&database);
+    drop(database);
+    let database = Database::open(folder.path()).unwrap();
+    assert_has_the_turn(&database);
+    assert_eq!(all(&database, Family::Ledger), []);
+}
+
+/// Questions about a height rest on it: who has seen a block's history sees its height, and the other way round.
+#[test]
+fn readers_find_a_turn_whole_also_while_effects_move() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    let number = |family| {
+        let value = database.get(family, b"height").unwrap();
+        value.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().unwrap()))
+    };
+    let done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !done.load(Ordering::Relaxed) {
+                let [before, history, after] = [Family::Ledger, Family::History, Family::Ledger].map(number);
+                assert!(before - before % 4 <= history && history <= after, "{before} {history} {after}");
+            }
+        });
+        for height in 1..=8_000_u64 {
+            let mut writes = database.writes_deferring_effects();
+            writes.put(Family::Ledger, b"height", &height.to_be_bytes()).unwrap();
+            if height.is_multiple_of(4) {
+                writes.put(Family::History, b"height", &height.to_be_bytes()).unwrap();
+                writes.include_deferred();
+            }
+            writes.commit_unsynced().unwrap();
+        }
+        done.store(true, Ordering::Relaxed);
+    });
+}

@@ -1,0 +1,128 @@
+//! Writes that are applied together, now or, if they are effects of blocks, with the next checkpoint.
+
+use rocksdb::{WriteBatch, WriteOptions};
+
+use super::deferred::{Slice, Update};
+use super::recent::{self, Key as Id, Value as Receipt};
+use super::{Database, Family, StorageError, failed};
+
+/// When effects of blocks go into the database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effects {
+    /// With all other writes. For databases where none are deferred, or keys that none is of.
+    Now,
+    /// Later: they can be read at once, and a crash loses them.
+    Deferred,
+    /// With all other writes, and with them all that were deferred before.
+    Due,
+}
+
+/// Writes to be applied together.
+pub struct Writes<'a> {
+    database: &'a Database,
+    batch: WriteBatch,
+    receipts: Vec<(Id, Receipt)>,
+    updates: Vec<Update>,
+    effects: Effects,
+}
+
+impl<'a> Writes<'a> {
+    pub(super) fn new(database: &'a Database, effects: Effects) -> Self {
+        Self { database, batch: WriteBatch::default(), receipts: Vec::new(), updates: Vec::new(), effects }
+    }
+
+    /// Sets a value.
+    pub fn put(&mut self, family: Family, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        if family == Family::Transactions {
+            self.receipts.push(recent::entry(key, value)?);
+        } else if self.defers(family) {
+            self.updates.push((family, Slice::from_slice(key), Some(Slice::from_slice(value))));
+        } else {
+            self.batch.put_cf(self.database.family(family)?, key, value);
+        }
+        Ok(())
+    }
+
+    /// Removes a value, if it is there.
+    pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
+        if family == Family::Transactions {
+            // No node does it: old receipts go by compaction.
+            self.database.settle()?;
+        } else if self.defers(family) {
+            self.updates.push((family, Slice::from_slice(key), None));
+            return Ok(());
+        }
+        self.batch.delete_cf(self.database.family(family)?, key);
+        Ok(())
+    }
+
+    /// Removes all keys from `from` up to but without `to`, at the cost of one. Deferred effects stay.
+    pub fn delete_range(&mut self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageError> {
+        self.batch.delete_range_cf(self.database.family(family)?, from, to);
+        Ok(())
+    }
+
+    fn defers(&self, family: Family) -> bool {
+        self.effects != Effects::Now && Family::DEFERRED.contains(&family)
+    }
+
+    /// Has the effects of all executed blocks go into the database with these writes.
+    pub fn include_deferred(&mut self) {
+        if self.effects == Effects::Deferred {
+            self.effects = Effects::Due;
+        }
+    }
+
+    /// Applies all writes atomically and returns when they are durable, deferred effects aside.
+    pub fn commit_synced(self) -> Result<(), StorageError> {
+        self.commit(true)
+    }
+
+    /// Applies all writes atomically; a later synced commit makes them durable too.
+    pub fn commit_unsynced(self) -> Result<(), StorageError> {
+        self.commit(false)
+    }
+
+    fn commit(self, sync: bool) -> Result<(), StorageError> {
+        let Self { database, mut batch, receipts, updates, effects } = self;
+        match effects {
+            Effects::Now => write(database, batch, &receipts, sync)?,
+            Effects::Deferred => {
+                // First what they follow from.
+                write(database, batch, &[], sync)?;
+                if !updates.is_empty() || !receipts.is_empty() {
+                    database.deferred_mut().extend(updates, receipts);
+                }
+                return Ok(());
+            }
+            Effects::Due => {
+                // Readers wait while effects move, or they would find some from before this turn beside some from after it. They do not
+                // wait for the disk.
+                let mut deferred = database.deferred_mut();
+                deferred.extend(updates, receipts);
+                for family in Family::DEFERRED {
+                    let handle = database.family(family)?;
+                    deferred.take(family).for_each(|(key, value)| match value {
+                        Some(value) => batch.put_cf(handle, key, value),
+                        None => batch.delete_cf(handle, key),
+                    });
+                }
+                write(database, batch, &deferred.take_receipts(), false)?;
+                drop(deferred);
+                if sync {
+                    database.db.flush_wal(true).map_err(failed)?;
+                }
+            }
+        }
+        database.recent.sort_when_full(&database.db)
+    }
+}
+
+fn write(database: &Database, batch: WriteBatch, receipts: &[(Id, Receipt)], sync: bool) -> Result<(), StorageError> {
+    let mut options = WriteOptions::default();
+    options.set_sync(sync);
+    if receipts.is_empty() {
+        return database.db.write_opt(batch, &options).map_err(failed);
+    }
+    database.recent.write(&database.db, (batch, &options), receipts)
+}
