@@ -46,6 +46,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(&self.to_execute));
         self.changes.push(Change::Finalize(blocks, certificate));
         self.must_sync = true;
+        // Nothing of the next epoch helps who lacks the end of this one.
+        if self.core.is_over() {
+            self.forward();
+        }
         // More may be waiting where this came from.
         self.range_due = self.range_due.map(|_| self.now);
     }

@@ -1,6 +1,6 @@
 //! The driver: feeds the core, makes what it orders durable, and only then lets anything out.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
@@ -15,6 +15,7 @@ use crate::batch::Batch;
 use crate::bodies::Awaited;
 use crate::data::Data;
 use crate::epochs::{self, Early, Rosters};
+use crate::forwarding::Forwarding;
 use crate::holding::Holding;
 use crate::light::cutoff;
 use crate::lines::Reminder;
@@ -197,6 +198,9 @@ pub struct Driver<D, K> {
     pub(crate) undecided: BTreeMap<Digest, Awaited>,
     pub(crate) heights: BTreeMap<NodeIndex, Height>,
     pub(crate) highest_votes: BTreeMap<PublicKey, SignedVote>,
+    /// The keys of those that are not on the disk yet.
+    unwritten_votes: BTreeSet<PublicKey>,
+    pub(crate) forwarding: Forwarding,
     /// Contradictions that a block may still report (V7), by the key that signed both votes and the epoch.
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
     pub(crate) next_sequence: u64,
@@ -302,6 +306,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             undecided: BTreeMap::new(),
             heights: BTreeMap::new(),
             highest_votes: recovered.highest_votes.into_iter().collect(),
+            unwritten_votes: BTreeSet::new(),
+            forwarding: Forwarding::default(),
             evidence: recovered.evidence.into_iter().map(|(key, told)| ((key, told.of().0), told)).collect(),
             next_sequence: wall_milliseconds << 20,
             reminder: Reminder::default(),
@@ -406,6 +412,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.output.sends.append(&mut self.held_back);
         self.output.wake = [
             self.core_timer,
+            self.forwarding.due(),
             self.data.next_fetch(),
             self.reminder.next(),
             self.lock.next_question(),
@@ -474,7 +481,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             Some(record) => record.reserve(&votes)?,
             None => Vec::new(),
         };
-        let changes = std::mem::take(&mut self.changes);
+        let mut changes = std::mem::take(&mut self.changes);
         let executed = changes.iter().filter_map(|change| match change {
             Change::Execute(block, _) => Some(block.clone()),
             _ => None,
@@ -483,7 +490,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         // D2: a vote that is recorded already needs no slot, but its bodies may have come in this turn or a late one.
         let promises =
             votes.iter().any(|vote| vote.kind != VoteKind::Nullify) && (self.unsynced || !changes.is_empty());
-        if !changes.is_empty() || !signing.is_empty() || promises || self.must_sync {
+        // S5: votes of others are worth no write of their own while another is near.
+        let votes_due = !self.unwritten_votes.is_empty() && self.next_status <= self.now;
+        if !changes.is_empty() || !signing.is_empty() || promises || self.must_sync || votes_due {
+            let highest = |key| Some(Change::HighestVote(key, *self.highest_votes.get(&key)?));
+            changes.extend(std::mem::take(&mut self.unwritten_votes).into_iter().filter_map(highest));
             let sync = self.must_sync || !signing.is_empty() || promises;
             let sync = sync && !planted(Bug::VoteBeforeSync);
             let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
@@ -522,6 +533,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.held_back.push((to, message));
     }
 
+    /// R1: sends the certificates that wait.
+    pub(crate) fn forward(&mut self) {
+        for certificate in self.forwarding.take() {
+            self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+        }
+    }
+
     fn apply(&mut self, effect: Effect) -> Result<(), Halt> {
         match effect {
             Effect::Verify(token, votes) => {
@@ -541,8 +559,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // R1, R2.
             Effect::Persist(record) => {
                 self.note_nullification(&record);
+                // Nothing follows from a block but a vote, and that has a sync of its own.
+                self.must_sync |= matches!(record, Record::Certificate(_));
                 self.changes.push(Change::Record(record));
-                self.must_sync = true;
+            }
+            Effect::Broadcast(Message::Certificate(certificate)) => {
+                if let Some(certificate) = self.forwarding.defer(self.now, certificate) {
+                    self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+                }
             }
             Effect::Broadcast(message) => self.send(Destination::All, PeerMessage::Consensus(message)),
             // D3, D4, H1, E1, V7.
@@ -610,7 +634,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let rank = |vote: &Vote| (vote.epoch, vote.view, vote.kind);
         if self.highest_votes.get(&key).is_none_or(|known| rank(&known.vote) < rank(&vote.vote)) {
             self.highest_votes.insert(key, *vote);
-            self.changes.push(Change::HighestVote(key, *vote));
+            self.unwritten_votes.insert(key);
         }
     }
 

@@ -11,6 +11,10 @@
 //!   epoch has reported it and the ledger has not punished it. A leader that cannot know yet whether a report of the epoch
 //!   before led to a punishment waits for the execution.
 //!
+//! ## Certificates
+//! * **R1** (`forwarding`) A nullification, and the finalization that ends an epoch, are forwarded at once. Of the others the newest
+//!   finalization leaves 100 ms after the first that waits, and the newest notarization if it is above that.
+//!
 //! ## Data
 //! * **D1** (`peers`, `data`) A batch's digest does not cover its origin's signature, so a wrong signature says nothing about
 //!   the batch and is dropped. What its origin did sign is valid or not by itself: form, chain id, every transaction's
@@ -44,7 +48,8 @@
 //! * **S3** (`signing_record`) Slots, copies, checksums and floor, as told there.
 //! * **S5** (`startup`) After a start nothing new is signed before a quorum, this node included, has told the highest vote of
 //!   its key. One that the record does not know stops the node ([`Halt::SignedElsewhere`]). A fenced node ([`Fence`]) asks
-//!   nobody and signs nothing; lifting the fence is a start, and asks.
+//!   nobody and signs nothing; lifting the fence is a start, and asks. The highest votes of others go to the disk with the next write,
+//!   within a second at the latest.
 //!
 //! ## Bounds (R4)
 //!
@@ -68,6 +73,7 @@ mod data;
 mod driver;
 mod epochs;
 mod evidence;
+mod forwarding;
 #[cfg(test)]
 mod golden;
 mod holding;

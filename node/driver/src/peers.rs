@@ -242,6 +242,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.send(Destination::All, PeerMessage::FetchHighestVote(key));
         }
         self.remind();
+        if self.forwarding.due().is_some_and(|due| due <= self.now) {
+            self.forward();
+        }
         if self.next_status <= self.now {
             self.next_status = self.now.plus(self.core.config().timing.resend_milliseconds);
             self.send(Destination::All, PeerMessage::Status(self.core.anchor().height()));

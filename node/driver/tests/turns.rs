@@ -58,10 +58,11 @@ impl Keys for CountingKeys {
     }
 }
 
-/// Remembers nothing but what it was given at the start, and counts syncs.
+/// Remembers nothing but what it was given at the start, counts syncs, and notes the views of highest votes.
 struct FixedDisk {
     recovered: Recovered,
     syncs: u64,
+    highest_votes: Vec<View>,
 }
 
 impl Disk for FixedDisk {
@@ -69,7 +70,12 @@ impl Disk for FixedDisk {
         Ok(self.recovered.clone())
     }
 
-    fn commit(&mut self, _: Vec<Change>, _: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError> {
+    fn commit(&mut self, changes: Vec<Change>, _: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError> {
+        for change in changes {
+            if let Change::HighestVote(_, highest) = change {
+                self.highest_votes.push(highest.vote.view);
+            }
+        }
         self.syncs += u64::from(sync);
         Ok(())
     }
@@ -162,7 +168,7 @@ fn start_with<K: Keys>(
         highest_votes: Vec::new(),
         evidence: Vec::new(),
     };
-    let disk = FixedDisk { recovered, syncs: 0 };
+    let disk = FixedDisk { recovered, syncs: 0, highest_votes: Vec::new() };
     Driver::start(settings, disk, keys, Some(record), Millis(0), 0).map(|(driver, _)| driver)
 }
 
@@ -440,4 +446,52 @@ fn a_validator_is_the_node_that_proved_its_key_last_and_nobody_before() {
     driver.turn(Millis(7), 0, [Input::Holder(14, None)]).unwrap();
     assert_eq!(driver.reported_height(14), Height(0), "who is gone says nothing any more");
     assert_eq!(driver.network_height(), Height(0));
+}
+
+/// A certificate of the validators 1 to 3, as validator 1 sends it.
+fn certified(view: u64, kind: VoteKind) -> Input {
+    let digest = if kind == VoteKind::Nullify { Digest::default() } else { Digest([view as u8; 32]) };
+    let vote = Vote { epoch: Epoch(0), view: View(view), kind, digest };
+    let signatures = (1..4).map(|signer| (ValidatorIndex(signer), Signature([signer as u8; 64]))).collect();
+    Input::Message(1, PeerMessage::Consensus(Message::Certificate(Certificate { vote, signatures })))
+}
+
+/// R1.
+#[test]
+fn of_the_certificates_of_a_moment_the_newest_are_forwarded_and_every_nullification_at_once() {
+    use VoteKind::{Finalize, Notarize, Nullify};
+    let mut driver = validator(Vec::new());
+    let mut turn = |now, inputs: Vec<Input>| {
+        let output = driver.turn(Millis(now), 0, inputs).unwrap();
+        let forwarded = output.sends.into_iter().filter_map(|sent| match sent {
+            (Destination::All, PeerMessage::Consensus(Message::Certificate(it))) => Some((it.view().0, it.vote.kind)),
+            _ => None,
+        });
+        (forwarded.collect::<Vec<_>>(), output.wake.unwrap().0)
+    };
+    assert_eq!(turn(1, vec![certified(1, Nullify)]).0, [(1, Nullify)]);
+    let (forwarded, wake) = turn(10, vec![certified(2, Notarize), certified(2, Finalize)]);
+    assert!(forwarded.is_empty() && wake <= 110, "{forwarded:?} {wake}");
+    assert_eq!(turn(109, vec![certified(3, Finalize), certified(3, Notarize), certified(4, Notarize)]).0, []);
+    assert_eq!(turn(110, vec![Input::Tick]).0, [(3, Finalize), (4, Notarize)], "later ones put nothing off");
+    turn(120, vec![certified(5, Notarize), certified(5, Finalize)]);
+    assert_eq!(turn(220, vec![Input::Tick]).0, [(5, Finalize)]);
+}
+
+/// S5.
+#[test]
+fn a_vote_of_another_is_written_with_the_next_write_or_within_a_second() {
+    let mut driver = validator(Vec::new());
+    let vote = |view| {
+        let vote = Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Nullify, digest: Digest::default() };
+        let vote = SignedVote { vote, signer: ValidatorIndex(1), signature: Signature([1; 64]) };
+        Input::Message(1, PeerMessage::Consensus(Message::Vote(vote)))
+    };
+    driver.turn(Millis(1), 0, [vote(1)]).unwrap();
+    assert_eq!(driver.disk().highest_votes, []);
+    driver.turn(Millis(2), 0, [vote(2), Input::Payload(Bytes::from_static(b"x"))]).unwrap();
+    driver.turn(Millis(3), 0, [vote(3)]).unwrap();
+    assert_eq!(driver.disk().highest_votes, [View(2)]);
+    driver.turn(Millis(1_000), 0, [Input::Tick]).unwrap();
+    assert_eq!(driver.disk().highest_votes, [View(2), View(3)]);
 }

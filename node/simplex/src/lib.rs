@@ -60,7 +60,8 @@
 //!
 //! ## Certificates, gaps, restart
 //! * **R1** A certificate formed or first received is persisted before anything that follows from it is sent, and
-//!   forwarded once to all. A proposal carries its parent's; missing ones are fetched by view, the leader first.
+//!   forwarded once to all within 100 ms, unless a later one that stands for it is by then (see the driver). A proposal carries its
+//!   parent's; missing ones are fetched by view, the leader first.
 //! * **R2** Everything above the last finalised block is kept and served ([`State::block`], [`State::certificates`]). Below
 //!   it, finalised blocks with certificates are, by the driver.
 //! * **R3** At start, and then every resend interval, a node re-sends its own unfinalised votes, its highest certificate
@@ -186,8 +187,8 @@
 //!
 //! Let messages arrive within Δ from some moment on, and let the timer's cap exceed what a view takes then.
 //!
-//! 1. *Views are entered together.* Who enters a view has its certificate, persists it and forwards it once (R1), and again
-//!    until a newer one is there (R3). So all honest validators are in a view within Δ of the first.
+//! 1. *Views are entered together.* Who enters a view has its certificate, persists it and forwards it or a later one (R1), and again
+//!    until a newer one is there (R3). So all honest validators are in a view, or beyond it, within Δ and 100 ms of the first.
 //! 2. *Every view ends.* Either some honest validator holds its notarization, which takes everybody on (T1); or none does, then
 //!    none has finalized in it (V2), so every one may nullify it when its timer expires (V3), and they are a quorum.
 //! 3. *A view with an honest leader ends well.* It can build: the view below is certified, and what lies further down is

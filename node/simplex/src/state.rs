@@ -489,7 +489,7 @@ impl State {
         false
     }
 
-    /// R1: a certificate formed or first received is persisted, and forwarded once to all. True if it is new.
+    /// R1: a certificate formed or first received is persisted, and handed out to be forwarded. True if it is new.
     fn accept_certificate(&mut self, certificate: Certificate) -> bool {
         // E2, R4: nothing follows from a certificate any more once the epoch is over.
         if certificate.view() <= self.tree.anchor.view || self.is_over() {

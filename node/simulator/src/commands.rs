@@ -70,6 +70,9 @@ pub(crate) enum Command {
         /// First seed.
         #[arg(long, default_value_t = 1)]
         start: u64,
+        /// This habit alone, as the table names it.
+        #[arg(long, value_parser = habit_of)]
+        habit: Option<Behaviour>,
     },
     /// Finality and bytes for 4 to 100 validators over five regions.
     Scale {
@@ -90,18 +93,23 @@ pub(crate) fn run(command: Command) -> ExitCode {
         }
         Command::Determinism { seeds, start, jobs } => run_twice(start, seeds, jobs),
         Command::Scale { out, blocks } => run_scale(out, blocks),
-        Command::Pace { seeds, start } => run_pace(start, seeds),
+        Command::Pace { seeds, start, habit } => run_pace(start, seeds, habit),
     };
     if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn run_pace(start: u64, seeds: u64) -> bool {
+fn habit_of(name: &str) -> Result<Behaviour, String> {
+    let found = Behaviour::ALL.iter().find(|habit| format!("{habit:?}").eq_ignore_ascii_case(name));
+    found.copied().ok_or_else(|| format!("one of {:?}", Behaviour::ALL))
+}
+
+fn run_pace(start: u64, seeds: u64, only: Option<Behaviour>) -> bool {
     println!(
         "{:<24} {:>22} {:>8} {:>8} {:>12} {:>6}",
         "one of four", "pace: least, median", "frames", "checks", "turns missed", "after"
     );
     let mut found = Vec::new();
-    for habit in Behaviour::ALL {
+    for habit in Behaviour::ALL.iter().filter(|habit| only.is_none_or(|only| only == **habit)) {
         let runs: Vec<Pace> = (start..start + seeds.max(1)).map(|seed| pace::compare_with(seed, &[*habit])).collect();
         let mut shares: Vec<f64> = runs.iter().map(Pace::share).collect();
         shares.sort_by(f64::total_cmp);
