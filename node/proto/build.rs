@@ -2,7 +2,7 @@
 
 fn main() -> std::io::Result<()> {
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR").map_err(std::io::Error::other)?);
-    let files = ["admin", "events", "history", "ledger", "peer", "relay", "topics"]
+    let files = ["admin", "events", "history", "ledger", "peer", "relay", "submissions", "topics"]
         .map(|name| format!("proto/bizra/node/v1/{name}.proto"));
     // Otherwise it would run again for every date that changes in this package.
     for file in &files {

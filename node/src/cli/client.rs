@@ -38,7 +38,8 @@ pub(super) async fn connect(addresses: &str, token: Option<&str>) -> Result<Ledg
     channel(addresses, token).await.map(LedgerClient::new)
 }
 
-async fn channel(addresses: &str, token: Option<&str>) -> Result<Remote, CliError> {
+/// The same, for any of its services.
+pub(super) async fn channel(addresses: &str, token: Option<&str>) -> Result<Remote, CliError> {
     let credentials = token.map_or_else(Credentials::of_environment, Credentials::with_token);
     let credentials = credentials.map_err(CliError::Failed)?;
     let urls = addresses.split(',').map(url).collect::<Result<Vec<_>, _>>()?;

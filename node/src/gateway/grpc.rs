@@ -1,30 +1,28 @@
-//! gRPC: the Ledger service, health and reflection; the Events service is beside.
+//! gRPC: the Ledger service, health and reflection; Events and Submissions are beside.
 
 use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
 
 use bizra_proto::v1;
 use bizra_proto::v1::events_server::EventsServer;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
+use bizra_proto::v1::submissions_server::SubmissionsServer;
 use bizra_simplex::Checkpoint;
-use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::server::NamedService as _;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::grpc_events::EventsService;
+use super::grpc_submissions::{Answers, SubmissionsService, answers, one_by_one, open};
 use super::light::{LINKS_MAX, Wanted};
 use super::metrics::Call;
 use super::queries::{FinalizedBlock, QueryError};
 use super::trace::TRACEPARENT;
 use super::{Gateway, GatewayError, SHUTDOWN_GRACE};
-use crate::blockchain::{InclusionProof, Receipt};
+use crate::blockchain::InclusionProof;
 use crate::connections::ClientListener;
-use crate::transaction::{
-    Address, Admission, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter, TraceId, TransactionId,
-};
+use crate::transaction::{Address, Admission, Naming, REQUEST_TRANSACTIONS_MAX, TraceId, TransactionId};
 use bizra_ledger::events::parameters_message;
 
 /// Largest message: 1,024 transactions of the longest kind.
@@ -60,11 +58,14 @@ pub async fn serve_grpc(
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .with_service_name(LedgerServer::<LedgerService>::NAME)
             .with_service_name(EventsServer::<EventsService>::NAME)
+            .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
             .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
     };
     let (reflection, reflection_alpha) = (reflection().build_v1()?, reflection().build_v1alpha()?);
     let events = EventsServer::new(EventsService { gateway: gateway.clone() })
         .max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
+    let submissions = SubmissionsServer::new(SubmissionsService { gateway: gateway.clone() })
+        .max_decoding_message_size(MESSAGE_MAX_BYTES);
     let ledger = ledger_endpoint(gateway);
     let (stop, mut stopped) = watch::channel(false);
     let mut stopping = stop.subscribe();
@@ -77,6 +78,7 @@ pub async fn serve_grpc(
         .add_service(reflection_alpha)
         .add_service(ledger)
         .add_service(events)
+        .add_service(submissions)
         .serve_with_incoming_shutdown(listener.into_stream(), async move {
             // An error means the sender is gone: then there is nobody left to serve for either.
             let _ = stopped.wait_for(|&stopped| stopped).await;
@@ -126,23 +128,24 @@ impl LedgerService {
         Ok(self.gateway.reach(minimum).await?)
     }
 
-    fn trace_of<T>(&self, request: &Request<T>, transactions: usize) -> TraceId {
-        let header = request.metadata().get(TRACEPARENT);
-        self.gateway.trace_id(header.map(tonic::metadata::MetadataValue::as_encoded_bytes), transactions)
-    }
-
     fn call(&self, method: &'static str) -> Call<'_> {
         self.gateway.metrics.call(method)
     }
 }
 
+/// The trace id of a request that brings so many transactions.
+pub(super) fn trace_of<T>(gateway: &Gateway, request: &Request<T>, transactions: usize) -> TraceId {
+    let header = request.metadata().get(TRACEPARENT);
+    gateway.trace_id(header.map(tonic::metadata::MetadataValue::as_encoded_bytes), transactions)
+}
+
 #[tonic::async_trait]
 impl Ledger for LedgerService {
-    type SubmitStreamStream = Pin<Box<dyn Stream<Item = Result<v1::SubmitEvent, Status>> + Send>>;
+    type SubmitStreamStream = Answers<v1::SubmitEvent>;
 
     async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
         let call = self.call("Submit");
-        let trace = self.trace_of(&request, request.get_ref().transactions.len());
+        let trace = trace_of(&self.gateway, &request, request.get_ref().transactions.len());
         let transactions = request.into_inner().transactions;
         if transactions.len() > REQUEST_TRANSACTIONS_MAX {
             let message = format!("a request may carry {REQUEST_TRANSACTIONS_MAX} transactions at most");
@@ -158,14 +161,7 @@ impl Ledger for LedgerService {
         request: Request<Streaming<v1::SubmitRequest>>,
     ) -> Result<Response<Self::SubmitStreamStream>, Status> {
         let call = self.call("SubmitStream");
-        let (submitter, events) = self.gateway.pool.stream(self.trace_of(&request, usize::MAX));
-        let streams = self.gateway.metrics.streams.clone();
-        streams.inc();
-        tokio::spawn(async move {
-            forward(request.into_inner(), submitter).await;
-            streams.dec();
-        });
-        call.answer(Ok(submit_events(events)))
+        call.answer(Ok(answers(open(&self.gateway, request, Naming::ById), one_by_one)))
     }
 
     async fn get_transaction(
@@ -337,46 +333,6 @@ impl Ledger for LedgerService {
         });
         call.answer(result)
     }
-}
-
-/// Hands the client's requests to the pool until the client has no more, breaks off, or no longer reads.
-async fn forward(mut requests: Streaming<v1::SubmitRequest>, submitter: StreamSubmitter) {
-    while let Ok(Some(request)) = requests.message().await {
-        let mut transactions = request.transactions;
-        while !transactions.is_empty() {
-            let later = transactions.split_off(transactions.len().min(REQUEST_TRANSACTIONS_MAX));
-            if submitter.submit(transactions).await.is_err() {
-                return;
-            }
-            transactions = later;
-        }
-    }
-}
-
-fn submit_events(events: StreamEvents) -> Pin<Box<dyn Stream<Item = Result<v1::SubmitEvent, Status>> + Send>> {
-    let grouped = stream::unfold(Some(events), |events| async {
-        let mut events = events?;
-        let (group, events) = match events.next().await? {
-            Ok(StreamEvent::Admissions(admissions)) => {
-                let group = admissions.into_iter().map(|admission| Ok(admission_event(admission))).collect();
-                (group, Some(events))
-            }
-            Ok(StreamEvent::Receipts(receipts)) => {
-                (receipts.into_iter().map(|receipt| Ok(receipt_event(receipt))).collect(), Some(events))
-            }
-            Err(overflowed) => (vec![Err(Status::resource_exhausted(overflowed.to_string()))], None),
-        };
-        Some((stream::iter::<Vec<Result<v1::SubmitEvent, Status>>>(group), events))
-    });
-    Box::pin(grouped.flatten())
-}
-
-fn admission_event(admission: Admission) -> v1::SubmitEvent {
-    v1::SubmitEvent { event: Some(v1::submit_event::Event::Admission(admission.into())) }
-}
-
-fn receipt_event(receipt: Receipt) -> v1::SubmitEvent {
-    v1::SubmitEvent { event: Some(v1::submit_event::Event::Receipt(receipt.into())) }
 }
 
 impl From<Admission> for v1::Admission {

@@ -7,6 +7,7 @@ mod events;
 mod explorer;
 mod grpc;
 mod grpc_events;
+mod grpc_submissions;
 #[allow(unused_qualifications, reason = "of the library that describes the routes")]
 mod history;
 #[allow(unused_qualifications, reason = "of the library that describes the routes")]

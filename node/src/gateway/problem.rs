@@ -68,6 +68,7 @@ impl From<&Rejection> for Problem {
             | Rejection::ExpiryTooFar { .. } => StatusCode::BAD_REQUEST,
             Rejection::NonceTooLow { .. }
             | Rejection::NonceTaken { .. }
+            | Rejection::Repeated { .. }
             | Rejection::NonceTooHigh { .. }
             | Rejection::InsufficientBalance { .. } => StatusCode::CONFLICT,
             Rejection::Busy => StatusCode::TOO_MANY_REQUESTS,

@@ -63,6 +63,8 @@ impl BlockReader for Blocks {
 /// A running node and its addresses.
 pub(crate) struct OneNode {
     pub(crate) grpc: String,
+    /// The Ledger service alone, as released versions serve it.
+    pub(crate) ledger_only: String,
     pub(crate) http: SocketAddr,
     pub(crate) registry: crate::monitoring::Registry,
     stop: watch::Sender<bool>,
@@ -124,10 +126,16 @@ impl OneNode {
         let (grpc, http) = (clients(grpc, "grpc"), clients(http, "http"));
         let origins = vec!["https://wallet.example".to_owned()];
         tokio::spawn(serve_http(gateway.clone(), http, origins, shutdown(stopped.clone())));
+        let ledger_only = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ledger_address = ledger_only.local_addr().unwrap();
+        let server = tonic::transport::Server::builder().add_service(ledger_endpoint(gateway.clone()));
+        let incoming = clients(ledger_only, "grpc").into_stream();
+        tokio::spawn(server.serve_with_incoming_shutdown(incoming, shutdown(stopped.clone())));
         let (ready, readiness) = watch::channel(true);
         tokio::spawn(serve_grpc(gateway, grpc, readiness, shutdown(stopped)));
         Self {
             grpc: format!("http://{grpc_address}"),
+            ledger_only: format!("http://{ledger_address}"),
             http: http_address,
             registry,
             stop,

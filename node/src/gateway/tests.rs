@@ -268,7 +268,8 @@ async fn reflection_names_what_this_port_serves_and_nothing_else() {
 
     let node = node().await;
     let channel = tonic::transport::Endpoint::from_shared(node.grpc.clone()).unwrap().connect().await.unwrap();
-    let expected = ["bizra.node.v1.Events", "bizra.node.v1.Ledger", "grpc.health.v1.Health"];
+    let expected =
+        ["bizra.node.v1.Events", "bizra.node.v1.Ledger", "bizra.node.v1.Submissions", "grpc.health.v1.Health"];
     let (host, list) = (String::new(), String::new());
 
     let question = v1::server_reflection_request::MessageRequest::ListServices(list.clone());
@@ -322,6 +323,31 @@ async fn a_grpc_stream_hears_admissions_rejections_and_receipts() {
     assert_eq!(client.get_account(request).await.unwrap_err().code(), tonic::Code::InvalidArgument);
     let request = v1::SubmitRequest { transactions: vec![transfer(2, 1); 1_025] };
     assert_eq!(client.submit(request).await.unwrap_err().code(), tonic::Code::InvalidArgument);
+}
+
+/// What waits for its turn is answered after what came later, and bytes that come again are not left without an end.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_number_of_a_stream_with_short_answers_comes_to_one_end() {
+    let node = node().await;
+    let mut client = v1::submissions_client::SubmissionsClient::connect(node.grpc.clone()).await.unwrap();
+    let noise = || Bytes::from_static(b"noise");
+    let requests = [vec![transfer(1, 1), noise(), transfer(0, 1), transfer(0, 1)], vec![noise(), transfer(2, 1)]];
+    let requests = requests.map(|transactions| v1::SubmitRequest { transactions });
+    let mut answers = client.submit(futures::stream::iter(requests)).await.unwrap().into_inner();
+    let mut heard = vec![Vec::new(); 6];
+    while let Some(progress) = answers.message().await.unwrap() {
+        assert_eq!(progress.height > 0, !progress.applied.is_empty());
+        for (ranges, word) in [(progress.admitted, "admitted"), (progress.applied, "applied")] {
+            let numbers = ranges.into_iter().flat_map(|range| range.first..range.first + u64::from(range.count));
+            numbers.for_each(|number| heard[usize::try_from(number).unwrap()].push(word.to_owned()));
+        }
+        for refused in progress.refused {
+            heard[usize::try_from(refused.number).unwrap()].push(refused.reason);
+        }
+    }
+    let heard: Vec<String> = heard.iter().map(|words| words.join(", ")).collect();
+    let well = "admitted, applied";
+    assert_eq!(heard, [well, "UnknownVersion", well, "Repeated", "UnknownVersion", well]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

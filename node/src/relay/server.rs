@@ -42,7 +42,7 @@ impl Relay for RelayService {
     }
 }
 
-async fn receive(mut requests: Streaming<RelayRequest>, submitter: StreamSubmitter) {
+async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSubmitter) {
     while let Ok(Some(RelayRequest { transactions })) = requests.message().await {
         for group in transactions.chunk_by(|one, other| one.trace_id == other.trace_id) {
             let trace = group.first().and_then(|first| first.trace_id.as_slice().try_into().ok()).map(TraceId);
@@ -71,7 +71,7 @@ fn answers(events: StreamEvents) -> impl Stream<Item = Result<RelayResponse, Sta
     })
 }
 
-fn answer(Admission { id, result }: Admission) -> RelayedAdmission {
+fn answer((_, Admission { id, result }): (u64, Admission)) -> RelayedAdmission {
     let transaction_id = id.map(|id| id.0.to_vec()).unwrap_or_default();
     let (rejection, number) = result.err().map_or_else(Default::default, |why| (why.reason().to_owned(), why.number()));
     RelayedAdmission { transaction_id, rejection, number }

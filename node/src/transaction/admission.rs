@@ -79,6 +79,12 @@ pub enum Rejection {
         /// The sender's balance, base units.
         balance: u64,
     },
+    /// The same bytes are pending on the same stream, whose client tells transactions apart by their numbers.
+    #[error("the transaction is pending as number {number} of this stream, and is told of under that")]
+    Repeated {
+        /// The earlier number.
+        number: u64,
+    },
     /// The node has as much work as it can hold.
     #[error("the node is busy; submit again in a moment")]
     Busy,
@@ -107,6 +113,7 @@ impl Rejection {
             Self::NonceTaken { .. } => "NonceTaken",
             Self::NonceTooHigh { .. } => "NonceTooHigh",
             Self::InsufficientBalance { .. } => "InsufficientBalance",
+            Self::Repeated { .. } => "Repeated",
             Self::Busy => "Busy",
             Self::TimedOut => "TimedOut",
             Self::NotAValidator => "NotAValidator",

@@ -1,8 +1,9 @@
 //! The way back of answers: those of one request in its order and together, those of a stream as they come. What is handed to a
 //! validator is answered when that has.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use ahash::HashMap;
 use tokio::sync::oneshot;
 
 use super::admission::{Admission, Rejection};
@@ -50,7 +51,7 @@ pub(super) struct Answers {
     open: HashMap<u64, Open>,
     next_request: u64,
     /// What streams are told next.
-    streams: BTreeMap<u64, (EventSink, Vec<Admission>)>,
+    streams: BTreeMap<u64, (EventSink, Vec<(u64, Admission)>)>,
     /// What was final before it was admitted, and the streams that get its receipt after the answer.
     past: Vec<(EventSink, TransactionId)>,
     /// Who waits for a validator's answer.
@@ -62,18 +63,18 @@ impl Answers {
         Self {
             metrics,
             ledger,
-            open: HashMap::new(),
+            open: HashMap::default(),
             next_request: 0,
             streams: BTreeMap::new(),
             past: Vec::new(),
-            relayed: HashMap::new(),
+            relayed: HashMap::default(),
         }
     }
 
     /// Expects the answers to a request of so many transactions, and says where each goes.
     pub(super) fn expect(&mut self, reply: Reply, count: usize) -> Vec<AnswerTo> {
         match reply {
-            Reply::Stream(sink) => vec![AnswerTo::Stream(sink); count],
+            Reply::Stream(sink) => (0..count).map(|place| AnswerTo::Stream(sink.after(place))).collect(),
             Reply::Once(reply) if count == 0 => {
                 // Who hung up needs no answer.
                 let _ = reply.send(Vec::new());
@@ -96,7 +97,8 @@ impl Answers {
         }
         match to {
             AnswerTo::Stream(sink) => {
-                self.streams.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(admission);
+                let numbered = (sink.number, admission);
+                self.streams.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
             }
             AnswerTo::Place { request, place } => {
                 let Some(open) = self.open.get_mut(&request) else { return };
@@ -151,11 +153,11 @@ impl Answers {
             let record = self.ledger.transaction(&id).inspect_err(|error| {
                 tracing::error!(%error, transaction = %id, "the receipt of a final transaction cannot be read");
             });
-            sink.send(match record {
-                Ok(Some(record)) => StreamEvent::Receipts(vec![record.receipt]),
+            match record {
+                Ok(Some(record)) => sink.send(StreamEvent::Receipts(vec![(sink.number, record.receipt)])),
                 // Its time has run out while a validator was asked.
-                _ => StreamEvent::Admissions(vec![Admission { id: Some(id), result: Err(Rejection::TimedOut) }]),
-            });
+                _ => sink.give_up(id, Rejection::TimedOut),
+            }
         }
     }
 }

@@ -138,10 +138,8 @@ impl Batcher {
                     self.answers.answer_final(to, id);
                     continue;
                 }
-                if let (Ok(()), Some(sink)) = (&result, to.sink()) {
-                    pending.join(&id, sink);
-                }
-                self.answers.answer(to, Admission { id: Some(id), result: result.clone() });
+                let result = result.clone().and_then(|()| pending.join(&id, to.sink()));
+                self.answers.answer(to, Admission { id: Some(id), result });
             }
         }
         shared.metrics.set_pending(pending.len());

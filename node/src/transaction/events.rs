@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use tokio::sync::mpsc;
 
-use super::admission::Admission;
+use super::admission::{Admission, Rejection};
 use crate::blockchain::Receipt;
+use bizra_transaction::TransactionId;
 
 /// Most events kept for a stream that does not read, about 64 bytes each. Beyond, the stream is closed: the receipts
 /// stay readable by id, and a client that never reads cannot fill the node's memory.
@@ -16,13 +17,22 @@ const UNREAD_EVENTS_MAX: usize = 65_536;
 const UNREAD_EVENTS_TOTAL_MAX: usize = 1 << 20;
 const UNREAD_EVENTS_SHARE: usize = 2_048;
 
-/// Something a submitting stream hears.
+/// How a stream's client tells its transactions apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Naming {
+    /// By id: bytes that come twice are admitted twice and have one receipt.
+    ById,
+    /// By their numbers on the stream, each of which comes to an end of its own.
+    ByNumber,
+}
+
+/// Something a submitting stream hears, of each transaction with its number on the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamEvent {
     /// The outcome of one request, in its order; or an admitted transaction that was given up.
-    Admissions(Vec<Admission>),
+    Admissions(Vec<(u64, Admission)>),
     /// Transactions of this stream that one block finalised.
-    Receipts(Vec<Receipt>),
+    Receipts(Vec<(u64, Receipt)>),
 }
 
 impl StreamEvent {
@@ -73,6 +83,9 @@ impl Drop for Unread {
 #[derive(Clone)]
 pub(super) struct EventSink {
     pub(super) stream: u64,
+    pub(super) naming: Naming,
+    /// Of that transaction; of a request's first.
+    pub(super) number: u64,
     sender: mpsc::UnboundedSender<StreamEvent>,
     unread: Arc<Unread>,
 }
@@ -83,16 +96,26 @@ pub struct StreamEvents {
     unread: Arc<Unread>,
 }
 
-pub(super) fn event_channel(stream: u64, total: UnreadTotal) -> (EventSink, StreamEvents) {
+pub(super) fn event_channel(stream: u64, naming: Naming, total: UnreadTotal) -> (EventSink, StreamEvents) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let unread = Arc::new(Unread { count: AtomicUsize::new(0), total, overflowed: AtomicBool::new(false) });
-    (EventSink { stream, sender, unread: unread.clone() }, StreamEvents { receiver, unread })
+    (EventSink { stream, naming, number: 0, sender, unread: unread.clone() }, StreamEvents { receiver, unread })
 }
 
 impl EventSink {
     /// True if nobody will read another event.
     pub(super) fn is_closed(&self) -> bool {
         self.sender.is_closed()
+    }
+
+    /// Tells of this sink's own transaction that it is given up.
+    pub(super) fn give_up(&self, id: TransactionId, rejection: Rejection) {
+        self.send(StreamEvent::Admissions(vec![(self.number, Admission { id: Some(id), result: Err(rejection) })]));
+    }
+
+    /// The sink of the transaction so many after this one's.
+    pub(super) fn after(&self, transactions: usize) -> Self {
+        Self { number: self.number + transactions as u64, ..self.clone() }
     }
 
     pub(super) fn send(&self, event: StreamEvent) {
@@ -128,10 +151,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_that_does_not_read_is_closed_with_a_reason() {
-        let (sink, mut events) = event_channel(1, UnreadTotal::default());
+        let (sink, mut events) = event_channel(1, Naming::ById, UnreadTotal::default());
         let admission = Admission { id: None, result: Ok(()) };
         for _ in 0..=UNREAD_EVENTS_MAX {
-            sink.send(StreamEvent::Admissions(vec![admission.clone()]));
+            sink.send(StreamEvent::Admissions(vec![(0, admission.clone())]));
         }
         assert_eq!(events.next().await, Some(Err(Overflowed)));
     }
@@ -139,13 +162,13 @@ mod tests {
     #[tokio::test]
     async fn who_opens_many_streams_and_reads_none_loses_them_and_the_others_go_on() {
         let total = UnreadTotal::default();
-        let events = |count| StreamEvent::Admissions(vec![Admission { id: None, result: Ok(()) }; count]);
-        let mut greedy: Vec<_> = (0..100).map(|stream| event_channel(stream, total.clone())).collect();
+        let events = |count| StreamEvent::Admissions(vec![(0, Admission { id: None, result: Ok(()) }); count]);
+        let mut greedy: Vec<_> = (0..100).map(|stream| event_channel(stream, Naming::ById, total.clone())).collect();
         for (sink, _) in &greedy {
             sink.send(events(UNREAD_EVENTS_MAX));
         }
         assert!(total.0.load(Ordering::Relaxed) <= UNREAD_EVENTS_TOTAL_MAX);
-        let (sink, mut reader) = event_channel(100, total.clone());
+        let (sink, mut reader) = event_channel(100, Naming::ById, total.clone());
         sink.send(events(1));
         assert_eq!(reader.next().await, Some(Ok(events(1))));
         assert_eq!(greedy[99].1.next().await, Some(Err(Overflowed)));

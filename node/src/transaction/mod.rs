@@ -27,7 +27,7 @@ pub use bizra_transaction::{
     Action, Address, ChainId, DecodeError, Equivocation, KeyProof, MEMO_MAX_BYTES, OPAQUE_CHAIN, Operation,
     TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES, Terms, TraceId, Transaction, TransactionId, Transfer,
 };
-pub use events::{Overflowed, StreamEvent, StreamEvents};
+pub use events::{Naming, Overflowed, StreamEvent, StreamEvents};
 pub use metrics::TransactionMetrics;
 pub use pending::FinalityWaiter;
 pub use pool::{Outlets, PoolClosed, REQUEST_TRANSACTIONS_MAX, StreamSubmitter, TransactionPool};

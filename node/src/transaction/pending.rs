@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use ahash::HashMap;
 use bytes::Bytes;
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
-use super::admission::{Admission, Rejection, Sound};
+use super::admission::{Rejection, Sound};
 use super::backlog::Backlog;
-use super::events::{EventSink, StreamEvent};
+use super::events::{EventSink, Naming};
 use super::senders::Senders;
 use crate::blockchain::{Receipt, Skip, Skipped};
 use bizra_transaction::{Address, TraceId, TransactionId};
@@ -28,7 +29,7 @@ struct Pending {
     expiry_height: u64,
     since: Instant,
     /// Streams that submitted it.
-    sinks: Vec<EventSink>,
+    sinks: SmallVec<[EventSink; 1]>,
 }
 
 /// See the module.
@@ -44,7 +45,7 @@ pub(super) struct PendingSet {
 }
 
 /// Events grouped by stream, to be sent when the lock is free.
-pub(super) type Notices = HashMap<u64, (EventSink, Vec<Receipt>)>;
+pub(super) type Notices = HashMap<u64, (EventSink, Vec<(u64, Receipt)>)>;
 
 /// Locks the set. A panic of another holder leaves it usable: every change is complete in itself.
 pub(super) fn lock(set: &Mutex<PendingSet>) -> MutexGuard<'_, PendingSet> {
@@ -92,13 +93,15 @@ impl PendingSet {
         self.senders.insert(sender, nonce, fee);
     }
 
-    /// One more stream wants to hear of a pending transaction.
-    pub(super) fn join(&mut self, id: &TransactionId, sink: &EventSink) {
-        if let Some(pending) = self.entries.get_mut(id)
-            && pending.sinks.iter().all(|known| known.stream != sink.stream)
-        {
-            pending.sinks.push(sink.clone());
+    /// Somebody has submitted a pending transaction: a stream hears of its end, once.
+    pub(super) fn join(&mut self, id: &TransactionId, sink: Option<&EventSink>) -> Result<(), Rejection> {
+        let Some((pending, sink)) = self.entries.get_mut(id).zip(sink) else { return Ok(()) };
+        match pending.sinks.iter().find(|known| known.stream == sink.stream) {
+            None => pending.sinks.push(sink.clone()),
+            Some(first) if sink.naming == Naming::ByNumber => return Err(Rejection::Repeated { number: first.number }),
+            Some(_) => {}
         }
+        Ok(())
     }
 
     fn remove(&mut self, id: &TransactionId, nonce_used: bool) -> Option<Pending> {
@@ -164,7 +167,8 @@ impl PendingSet {
         if let Some(pending) = pending {
             self.backlog.finalised(now);
             for sink in pending.sinks {
-                notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(*receipt);
+                let numbered = (sink.number, *receipt);
+                notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
             }
         }
         if !self.waiters.is_empty()
@@ -203,7 +207,7 @@ impl PendingSet {
     pub(super) fn give_up(&mut self, id: &TransactionId, rejection: &Rejection) -> bool {
         let Some(pending) = self.remove(id, false) else { return false };
         for sink in pending.sinks {
-            sink.send(StreamEvent::Admissions(vec![Admission { id: Some(*id), result: Err(rejection.clone()) }]));
+            sink.give_up(*id, rejection.clone());
         }
         true
     }

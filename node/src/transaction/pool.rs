@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use super::admission::{Admission, Rejection, VoteDomains};
 use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
-use super::events::{EventSink, StreamEvent, StreamEvents, UnreadTotal, event_channel};
+use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UnreadTotal, event_channel};
 use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::relaying::{Answer, Outgoing, Role};
@@ -155,14 +155,15 @@ impl TransactionPool {
     }
 
     /// Opens a stream of submissions, under one trace id.
-    pub fn stream(&self, trace: TraceId) -> (StreamSubmitter, StreamEvents) {
-        let (sink, events) = event_channel(self.next_stream.fetch_add(1, Ordering::Relaxed), self.unread.clone());
+    pub fn stream(&self, trace: TraceId, naming: Naming) -> (StreamSubmitter, StreamEvents) {
+        let stream = self.next_stream.fetch_add(1, Ordering::Relaxed);
+        let (sink, events) = event_channel(stream, naming, self.unread.clone());
         (StreamSubmitter { pool: self.clone(), sink, trace, roles: &[Role::Orders, Role::Relays] }, events)
     }
 
     /// Opens a stream of what another node relays. It is not handed on once more.
     pub fn relayed_stream(&self) -> (StreamSubmitter, StreamEvents) {
-        let (submitter, events) = self.stream(TraceId::default());
+        let (submitter, events) = self.stream(TraceId::default(), Naming::ById);
         (StreamSubmitter { roles: &[Role::Orders], ..submitter }, events)
     }
 
@@ -209,7 +210,7 @@ impl TransactionPool {
         FinalityWaiter::register(&self.shared.pending, id)
     }
 
-    /// Reports a block whose effects are durable. Call it for every block, in height order.
+    /// Reports a durable block whose effects can be read. Call it for every block, in height order.
     pub fn on_finalized(&self, outcome: &BlockOutcome) {
         let shared = &self.shared;
         shared.finalized_height.send_replace(outcome.height.0);
@@ -247,6 +248,7 @@ impl TransactionPool {
 /// Submits on behalf of one stream.
 pub struct StreamSubmitter {
     pool: TransactionPool,
+    /// That of the next transaction.
     sink: EventSink,
     trace: TraceId,
     /// In which roles of the node it may submit.
@@ -256,24 +258,26 @@ pub struct StreamSubmitter {
 impl StreamSubmitter {
     /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions; waits while the queue is full, which holds the
     /// client's stream. The answers arrive as events, before any receipt of these transactions.
-    pub async fn submit(&self, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
+    pub async fn submit(&mut self, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
         self.submit_under(self.trace, transactions).await
     }
 
     /// As [`Self::submit`], under a trace id of their own.
-    pub async fn submit_under(&self, trace: TraceId, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
+    pub async fn submit_under(&mut self, trace: TraceId, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
         if self.sink.is_closed() {
             return Err(PoolClosed);
         }
+        let next = self.sink.after(transactions.len());
+        let sink = std::mem::replace(&mut self.sink, next);
         let role = *self.pool.shared.role.borrow();
         if !self.roles.contains(&role) {
             let why = if role == Role::Refuses { Rejection::Unavailable } else { Rejection::NotAValidator };
-            self.sink.send(StreamEvent::Admissions(self.pool.refuse(&transactions, &why)));
+            sink.send(StreamEvent::Admissions((sink.number..).zip(self.pool.refuse(&transactions, &why)).collect()));
             return Ok(());
         }
         let count = transactions.len().min(QUEUED_TRANSACTIONS_MAX) as u32;
         let room = self.pool.room.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
-        let reply = Reply::Stream(self.sink.clone());
+        let reply = Reply::Stream(sink);
         self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _room: room }))
     }
 }

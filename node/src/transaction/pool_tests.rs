@@ -233,11 +233,11 @@ async fn a_nonce_belongs_to_the_first_sound_transaction_with_it_and_the_same_byt
     let transactions = vec![Bytes::from(forged), first.clone(), transfer(1, 0, 2, 99)];
     assert_eq!(reasons(&world.pool, transactions).await, ["InvalidSignature", "", "NonceTaken"]);
     assert_eq!(world.pool.next_nonce(&address(1), 0), 1);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     submitter.submit(vec![first.clone()]).await.unwrap();
     let id = TransactionId::of(&first);
     let admission = Admission { id: Some(id), result: Ok(()) };
-    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![admission]))));
+    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![(0, admission)]))));
     assert_eq!(ordered(&mut world, 1).await, [0], "it is ordered once");
     world.pool.on_finalized(&outcome(1, &[id]));
     assert!(matches!(events.next().await, Some(Ok(StreamEvent::Receipts(_)))), "who asked again hears of it too");
@@ -260,7 +260,7 @@ async fn whoever_submits_again_while_the_transaction_becomes_final_hears_the_sam
 #[tokio::test]
 async fn a_stream_is_held_and_never_told_that_the_node_is_busy() {
     let mut world = world(1);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     for nonce in 0..20 {
         submitter.submit(vec![transfer(1, nonce, 1, 99)]).await.unwrap();
         tokio::time::sleep(Duration::from_millis(15)).await;
@@ -271,7 +271,7 @@ async fn a_stream_is_held_and_never_told_that_the_node_is_busy() {
     let mut admitted = 0;
     while admitted < 20 {
         let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else { unreachable!("nothing is final") };
-        assert!(answers.iter().all(|answer| answer.result.is_ok()), "{answers:?}");
+        assert!(answers.iter().all(|(_, answer)| answer.result.is_ok()), "{answers:?}");
         admitted += answers.len();
     }
 }
@@ -319,20 +319,20 @@ async fn a_full_node_answers_what_a_validator_says_and_keeps_the_order() {
 async fn a_stream_at_a_full_node_hears_of_the_admission_and_of_the_receipt() {
     let mut world = world(4);
     world.role.send_replace(Role::Relays);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     submitter.submit(vec![transfer(1, 0, 5, 9)]).await.unwrap();
     let id = world.relayed.recv().await.unwrap()[0].id;
     world.pool.on_answers(vec![(id, Ok(()))]).unwrap();
     let admission = Admission { id: Some(id), result: Ok(()) };
-    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![admission]))));
+    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![(0, admission)]))));
     world.pool.on_finalized(&outcome(1, &[id]));
-    assert!(matches!(events.next().await, Some(Ok(StreamEvent::Receipts(receipts))) if receipts[0].id == id));
+    assert!(matches!(events.next().await, Some(Ok(StreamEvent::Receipts(receipts))) if receipts[0].1.id == id));
 }
 
 #[tokio::test]
 async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
     let mut world = world(4);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     let transaction = transfer(1, 0, 5, 9);
     let id = TransactionId::of(&transaction);
     submitter.submit(vec![transaction]).await.unwrap();
@@ -340,11 +340,11 @@ async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
     world.batches.recv().await.unwrap();
     world.pool.on_finalized(&outcome(1, &[id, TransactionId([3; 32])]));
     let admission = Admission { id: Some(id), result: Ok(()) };
-    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![admission]))));
+    assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![(0, admission)]))));
     let Some(Ok(StreamEvent::Receipts(receipts))) = events.next().await else {
         unreachable!("a receipt follows the admission")
     };
-    assert_eq!((receipts.len(), receipts[0].id), (1, id));
+    assert_eq!((receipts.len(), receipts[0].1.id), (1, id));
     assert_eq!(events.next().await, None);
 }
 
@@ -352,7 +352,7 @@ async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
 #[tokio::test]
 async fn what_was_ordered_before_its_turn_leaves_again_in_the_right_order() {
     let mut world = world(4);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     let run: Vec<_> = (0..3).map(|nonce| transfer(1, nonce, 5, 9)).collect();
     submitter.submit(run.clone()).await.unwrap();
     world.batches.recv().await.unwrap();
@@ -388,10 +388,10 @@ async fn what_a_node_does_with_a_transaction_is_up_to_its_role() {
     world.role.send_replace(Role::Refuses);
     assert_eq!(reasons(&world.pool, first()).await, ["Unavailable"], "it is not where the chain is");
     world.role.send_replace(Role::Relays);
-    let (submitter, mut events) = world.pool.relayed_stream();
+    let (mut submitter, mut events) = world.pool.relayed_stream();
     submitter.submit(first()).await.unwrap();
     let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else { unreachable!("it is told") };
-    assert_eq!(answers[0].result, Err(Rejection::NotAValidator), "nothing is handed on twice");
+    assert_eq!(answers[0].1.result, Err(Rejection::NotAValidator), "nothing is handed on twice");
     drop(world.relayed);
     assert_eq!(reasons(&world.pool, first()).await, ["Unavailable"], "the node stops");
     world.role.send_replace(Role::Orders);
@@ -403,14 +403,14 @@ async fn what_a_node_does_with_a_transaction_is_up_to_its_role() {
 #[tokio::test]
 async fn what_expires_while_pending_is_given_up() {
     let mut world = world(4);
-    let (submitter, mut events) = world.pool.stream(TraceId::default());
+    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     submitter.submit(vec![transfer(1, 0, 5, 2)]).await.unwrap();
     world.batches.recv().await.unwrap();
     events.next().await;
     world.pool.on_finalized(&outcome(2, &[]));
     let event = tokio::time::timeout(PATIENCE, events.next()).await.unwrap();
     let Some(Ok(StreamEvent::Admissions(admissions))) = event else { unreachable!("the stream is told") };
-    assert_eq!(admissions[0].result, Err(Rejection::Expired { expiry_height: 2 }));
+    assert_eq!(admissions[0].1.result, Err(Rejection::Expired { expiry_height: 2 }));
 }
 
 #[tokio::test]

@@ -174,12 +174,7 @@ impl Round<'_> {
                 self.admitted.push((trace, bytes));
                 Ok(())
             }
-            Turn::Again => {
-                if let Some(sink) = answer.sink() {
-                    self.pending.join(&id, sink);
-                }
-                Ok(())
-            }
+            Turn::Again => self.pending.join(&id, answer.sink()),
             Turn::Never(rejection @ Rejection::NonceTooLow { .. }) => return self.late.push((id, answer, rejection)),
             Turn::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
             Turn::Never(rejection) => Err(rejection),

@@ -27,13 +27,13 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The nonces of the accounts, once each holds at least `needed`.
 pub(super) async fn prepare(
-    client: &LedgerClient<Remote>,
+    remote: &Remote,
     chain: &GetChainResponse,
     keys: &[SigningKey],
     needed: u64,
     sponsor: Option<&Path>,
 ) -> Result<Vec<u64>, CliError> {
-    let accounts = read_accounts(client, keys).await?;
+    let accounts = read_accounts(&LedgerClient::new(remote.clone()), keys).await?;
     let poor: Vec<_> = keys.iter().zip(&accounts).filter(|(_, account)| account.balance < needed).collect();
     if !poor.is_empty() {
         let Some(sponsor) = sponsor else {
@@ -46,7 +46,7 @@ pub(super) async fn prepare(
         let sponsor = OwnerKey::open(sponsor)?;
         sponsor.take_turn().await?;
         progress(format_args!("funding {} accounts", poor.len()));
-        fund(client, chain, &sponsor.key, &poor, needed).await?;
+        fund(remote, chain, &sponsor.key, &poor, needed).await?;
     }
     Ok(accounts.into_iter().map(|account| account.nonce).collect())
 }
@@ -64,7 +64,7 @@ async fn read_accounts(
 }
 
 async fn fund(
-    client: &LedgerClient<Remote>,
+    remote: &Remote,
     chain: &GetChainResponse,
     sponsor: &SigningKey,
     poor: &[(&SigningKey, &GetAccountResponse)],
@@ -72,7 +72,7 @@ async fn fund(
 ) -> Result<(), CliError> {
     let id = plan::chain_id(chain)?;
     let expiry_height = chain.finalized_height.saturating_add(EXPIRY_BLOCKS);
-    let mut nonce = client::account(&mut client.clone(), owner_key::address(sponsor).0).await?.nonce;
+    let mut nonce = client::account(&mut LedgerClient::new(remote.clone()), owner_key::address(sponsor).0).await?.nonce;
     for group in poor.chunks(TRANSFERS_AT_ONCE) {
         let mut transfers = Vec::with_capacity(group.len());
         for (key, account) in group {
@@ -88,7 +88,7 @@ async fn fund(
         // There is room for one.
         let _ = sender.try_send(transfers);
         drop(sender);
-        let outcome = submission::run(client.clone(), schedule, tokio::time::Instant::now(), PATIENCE).await;
+        let outcome = submission::run(remote.clone(), schedule, tokio::time::Instant::now(), PATIENCE).await;
         if outcome.applied < count {
             return Err(CliError::Failed(format!(
                 "only {} of {count} funding transfers were applied: {}",

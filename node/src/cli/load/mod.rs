@@ -4,6 +4,7 @@
 //! scheduled, so that a stalled network shows in the figures instead of slowing the load down.
 
 mod accounts;
+mod answers;
 mod funding;
 mod plan;
 mod report;
@@ -124,15 +125,16 @@ impl RunArgs {
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
         let mut clients = Vec::with_capacity(self.targets.len());
         for target in &self.targets {
-            clients.push(client::connect(target, tokens.next()).await?);
+            clients.push(client::channel(target, tokens.next()).await?);
         }
-        let Some(mut first) = clients.first().cloned() else {
+        let Some(remote) = clients.first().cloned() else {
             return Err(CliError::Failed("give at least one --target".to_owned()));
         };
+        let mut first = LedgerClient::new(remote.clone());
         let chain = client::chain(&mut first).await?;
         let keys = accounts::derive(&self.keys_seed, self.accounts.get());
         let needed = self.transactions().div_ceil(u64::from(self.accounts.get())) * plan::COST;
-        let nonces = funding::prepare(&first, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
+        let nonces = funding::prepare(&remote, &chain, &keys, needed, self.sponsor_key.as_deref()).await?;
 
         progress(format_args!("signing {} transactions", self.transactions()));
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
@@ -212,9 +214,9 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn every_transaction_of_a_load_is_applied_and_timed() {
+    async fn every_transaction_of_a_load_is_applied_and_timed_with_short_answers_and_without() {
         let node = OneNode::start(genesis_accounts("bizra", 50, 1_000)).await;
-        let line = format!("--target {0} --target {0} --rate 2000 --count 1000 --accounts 50 --require-all", node.grpc);
+        let line = format!("--target {},{} --rate 2000 --count 1000 --accounts 50", node.grpc, node.ledger_only);
         let summary = parse(&line).run.measure().await.unwrap();
         assert_eq!((summary.applied, summary.unanswered), (1_000, 0));
         // A batch is collected for 10 ms before it leaves.

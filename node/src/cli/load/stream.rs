@@ -1,27 +1,24 @@
 //! One stream to one node: sends what is due, and takes the time of every receipt.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use ahash::HashMap;
 use bizra_proto::v1;
-use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_proto::v1::submit_event::Event;
 use hdrhistogram::Histogram;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 
+use super::answers::{Answer, Answers, Name};
 use super::plan::Scheduled;
 use crate::light::Remote;
-use crate::transaction::TransactionId;
+use crate::transaction::Naming;
 
 /// What is due is sent together this often.
 const TICK: Duration = Duration::from_millis(5);
 /// Most transactions in one message, the node's own limit.
 const MESSAGE_TRANSACTIONS_MAX: usize = 1_024;
-/// Messages under way before sending waits; what waits stays on its schedule and shows in the figures.
-const MESSAGES_UNDER_WAY_MAX: usize = 64;
 
 /// Longer times are counted as this, one hour.
 const LATENCY_MAX_MICROSECONDS: u64 = 3_600_000_000;
@@ -74,16 +71,15 @@ impl Outcome {
         if all.is_empty() { "the others are not finalised yet".to_owned() } else { all.join(", ") }
     }
 
-    fn take(&mut self, event: Event, due: &Due, start: Instant) {
-        match event {
-            Event::Admission(admission) if admission.rejection.is_empty() => self.admitted += 1,
-            Event::Admission(admission) => {
-                due.take(admission.transaction_id);
-                *self.rejected.entry(admission.rejection).or_default() += 1;
+    fn take(&mut self, answer: Answer, due: &Due, start: Instant, now: Instant) {
+        match answer {
+            Answer::Admitted(count) => self.admitted += count,
+            Answer::Refused(name, reason) => {
+                due.lock().remove(&name);
+                *self.rejected.entry(reason).or_default() += 1;
             }
-            Event::Receipt(receipt) => {
-                let now = Instant::now();
-                let Some(due) = due.take(receipt.transaction_id) else { return };
+            Answer::Final(name, failure) => {
+                let Some(due) = due.lock().remove(&name) else { return };
                 let latency = now.saturating_duration_since(start + due);
                 let number = (due.as_secs() / 60) as usize;
                 if self.minutes.len() <= number {
@@ -91,13 +87,13 @@ impl Outcome {
                 }
                 if let Some(minute) = self.minutes.get_mut(number) {
                     minute.latency.saturating_record(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX));
-                    minute.applied += u64::from(receipt.failure.is_empty());
+                    minute.applied += u64::from(failure.is_empty());
                 }
                 self.last_receipt = Some(now);
-                if receipt.failure.is_empty() {
+                if failure.is_empty() {
                     self.applied += 1;
                 } else {
-                    *self.failed.entry(receipt.failure).or_default() += 1;
+                    *self.failed.entry(failure).or_default() += 1;
                 }
             }
         }
@@ -106,15 +102,11 @@ impl Outcome {
 
 /// When each transaction without an answer was due.
 #[derive(Clone, Default)]
-struct Due(Arc<Mutex<HashMap<[u8; 32], Duration>>>);
+struct Due(Arc<Mutex<HashMap<Name, Duration>>>);
 
 impl Due {
-    fn lock(&self) -> MutexGuard<'_, HashMap<[u8; 32], Duration>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Name, Duration>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn take(&self, id: Vec<u8>) -> Option<Duration> {
-        self.lock().remove(&<[u8; 32]>::try_from(id).ok()?)
     }
 }
 
@@ -126,26 +118,28 @@ struct Sent {
 
 /// Sends the parts of a schedule as they come and waits for the receipts, at most `drain` after the last submit.
 pub(super) async fn run(
-    mut client: LedgerClient<Remote>,
+    remote: Remote,
     schedule: mpsc::Receiver<Vec<Scheduled>>,
     start: Instant,
     drain: Duration,
 ) -> Outcome {
+    let say = |status: tonic::Status| format!("{:?}: {}", status.code(), status.message());
     let mut outcome = Outcome::default();
+    let (sender, mut answers) = match Answers::open(remote).await {
+        Ok(stream) => stream,
+        Err(status) => return Outcome { error: Some(say(status)), ..outcome },
+    };
     let due = Due::default();
-    let (sender, receiver) = mpsc::channel(MESSAGES_UNDER_WAY_MAX);
-    let mut sending = tokio::spawn(send(schedule, start, sender, due.clone()));
+    let mut sending = tokio::spawn(send(schedule, start, (sender, answers.naming()), due.clone()));
     let mut sent = None;
-    let receive = async || {
-        let mut events = client.submit_stream(ReceiverStream::new(receiver)).await?.into_inner();
+    let mut receive = async || {
         while sent.is_none() || !due.lock().is_empty() {
             let deadline = sent.as_ref().map(|sent: &Sent| start + sent.last_due + drain);
             tokio::select! {
-                event = events.message() => match event? {
-                    Some(v1::SubmitEvent { event: Some(event) }) => outcome.take(event, &due, start),
-                    Some(_) => {}
-                    None => return Err(tonic::Status::aborted("the node has ended the stream")),
-                },
+                heard = answers.next() => {
+                    let now = Instant::now();
+                    heard?.into_iter().for_each(|answer| outcome.take(answer, &due, start, now));
+                }
                 result = &mut sending, if sent.is_none() => {
                     sent = Some(result.map_err(|error| tonic::Status::internal(error.to_string()))?);
                 }
@@ -159,7 +153,7 @@ pub(super) async fn run(
     };
     let result = receive().await;
     sending.abort();
-    outcome.error = result.err().map(|status| format!("{:?}: {}", status.code(), status.message()));
+    outcome.error = result.err().map(say);
     outcome.sent = sent.map_or(0, |sent| sent.count);
     outcome
 }
@@ -168,14 +162,16 @@ pub(super) async fn run(
 async fn send(
     mut schedule: mpsc::Receiver<Vec<Scheduled>>,
     start: Instant,
-    sender: mpsc::Sender<v1::SubmitRequest>,
+    (sender, naming): (mpsc::Sender<v1::SubmitRequest>, Naming),
     waiting: Due,
 ) -> Sent {
     let mut sent = Sent { count: 0, last_due: Duration::ZERO };
     let mut ticks = tokio::time::interval_at(start, TICK);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     while let Some(part) = schedule.recv().await {
-        waiting.lock().extend(part.iter().map(|scheduled| (TransactionId::of(&scheduled.bytes).0, scheduled.due)));
+        let named =
+            |(number, scheduled): (u64, &Scheduled)| (Name::of(naming, number, &scheduled.bytes), scheduled.due);
+        waiting.lock().extend((sent.count..).zip(&part).map(named));
         let mut rest = part.into_iter().peekable();
         while rest.peek().is_some() {
             ticks.tick().await;

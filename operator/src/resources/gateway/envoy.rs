@@ -392,6 +392,7 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
         Route { path: below(EXPLORER), scope: pages, cluster: "read-http", deadline: DEADLINE },
         route(exact("/bizra.node.v1.Ledger/Submit"), Scope::Submit, "submit-grpc", DEADLINE),
         route(exact("/bizra.node.v1.Ledger/SubmitStream"), Scope::Stream, "submit-grpc", STREAM),
+        route(below("/bizra.node.v1.Submissions/"), Scope::Stream, "submit-grpc", STREAM),
         route(exact("/bizra.node.v1.Ledger/GetTransaction"), Scope::Read, "read-grpc", WAITING),
         route(below("/bizra.node.v1.Events/"), Scope::Events, "read-grpc", STREAM),
         route(below("/bizra.node.v1."), Scope::Read, "read-grpc", DEADLINE),

@@ -70,8 +70,20 @@ fn every_route_asks_for_a_scope_when_tokens_are_asked_for_and_for_none_otherwise
     };
     assert!(routes(&open).iter().all(|route| scope(route).is_none()));
     let scopes: Vec<String> = routes(&named).iter().map(|route| scope(route).unwrap()).collect();
-    let expected =
-        ["read", "tx:submit", "tx:stream", "read", "events", "read", "read", "tx:submit", "events", "read", "read"];
+    let expected = [
+        "read",
+        "tx:submit",
+        "tx:stream",
+        "tx:stream",
+        "read",
+        "events",
+        "read",
+        "read",
+        "tx:submit",
+        "events",
+        "read",
+        "read",
+    ];
     assert_eq!(scopes, expected);
     assert_eq!(routes(&pages).iter().map(scope).collect::<Vec<_>>()[..2], [None, Some("tx:submit".to_owned())]);
 }
