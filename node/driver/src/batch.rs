@@ -3,7 +3,7 @@
 
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 /// Largest payload of a batch, in bytes.
 pub const BATCH_PAYLOAD_MAX_BYTES: usize = 512 * 1024;
@@ -29,14 +29,16 @@ impl Batch {
     /// What the chain orders: SHA-256 over genesis hash, epoch, origin, sequence and payload. The genesis hash keeps a
     /// batch of one chain out of another.
     pub fn digest(&self, genesis_hash: Digest) -> Digest {
-        let mut hash = Sha256::new();
+        let mut hash = Context::new(&SHA256);
         hash.update(BATCH_DOMAIN);
-        hash.update(genesis_hash.0);
-        hash.update(self.epoch.0.to_be_bytes());
-        hash.update(self.origin.0.to_be_bytes());
-        hash.update(self.sequence.to_be_bytes());
+        hash.update(&genesis_hash.0);
+        hash.update(&self.epoch.0.to_be_bytes());
+        hash.update(&self.origin.0.to_be_bytes());
+        hash.update(&self.sequence.to_be_bytes());
         hash.update(&self.payload);
-        Digest(hash.finalize().into())
+        let mut digest = Digest::default();
+        digest.0.copy_from_slice(hash.finish().as_ref());
+        digest
     }
 
     /// True if a block of this epoch may order the batch.

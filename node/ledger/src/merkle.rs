@@ -2,18 +2,28 @@
 //! nodes have domains of their own, a lone node moves up unchanged, and the empty list has the hash of nothing.
 
 use bizra_simplex::types::Digest;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 const LEAF: [u8; 1] = [0];
 const NODE: [u8; 1] = [1];
 
+fn hash(parts: &[&[u8]]) -> Digest {
+    let mut hash = Context::new(&SHA256);
+    for part in parts {
+        hash.update(part);
+    }
+    let mut digest = Digest::default();
+    digest.0.copy_from_slice(hash.finish().as_ref());
+    digest
+}
+
 /// Hash of a leaf's content.
 pub fn leaf(content: &[u8]) -> Digest {
-    Digest(Sha256::new().chain_update(LEAF).chain_update(content).finalize().into())
+    hash(&[&LEAF, content])
 }
 
 fn node(left: &Digest, right: &Digest) -> Digest {
-    Digest(Sha256::new().chain_update(NODE).chain_update(left.0).chain_update(right.0).finalize().into())
+    hash(&[&NODE, &left.0, &right.0])
 }
 
 /// One level up.
@@ -28,7 +38,7 @@ fn parents(level: &[Digest]) -> Vec<Digest> {
 /// Root over leaf hashes.
 pub fn root(leaves: &[Digest]) -> Digest {
     if leaves.is_empty() {
-        return Digest(Sha256::digest([]).into());
+        return hash(&[]);
     }
     let mut level = leaves.to_vec();
     while level.len() > 1 {

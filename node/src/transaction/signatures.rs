@@ -16,7 +16,7 @@ use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar;
 use curve25519_dalek::traits::{IsIdentity as _, VartimeMultiscalarMul as _};
 use ed25519_zebra::{Signature, VerificationKey};
-use sha2::{Digest as _, Sha256, Sha512};
+use sha2::{Digest as _, Sha512};
 
 use crate::generations::Generations;
 use bizra_transaction::Transaction;
@@ -153,23 +153,33 @@ fn is_valid(item: &Item<'_>) -> bool {
     key.is_ok_and(|key| key.verify(&Signature::from(item.transaction.signature), &message).is_ok())
 }
 
-/// The random coefficients of one equation: SHA-256 in counter mode over a seed from the operating system, one system
-/// call an equation instead of one a signature.
+/// The random coefficients of one equation: BLAKE3's output under a key from the operating system, one system call an equation instead
+/// of one a signature.
 struct Coefficients {
-    seed: [u8; 32],
-    counter: u64,
+    stream: blake3::OutputReader,
+    ready: Vec<u8>,
 }
+
+/// Bytes of coefficients that are made at once: what the widest vector instructions give in one go.
+const COEFFICIENTS_BYTES: usize = 1_024;
 
 impl Coefficients {
     fn new() -> Option<Self> {
-        let mut seed = [0; 32];
-        getrandom::fill(&mut seed).ok().map(|()| Self { seed, counter: 0 })
+        let mut key = [0; 32];
+        getrandom::fill(&mut key).ok()?;
+        Some(Self { stream: blake3::Hasher::new_keyed(&key).finalize_xof(), ready: Vec::new() })
     }
 
     fn next(&mut self) -> Scalar {
-        self.counter += 1;
-        let block = Sha256::new().chain_update(self.seed).chain_update(self.counter.to_be_bytes()).finalize();
-        Scalar::from(u128::from_le_bytes(std::array::from_fn(|index| block[index])))
+        loop {
+            if let Some((rest, last)) = self.ready.split_last_chunk() {
+                let (left, coefficient) = (rest.len(), u128::from_le_bytes(*last));
+                self.ready.truncate(left);
+                return Scalar::from(coefficient);
+            }
+            self.ready.resize(COEFFICIENTS_BYTES, 0);
+            self.stream.fill(&mut self.ready);
+        }
     }
 }
 

@@ -146,3 +146,20 @@ fn a_response_above_the_group_order_is_invalid_alone_and_together() {
     assert!(!assert_agreement(&forged));
     assert!(assert_agreement(&bytes));
 }
+
+/// Two errors that make up for each other pass an equation in which their signatures have the same coefficient.
+#[test]
+fn errors_that_cancel_are_found_however_far_apart() {
+    let shifted = |seed, by: Scalar| {
+        let bytes = transaction(seed, 0);
+        let sender = Transaction::decode(&bytes).unwrap().sender.0;
+        with(&bytes, sender, |it| {
+            [commitment(it), (response(it).unwrap() + by).to_bytes()].concat().try_into().unwrap()
+        })
+    };
+    let (more, less, good) = (shifted(1, Scalar::ONE), shifted(2, -Scalar::ONE), transaction(3, 0));
+    for between in [0, COEFFICIENTS_BYTES / 16 - 1] {
+        let items = [vec![item(&more)], vec![item(&good); between], vec![item(&less)]].concat();
+        assert!(!SignatureChecker::default().all_valid(items.iter()), "{between}");
+    }
+}

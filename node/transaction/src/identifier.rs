@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bizra_proto::ceremony::{self, CHAIN_ID_MAX_BYTES};
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 const TRANSACTION_ID_DOMAIN: &[u8] = b"bizra/v1/transaction-id\0";
 
@@ -84,7 +84,12 @@ lower_hex!(TransactionId);
 impl TransactionId {
     /// The id of an encoded transaction.
     pub fn of(encoded: &[u8]) -> Self {
-        Self(Sha256::new().chain_update(TRANSACTION_ID_DOMAIN).chain_update(encoded).finalize().into())
+        let mut hash = Context::new(&SHA256);
+        hash.update(TRANSACTION_ID_DOMAIN);
+        hash.update(encoded);
+        let mut id = [0; 32];
+        id.copy_from_slice(hash.finish().as_ref());
+        Self(id)
     }
 }
 
