@@ -7,8 +7,6 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use sha2::{Digest as _, Sha256};
-
 /// What has been worked out before; forgotten altogether when it is full.
 pub(crate) struct Memo<T> {
     known: Mutex<BTreeMap<[u8; 32], T>>,
@@ -23,9 +21,10 @@ impl<T: Clone> Memo<T> {
 
     /// The result for these inputs, by `work` unless it is known. A failure is not remembered.
     pub(crate) fn result<E>(&self, inputs: &[&[u8]], work: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-        let mut digest = Sha256::new();
+        // Kilobytes at every look, and many processors have no instructions for SHA-256.
+        let mut digest = blake3::Hasher::new();
         for input in inputs {
-            digest.update((input.len() as u64).to_be_bytes());
+            digest.update(&(input.len() as u64).to_be_bytes());
             digest.update(input);
         }
         let key = digest.finalize().into();

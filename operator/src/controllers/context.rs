@@ -111,7 +111,7 @@ const BUSY_WAIT: Duration = Duration::from_millis(250);
 const ON_THE_WAY_BUSY: Duration = Duration::from_mins(2);
 
 /// For so long a network's only authority is not read again, unless networks at rest are looked at more often.
-const AUTHORITY_COUNTS: Duration = Duration::from_secs(10);
+const AUTHORITY_COUNTS: Duration = Duration::from_mins(1);
 
 /// Statuses that are written a second, of all objects together, when nothing but polled numbers has changed. However many
 /// nodes there are, their chains' growth costs the API server no more than that.
