@@ -102,9 +102,9 @@ all_others() {
         --bug quorum_of_two_thirds --bug duplicate_signers --bug gap_not_nullified --bug finalize_after_nullify \
         --bug stale_certificate --bug cross_epoch_replay --bug vote_before_sync --bug write_error_ignored \
         --bug record_not_written --bug future_views_unbounded --bug catch_up_unchecked --bug batch_ordered_twice:88 \
-        --bug finalize_before_notarization --bug claim_unchecked:157 --bug claim_not_awaited:64 --bug past_the_boundary \
+        --bug finalize_before_notarization --bug claim_unchecked:336 --bug claim_not_awaited:64 --bug past_the_boundary \
         --bug rotation_too_early --bug power_counted_twice --bug change_unbounded --bug third_held --bug jailed_stays \
-        --bug release_paid_twice --bug slashed_lost:57 --bug fee_without_nonce --bug hints_unbounded:40
+        --bug release_paid_twice --bug slashed_lost:207 --bug fee_without_nonce --bug hints_unbounded:40
     run cluster-unit tests/go-unit.sh tests/e2e/cluster ./cmd/cluster ./csi/... ./internal/...
     run peer-unit tests/go-unit.sh tests/peer ./internal/...
 }
