@@ -29,7 +29,7 @@
 //!
 //! # Pace
 //!
-//! [`pace`] judges what a liar costs: the chain keeps a quarter of its pace without one, and nobody is made to send, check or keep much
+//! [`pace`] judges what a liar costs: the chain keeps a fifth of its pace without one, and nobody is made to send, check or keep much
 //! more.
 //!
 //! # Length

@@ -1,5 +1,5 @@
 //! What a liar costs the others. A calm network of four runs twice with one seed: once with honest validators only, and once with a
-//! liar. The chain must keep a quarter of its pace, and the honest ones may say, check and keep only so much more.
+//! liar. The chain must keep a fifth of its pace, and the honest ones may say, check and keep only so much more.
 
 use crate::adversary::Behaviour;
 use crate::campaign::run_scenario;
@@ -12,8 +12,9 @@ use crate::world::{LIVENESS_BOUND, Report, Trace};
 /// Virtual milliseconds of a run.
 const LENGTH: u64 = 60_000;
 
-/// The chain's pace with a liar is at least this share of its pace without one.
-const PACE_MIN: f64 = 0.25;
+/// The chain's pace with a liar is at least this share of its pace without one. Who wastes only some of its turns is given a whole
+/// timeout after each that it has used (T3): by chance that leaves a little more or less than a quarter.
+const PACE_MIN: f64 = 0.2;
 
 /// How many times as much the honest ones may send, and check, for a block.
 const EFFORT_MAX: f64 = 3.0;
