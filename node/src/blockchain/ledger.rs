@@ -289,8 +289,9 @@ impl Ledger {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
         }
         self.state = state;
-        // A start needs the validators of the last finalised block. Those that a restart names are known only once this block is executed.
-        if self.restarts.iter().any(|restart| restart.height == height) {
+        // What ends an epoch does not wait. Light clients' link to the next is written with it, and a start needs the validators of the last
+        // finalised block: those that a restart names are known only once this one is executed.
+        if block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
             writes.include_deferred();
         }
         if height.is_multiple_of(CHECKPOINT_INTERVAL) {

@@ -91,8 +91,6 @@ impl NodeDisk {
                     event_store::append(&mut writes, &outcome)?;
                     outcomes.push(outcome);
                     if block.boundary.is_some() {
-                        // Only executed blocks have links, also after a crash.
-                        writes.include_deferred();
                         self.put_link(&mut writes, block, &ends)?;
                     }
                 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::super::LedgerRestart;
 use super::*;
+use crate::chain_testing::TestChain;
 
 fn content(database: &Database) -> Vec<crate::storage::Entry> {
     let families = [Family::Accounts, Family::State, Family::History, Family::Transactions, Family::Ledger];
@@ -59,4 +60,27 @@ fn the_last_block_before_a_restart_is_written_at_once() {
     let (folder, height) = (tempfile::tempdir().unwrap(), restart.height);
     live(folder.path(), &chain, height, &[restart], |_| {});
     assert_eq!(live(folder.path(), &chain, height, &[], |_| {}), height);
+}
+
+/// E5: its link is written in the same turn, and `verify` refuses the link of a block that is not executed.
+#[test]
+fn the_last_block_of_an_epoch_is_written_at_once() {
+    let mut chain = TestChain::new();
+    chain.run_to(40);
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    let mut ledger = open_ledger(&database);
+    let last = loop {
+        let block = chain.blocks.get(ledger.executed().next()).unwrap().unwrap().block;
+        let batches: Vec<_> = block.batches.iter().map(|batch| chain.blocks.batch(*batch).unwrap().unwrap()).collect();
+        let mut writes = database.writes_deferring_effects();
+        ledger.execute(&block, &batches, &mut writes).unwrap();
+        writes.commit_unsynced().unwrap();
+        if block.boundary.is_some() {
+            break block.height;
+        }
+    };
+    drop((ledger, database));
+    assert!(!last.0.is_multiple_of(16), "a checkpoint is written anyway");
+    assert_eq!(open_ledger(&Database::open(folder.path()).unwrap()).executed(), last);
 }
