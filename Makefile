@@ -175,9 +175,9 @@ bench-scale: setup ## Simulate 4 to 100 validators over five regions: finality a
 	@$(BIN)/bizra-sim scale --out target/bench/scale.json
 
 .PHONY: bench
-bench: build-dist ## Measure four local validators, signed and opaque, at 10,000 a second and up to saturation (ten minutes); JSON in target/bench/
+bench: build-dist ## Measure four local validators, signed and opaque or in one MODE, at RATE=10000 a second and up to saturation (ten minutes); JSON in target/bench/
 	@tests/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
-	@$(BIN)/bizra-bench --node $(DIST)/bizra-node
+	@$(BIN)/bizra-bench --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
 
 .PHONY: bench-against
 bench-against: build-dist ## Measure what a change gains: this node and the binary OTHER side by side, at RATE=5000 each (five minutes)

@@ -76,6 +76,14 @@ pub struct RunArgs {
     /// Key file of an account that first funds those that cannot pay.
     #[arg(long, value_name = "FILE")]
     pub sponsor_key: Option<PathBuf>,
+    /// Seconds of the schedule that are signed before it begins, and held in memory; the rest is signed on the way.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = plan::SECTION_SECONDS,
+        value_parser = clap::value_parser!(u64).range(1..=plan::FIRST_SECONDS_MAX)
+    )]
+    pub sign_ahead: u64,
     /// How long to wait for receipts after the last submit, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub drain: u64,
@@ -140,7 +148,7 @@ impl RunArgs {
         let streams = NonZeroUsize::new(clients.len()).unwrap_or(NonZeroUsize::MIN);
         let end = self.count.map_or(End::Seconds(self.duration.get().into()), |count| End::Count(count.get().into()));
         let mut plan = Plan::new(plan::chain_id(&chain)?, keys, nonces, (end, rate), streams);
-        let section = plan.sign(chain.finalized_height);
+        let section = plan.sign(self.sign_ahead, chain.finalized_height);
 
         progress(format_args!("submitting {} a second to {} nodes", self.rate, clients.len()));
         let drain = Duration::from_secs(self.drain);
@@ -179,7 +187,7 @@ async fn supply(
         }
         let height = if plan.is_signed() { 0 } else { client::chain(client).await?.finalized_height };
         (plan, section) = tokio::task::spawn_blocking(move || {
-            let section = plan.sign(height);
+            let section = plan.sign(plan::SECTION_SECONDS, height);
             (plan, section)
         })
         .await

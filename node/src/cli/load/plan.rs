@@ -1,4 +1,4 @@
-//! What is sent when, and over which stream. The first ten seconds are signed before the clock starts, each later part during the one
+//! What is sent when, and over which stream. The first part is signed before the clock starts, each later one during the one
 //! before: a run may last for days.
 
 use std::num::NonZeroUsize;
@@ -26,7 +26,10 @@ const MEMO: [u8; 60] = [b'.'; 60];
 const EXPIRY_BLOCKS: u64 = 90_000;
 
 /// Seconds of the schedule that are signed together.
-const SECTION_SECONDS: u64 = 10;
+pub(super) const SECTION_SECONDS: u64 = 10;
+
+/// The most that the first part may have instead.
+pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 
 /// Priority of signing, as `nice` counts: on the machine of a network's nodes it must not hold them up, as clients elsewhere would not.
 const SIGNING_NICENESS: i32 = 10;
@@ -106,11 +109,11 @@ impl Plan {
         self.left() == 0
     }
 
-    /// Signs the next part at a height of the chain; `None` at the end. Its transactions are evenly spread over it, number `i` of the
+    /// Signs the next `seconds` at a height of the chain; `None` at the end. Transactions are evenly spread over them, number `i` of the
     /// plan by account `i mod accounts`; each account keeps to one stream, so that its nonces arrive in order.
-    pub(super) fn sign(&mut self, height: u64) -> Option<Section> {
+    pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
         let (rate, first, begun) = (self.rate(), self.signed, self.begun);
-        let count = self.left().min(SECTION_SECONDS * rate);
+        let count = self.left().min(seconds * rate);
         if count == 0 {
             return None;
         }
@@ -181,10 +184,10 @@ mod tests {
         let plan = (End::Count(607), Arc::clone(&rate));
         let mut plan = Plan::new(chain, keys, vec![5, 0, 7], plan, NonZeroUsize::new(2).unwrap());
         // The first ten seconds are one part, the rest another.
-        assert_eq!(plan.sign(0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
+        assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
         rate.store(10, Ordering::Relaxed);
-        let section = plan.sign(0).unwrap();
-        assert!(plan.sign(0).is_none());
+        let section = plan.sign(10, 0).unwrap();
+        assert!(plan.sign(10, 0).is_none());
         let read = |stream: &[Scheduled]| -> Vec<_> {
             let nonce = |scheduled: &Scheduled| {
                 assert_eq!(scheduled.bytes.len(), 256);
@@ -202,9 +205,9 @@ mod tests {
         let rate = Arc::new(AtomicU32::new(2));
         let mut plan = Plan::new(chain, keys, vec![0], (End::Seconds(25), Arc::clone(&rate)), NonZeroUsize::MIN);
         assert_eq!(plan.count(), 50);
-        assert_eq!(plan.sign(0).unwrap()[0].len(), 20);
+        assert_eq!(plan.sign(12, 0).unwrap()[0].len(), 24);
         rate.store(1, Ordering::Relaxed);
-        let lengths: Vec<usize> = std::iter::from_fn(|| plan.sign(0)).map(|section| section[0].len()).collect();
-        assert_eq!((lengths, plan.count()), (vec![10, 5], 35));
+        let lengths: Vec<usize> = std::iter::from_fn(|| plan.sign(10, 0)).map(|section| section[0].len()).collect();
+        assert_eq!((lengths, plan.count()), (vec![10, 3], 37));
     }
 }
