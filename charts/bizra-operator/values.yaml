@@ -20,7 +20,7 @@ crds:
   # Whether the chart installs the custom resource definitions. They stay when the chart is uninstalled.
   install: true
 
-# Most reconciliations of a kind at the same time.
+# Most reconciliations of a kind that are at work at the same time.
 concurrency: 40
 # Seconds after which heights are written to a status even if nothing else changed.
 statusIntervalSeconds: 60

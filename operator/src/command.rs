@@ -104,7 +104,7 @@ struct RunArguments {
     /// Seconds a node has to answer.
     #[arg(long, env = "BIZRA_PROBE_TIMEOUT_SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=60))]
     probe_timeout_seconds: u64,
-    /// Most reconciliations of a kind at the same time.
+    /// Most reconciliations of a kind that are at work at the same time.
     #[arg(long, env = "BIZRA_CONCURRENCY", default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=1000))]
     concurrency: u16,
     /// Seconds without progress after which a node is repaired.

@@ -36,7 +36,7 @@ pub struct Settings {
     pub status_interval: Duration,
     /// Namespaces to watch; empty for all.
     pub namespaces: Vec<String>,
-    /// Most reconciliations of a kind at the same time.
+    /// Most reconciliations of a kind that are at work at the same time.
     pub concurrency: u16,
     /// How long to wait before something is done about a node.
     pub healing: HealingLimits,

@@ -11,11 +11,12 @@ use super::{Context, ReconcileError, caches::Kept};
 use crate::{
     domain::quorum::Sighting,
     resources::labels,
-    runtime::{Answer, Cached as _, find, key_of},
+    runtime::{Answer, Cached as _, Patience, find, key_of, named, workers::aside},
 };
 
-/// How long a read waits for a watch to tell of an own write before it asks the API server.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a read waits for a watch to tell of an own write before it asks the API server. Watches fall behind when the API server has too
+/// much to do, and then more reads would not help.
+const PATIENCE: Patience = Patience { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
 
 /// Where to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +61,7 @@ async fn read<K: Kept>(
     let key = (namespace.to_owned(), name.to_owned());
     if source == Source::Cache {
         let mut answer = cache.look(&key);
-        if matches!(answer, Answer::Behind) && cache.catch_up(&key, PATIENCE).await {
+        if matches!(answer, Answer::Behind) && aside(cache.catch_up(&key, PATIENCE)).await {
             answer = cache.look(&key);
         }
         let found = match answer {
@@ -95,6 +96,27 @@ pub(super) async fn of_network<K: Kept>(
     some_of_network(context, source, (namespace, network), what, |_| true).await
 }
 
+/// Reads all objects of a network, and every other one of these names. For our own kinds, whose watches and lists leave out nothing.
+pub(super) async fn of_network_or_named<K: Kept>(
+    context: &Context,
+    source: Source,
+    (namespace, network): (&str, &str),
+    names: &[String],
+    what: &'static str,
+) -> Result<Vec<K>, ReconcileError> {
+    if source == Source::Live {
+        let is_meant = |object: &K| object.network() == Some(network) || names.contains(&object.name_any());
+        return live(context, namespace, "", what, is_meant).await;
+    }
+    let mut objects: Vec<K> = of_network(context, source, namespace, network, what).await?;
+    for name in names {
+        if named(&objects, name).is_none() {
+            objects.extend(if_watched(context, source, namespace, name, what).await?);
+        }
+    }
+    Ok(objects)
+}
+
 /// Reads the objects of a network whose names are asked for. In a network of a hundred nodes most are no concern of a validator's.
 pub(super) async fn some_of_network<K: Kept>(
     context: &Context,
@@ -123,12 +145,24 @@ pub(super) async fn some_of_network<K: Kept>(
         objects.sort_by_key(kube::ResourceExt::name_any);
         return Ok(objects);
     }
-    context.metrics.cache_reads.with_label_values(&["live"]).inc();
     let selector = if K::SELECTOR.is_empty() { String::new() } else { format!("{}={network}", labels::NETWORK) };
-    let mut objects = list::<K>(&context.client, namespace, &selector, what).await?;
+    let is_meant = |object: &K| object.network() == Some(network) && is_meant(&object.name_any());
+    live(context, namespace, &selector, what, is_meant).await
+}
+
+/// Some objects of one live list, as a cache would keep them.
+async fn live<K: Kept>(
+    context: &Context,
+    namespace: &str,
+    selector: &str,
+    what: &'static str,
+    is_meant: impl Fn(&K) -> bool,
+) -> Result<Vec<K>, ReconcileError> {
+    context.metrics.cache_reads.with_label_values(&["live"]).inc();
+    let mut objects = list::<K>(&context.client, namespace, selector, what).await?;
     objects.retain_mut(|object| {
         object.prune();
-        object.network() == Some(network) && is_meant(&object.name_any())
+        is_meant(object)
     });
     Ok(objects)
 }

@@ -34,7 +34,7 @@ use crate::{
     api::{BizraNode, Network, NodePool, Validator},
     planted::{self, Bug},
     probe::NodeKey,
-    runtime::{follow, queue::Queue},
+    runtime::{follow, queue::Queue, workers::Workers},
 };
 
 /// Time between two sweeps for what no watch would tell of.
@@ -133,63 +133,64 @@ fn watch<K: Wakes>(
     });
 }
 
-/// Starts the workers and waits for them.
+/// Works on all kinds until it is to stop.
 async fn work_until(context: &Arc<Context>, queues: &Arc<Queues>, stop: &Stop) -> Result<(), RunError> {
-    let mut workers = JoinSet::new();
-    for _ in 0..context.settings.concurrency {
-        let (of_networks, of_pools, of_nodes) = (Arc::clone(queues), Arc::clone(queues), Arc::clone(queues));
-        let (of_validators, its_context, its_stop) = (Arc::clone(queues), Arc::clone(context), stop.clone());
-        let (context, stop) = (Arc::clone(context), stop.clone());
-        let (and_context, and_stop) = (Arc::clone(&context), stop.clone());
-        let (pool_context, pool_stop) = (Arc::clone(&context), stop.clone());
-        let networks = async move { work("Network", &of_networks.networks, &context, stop, network::reconcile).await };
-        let nodes =
-            async move { work("BizraNode", &of_nodes.nodes, &and_context, and_stop, bizra_node::reconcile).await };
-        let pools =
-            async move { work("NodePool", &of_pools.pools, &pool_context, pool_stop, node_pool::reconcile).await };
-        let validators = async move {
-            work("Validator", &of_validators.validators, &its_context, its_stop, validator::reconcile).await;
-        };
-        workers.spawn(Box::pin(validators));
-        workers.spawn(Box::pin(networks));
-        workers.spawn(Box::pin(pools));
-        workers.spawn(Box::pin(nodes));
-    }
-    while let Some(ended) = workers.join_next().await {
-        // Only the wish to stop ends a worker.
-        if ended.is_err() || future::FutureExt::now_or_never(stop.clone()).is_none() {
-            return Err(RunError::Ended("worker"));
-        }
-    }
-    Ok(())
+    let all = (context, queues, stop);
+    tokio::try_join!(
+        work("Network", |queues| &queues.networks, all, network::reconcile),
+        work("NodePool", |queues| &queues.pools, all, node_pool::reconcile),
+        work("BizraNode", |queues| &queues.nodes, all, bizra_node::reconcile),
+        work("Validator", |queues| &queues.validators, all, validator::reconcile),
+    )
+    .map(drop)
 }
 
-/// One worker: takes what is due, for ever.
+/// Gives what is due of one kind to its workers.
 async fn work<K, F>(
     kind: &'static str,
-    queue: &Queue,
-    context: &Arc<Context>,
-    stop: Stop,
-    reconcile: impl Fn(Arc<K>, Arc<Context>) -> F,
-) where
+    queue: fn(&Queues) -> &Queue,
+    (context, queues, stop): (&Arc<Context>, &Arc<Queues>, &Stop),
+    reconcile: fn(Arc<K>, Arc<Context>) -> F,
+) -> Result<(), RunError>
+where
     K: Kept,
-    F: Future<Output = Result<Action, ReconcileError>>,
+    F: Future<Output = Result<Action, ReconcileError>> + Send + 'static,
 {
     let waiting = context.metrics.queue_seconds.with_label_values(&[kind]);
+    let (workers, mut begun) = (Workers::new(context.settings.concurrency.into()), JoinSet::new());
+    let panicked = |_| RunError::Ended("worker");
     loop {
-        let (key, waited) = tokio::select! {
-            next = queue.next() => next,
-            () = stop.clone() => return,
+        let (key, due_for) = tokio::select! {
+            biased;
+            () = stop.clone() => break,
+            Some(ended) = begun.join_next() => {
+                ended.map_err(panicked)?;
+                continue;
+            }
+            next = queue(queues).next(), if begun.len() < workers.begun_max() => next,
         };
+        let taken = Instant::now();
+        let worker = tokio::select! {
+            worker = workers.take() => worker,
+            () = stop.clone() => break,
+        };
+        let waited = due_for + taken.elapsed();
         waiting.observe(waited.as_secs_f64());
         context.waited(waited);
-        let started = Instant::now();
-        let again = match K::cache(&context.caches).last_told(&key) {
-            Some(object) => Box::pin(measured(kind, object, context, &reconcile)).await,
-            None => None,
-        };
-        queue.done(key, started.elapsed(), again);
+        let (context, queues) = (Arc::clone(context), Arc::clone(queues));
+        begun.spawn(worker.run(async move {
+            let started = Instant::now();
+            let again = match K::cache(&context.caches).last_told(&key) {
+                Some(object) => Box::pin(measured(kind, object, &context, reconcile)).await,
+                None => None,
+            };
+            queue(&queues).done(key, started.elapsed(), again);
+        }));
     }
+    while let Some(ended) = begun.join_next().await {
+        ended.map_err(panicked)?;
+    }
+    Ok(())
 }
 
 /// Counts and times a reconciliation; says when the object is to be looked at again.

@@ -160,6 +160,22 @@ struct Owed {
     debt: Debt,
     /// The how manyth own write it was.
     write: u64,
+    since: Instant,
+}
+
+impl Owed {
+    fn new(debt: Debt, write: u64) -> Self {
+        Self { debt, write, since: Instant::now() }
+    }
+}
+
+/// How long a watch is waited for.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// While it tells nothing: it may hang.
+    pub silence: Duration,
+    /// While it tells of other objects, counted from the write: it is behind.
+    pub lag: Duration,
 }
 
 /// The own writes at some time.
@@ -201,21 +217,20 @@ impl<K: Cached> Cache<K> {
         }
     }
 
-    /// Waits until the watch has told all of this object that this process knows must come; false if that takes longer than
-    /// `patience`, or cannot be known.
-    pub async fn catch_up(&self, key: &ObjectKey, patience: Duration) -> bool {
-        let waiting = async {
-            loop {
-                let progress = self.progress.notified();
-                match self.inner().debts.get(key).map(|owed| &owed.debt) {
-                    None => return true,
-                    Some(Debt::Unknown) => return false,
-                    Some(_) => {}
-                }
-                progress.await;
+    /// Waits until the watch has told all of this object that this process knows must come. False if that cannot be known, if the watch
+    /// tells nothing at all for `patience.silence`, or if the debt is older than `patience.lag`.
+    pub async fn catch_up(&self, key: &ObjectKey, patience: Patience) -> bool {
+        loop {
+            let progress = self.progress.notified();
+            let left = match self.inner().debts.get(key) {
+                None => return true,
+                Some(Owed { debt: Debt::Unknown, .. }) => return false,
+                Some(owed) => patience.lag.saturating_sub(owed.since.elapsed()),
+            };
+            if left.is_zero() || tokio::time::timeout(left.min(patience.silence), progress).await.is_err() {
+                return false;
             }
-        };
-        tokio::time::timeout(patience, waiting).await.unwrap_or(false)
+        }
     }
 
     /// What the watch has told last, whatever has been written since: to know whom a change concerns, not to plan from.
@@ -286,13 +301,13 @@ impl<K: Cached> Cache<K> {
             }
             // Its beginning has still to be told, so that it is not here says nothing of its end.
             (Some(_), Debt::End { .. }) => {
-                inner.debts.insert(key, Owed { debt, write });
+                inner.debts.insert(key, Owed::new(debt, write));
                 return;
             }
             _ => {}
         }
         if !is_paid {
-            inner.debts.insert(key, Owed { debt, write });
+            inner.debts.insert(key, Owed::new(debt, write));
         }
     }
 
@@ -328,7 +343,7 @@ impl<K: Cached> Cache<K> {
             }
         };
         if !is_paid(cached, &debt) {
-            inner.debts.insert(key.clone(), Owed { debt, write });
+            inner.debts.insert(key.clone(), Owed::new(debt, write));
         }
     }
 

@@ -188,13 +188,35 @@ fn an_own_report_is_told_from_other_changes() {
 async fn waiting_ends_with_the_watch_or_with_patience() {
     let cache = Arc::new(Cache::default());
     cache.owe(key("a"), version(5));
-    assert!(!cache.catch_up(&key("a"), Duration::from_millis(10)).await);
+    assert!(!cache.catch_up(&key("a"), patience(10, 600_000)).await);
     let told = Arc::clone(&cache);
     let telling = tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(10)).await;
         told.put(map("a", "u", 5));
     });
-    assert!(cache.catch_up(&key("a"), Duration::from_secs(10)).await);
+    assert!(cache.catch_up(&key("a"), patience(10_000, 10_000)).await);
     telling.await.unwrap();
-    assert!(cache.catch_up(&key("never-written"), Duration::ZERO).await);
+    assert!(cache.catch_up(&key("never-written"), patience(0, 0)).await);
+}
+
+fn patience(silence: u64, lag: u64) -> Patience {
+    Patience { silence: Duration::from_millis(silence), lag: Duration::from_millis(lag) }
+}
+
+#[tokio::test]
+async fn a_watch_that_tells_of_others_is_waited_for_but_not_for_ever() {
+    for (lag, is_told) in [(600_000, true), (100, false)] {
+        let cache = Cache::default();
+        cache.owe(key("a"), version(1_000));
+        let telling = async {
+            // Together longer than the silence that is borne.
+            for number in 1..=60 {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                cache.put(map("b", "v", number));
+            }
+            cache.put(map("a", "u", 1_000));
+        };
+        let key = key("a");
+        assert_eq!(tokio::join!(cache.catch_up(&key, patience(1_000, lag)), telling).0, is_told);
+    }
 }

@@ -10,9 +10,10 @@ mod follow;
 mod lease;
 pub(crate) mod queue;
 mod read;
+pub(crate) mod workers;
 mod write;
 
-pub use cache::{Answer, Before, Cache, Cached, Change, Debt, ObjectKey, key_of, named};
+pub use cache::{Answer, Before, Cache, Cached, Change, Debt, ObjectKey, Patience, key_of, named};
 pub use calls::counted;
 pub use compare::covers;
 pub use events::{Announcement, Announcer, Severity, shorten};

@@ -16,11 +16,12 @@ use crate::{
     api::{BizraNode, Network},
     controllers::{Context, ReconcileError, reading},
     resources::names,
-    runtime::{ObjectKey, key_of},
+    runtime::{ObjectKey, key_of, workers::aside},
 };
 
-/// How long the first node waits for others.
+/// A look begins when nobody has joined it for so long, or after so many such times.
 const GATHER_TIME: Duration = Duration::from_millis(200);
+const GATHER_TIMES_MAX: u32 = 5;
 /// Nodes of a namespace that a look takes in; the others look for themselves.
 const NODES_MAX: u32 = 500;
 
@@ -51,7 +52,13 @@ impl Looks {
             look
         };
         let begin = || async {
-            tokio::time::sleep(GATHER_TIME).await;
+            for _ in 0..GATHER_TIMES_MAX {
+                let sharing = Arc::strong_count(&look);
+                tokio::time::sleep(GATHER_TIME).await;
+                if Arc::strong_count(&look) <= sharing {
+                    break;
+                }
+            }
             open().remove(network);
             read.await
         };
@@ -75,7 +82,7 @@ pub(super) async fn is_confirmed(
         return Ok(false);
     }
     let key = key_of(network);
-    let look = context.looks.share(&key, Box::pin(read(context, &key))).await?;
+    let look = aside(context.looks.share(&key, Box::pin(read(context, &key)))).await?;
     Ok(look.get().is_some_and(|look| look.confirms(node, observed) && context.looks_after(look.network.as_ref())))
 }
 
@@ -161,5 +168,17 @@ mod tests {
         };
         assert_eq!(<[String; 3]>::from(futures::join!(share("1"), share("2"), late)), ["1", "1", "3"]);
         assert!(looks.0.lock().unwrap().is_empty());
+    }
+
+    #[tokio::test]
+    async fn nodes_that_trickle_in_share_a_look_and_do_not_put_it_off_for_ever() {
+        let looks = Looks::default();
+        let share = async |number: u32| {
+            tokio::time::sleep(GATHER_TIME / 4 * number).await;
+            let read = async { Ok::<_, ()>(look(&number.to_string())) };
+            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"] == "0"
+        };
+        let has_first = futures::future::join_all((0..8 * GATHER_TIMES_MAX).map(share)).await;
+        assert!(has_first[..8].iter().all(|has| *has) && has_first.last() == Some(&false), "{has_first:?}");
     }
 }

@@ -120,17 +120,11 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let namespace = network.namespace().unwrap_or_default();
     let name = network.name_any();
 
-    let mut nodes: Vec<BizraNode> = reading::of_network(context, source, &namespace, &name, "the BizraNodes").await?;
-    let mut validators: Vec<Validator> =
-        reading::of_network(context, source, &namespace, &name, "the Validators").await?;
-    for wanted in wanted_names(network) {
-        if nodes.iter().all(|node| node.name_any() != wanted) {
-            nodes.extend(reading::one(context, source, &namespace, &wanted, "the BizraNodes").await?);
-        }
-        if validators.iter().all(|validator| validator.name_any() != wanted) {
-            validators.extend(reading::one(context, source, &namespace, &wanted, "the Validators").await?);
-        }
-    }
+    // No BizraNode is written without a live look, and a Validator is only ever created.
+    let (place, own) = ((namespace.as_str(), name.as_str()), wanted_names(network));
+    let nodes: Vec<BizraNode> = reading::of_network_or_named(context, source, place, &own, "the BizraNodes").await?;
+    let validators: Vec<Validator> =
+        reading::of_network_or_named(context, source, place, &own, "the Validators").await?;
 
     // Claims first: a pod of the list then names a claim that was there before it was read.
     let claims = reading::of_network(context, source, &namespace, &name, "the volume claims").await?;
