@@ -31,8 +31,8 @@ use crate::{
 /// answer counts for longer: what a node does not say itself, its pod's status does.
 const QUESTIONS_PER_SECOND: usize = 250;
 
-/// The same of all nodes that are asked [rarely](Pace::Rare). Each question costs a handshake then, and no more statuses a second
-/// are written for their numbers alone.
+/// The same of all nodes that are asked [rarely](Pace::Rare). Each question costs a handshake then, and more answers than these could not be
+/// written into statuses anyway.
 const RARE_QUESTIONS_PER_SECOND: usize = 5;
 
 /// Connections that are kept; with more nodes than that, to validators only. The others are connected to for each question.

@@ -1,12 +1,11 @@
 //! The genesis `ConfigMap`: written once, immutable, without owner, so that it outlives the Network.
 
-use std::{collections::BTreeMap, convert::Infallible};
+use std::collections::BTreeMap;
 
 use bizra_proto::ceremony::{Genesis, genesis_hash};
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 
 use super::{labels, names};
-use crate::memo::Memo;
 
 /// Key of the genesis file.
 pub const FILE: &str = "genesis.json";
@@ -34,8 +33,5 @@ pub fn config_map(network: &str, namespace: &str, genesis: &Genesis) -> Result<C
 
 /// Lower-case hex of the hash that names a genesis file.
 pub fn hash(file: &str) -> String {
-    // Asked for several times at each look at a node.
-    static KNOWN: Memo<String> = Memo::new(1024);
-    let Ok(hash) = KNOWN.result(&[file.as_bytes()], || Ok::<_, Infallible>(hex::encode(genesis_hash(file.as_bytes()))));
-    hash
+    hex::encode(genesis_hash(file.as_bytes()))
 }

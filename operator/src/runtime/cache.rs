@@ -174,7 +174,7 @@ impl Owed {
 pub struct Patience {
     /// While it tells nothing: it may hang.
     pub silence: Duration,
-    /// While it tells of other objects, counted from the write: it is behind.
+    /// While it tells of other objects, counted from the write or the last live read: it is behind.
     pub lag: Duration,
 }
 

@@ -1,8 +1,9 @@
 //! The workers of one kind. A reconciliation has one while it works, and leaves it to others while it waits for a watch or for a look that
 //! it shares.
 
-use std::{cell::Cell, sync::Arc};
+use std::{cell::Cell, pin::pin, sync::Arc, task::Poll};
 
+use futures::poll;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// For each worker so many reconciliations may have begun. Those that wait hold what they have read.
@@ -47,8 +48,12 @@ impl Worker {
     }
 }
 
-/// Waits without the task's worker, if it has one, and then for a worker again.
+/// Waits without the task's worker, if it has one, and then for a worker again. What is ready at once costs no place in the queue.
 pub(crate) async fn aside<T>(waiting: impl Future<Output = T>) -> T {
+    let mut waiting = pin!(waiting);
+    if let Poll::Ready(result) = poll!(&mut waiting) {
+        return result;
+    }
     let Ok(Some(worker)) = WORKER.try_with(Cell::take) else { return waiting.await };
     let free = Arc::clone(worker.semaphore());
     drop(worker);
@@ -60,7 +65,7 @@ pub(crate) async fn aside<T>(waiting: impl Future<Output = T>) -> T {
 
 #[cfg(test)]
 mod tests {
-    use futures::{FutureExt as _, channel::oneshot, poll};
+    use futures::{FutureExt as _, channel::oneshot};
 
     use super::*;
 
@@ -80,5 +85,14 @@ mod tests {
         drop(second);
         assert_eq!(first.await, (Ok(7), true));
         assert!(workers.take().now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn who_need_not_wait_keeps_the_worker() {
+        let workers = Workers::new(1);
+        let first = workers.take().await;
+        let mut second = Box::pin(workers.take());
+        assert!(poll!(&mut second).is_pending());
+        assert_eq!(first.run(aside(async { 7 })).now_or_never(), Some(7));
     }
 }
