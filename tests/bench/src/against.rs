@@ -1,4 +1,4 @@
-//! What a change gains: two builds of the node under the same load at the same time.
+//! What a change gains: two builds of the node under the same load, that of this build, at the same time.
 //!
 //! Runs one after the other differ by more than most changes gain. Side by side both meet the same machine, which has to carry both loads.
 
@@ -38,7 +38,6 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         println!("  {what}: {}", difference(&figures));
     };
     line("processor time of validators", Run::cpu_per_transaction);
-    line("processor time of the load", |run| run.load_cpu_per_transaction().unwrap_or(f64::NAN));
     line("bytes written", Run::bytes_per_transaction);
     line("p50", |run| run.number("/latencyMilliseconds/p50"));
     Ok(())
@@ -52,7 +51,7 @@ fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run;
     let start = |side: usize, port| Devnet::start(nodes[side], accounts, port, mode, folders[side].path());
     let networks = [start(0, base_port)?, start(1, base_port + PORTS_APART)?];
     let both = |rate, seconds| {
-        let run = |side: usize| Run::measure(nodes[side], &networks[side], accounts, rate, seconds);
+        let run = |side: usize| Run::measure(&arguments.node, &networks[side], accounts, rate, seconds);
         std::thread::scope(|scope| {
             let second = scope.spawn(|| run(1));
             Ok([run(0)?, second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?])

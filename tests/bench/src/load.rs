@@ -19,8 +19,6 @@ const ENDS: &str = "drained";
 
 /// Seconds of a run that are signed before it begins, at most: 150 MiB at 10,000 a second.
 const SIGNED_AHEAD_MAX: u32 = 60;
-/// The same without being asked.
-const SIGNED_AHEAD_ANYWAY: u32 = 10;
 
 /// At least this share of the offered transactions is to be finalised.
 pub(crate) const APPLIED_SHARE_MIN: f64 = 0.999;
@@ -64,10 +62,8 @@ impl Run {
         let mut command = Command::new(node);
         command.args(["load", "--output", "json", "--drain", "15", "--rate", &rate.to_string()]);
         command.args(["--duration", &seconds.to_string(), "--accounts", &accounts.to_string()]);
-        // Clients do not sign on the validators' processors. Short runs need no flag, which earlier versions lack.
-        if seconds > SIGNED_AHEAD_ANYWAY {
-            command.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
-        }
+        // Clients do not sign on the validators' processors.
+        command.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
         for target in network.targets() {
             command.args(["--target", &target]);
         }
