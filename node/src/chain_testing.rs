@@ -241,8 +241,15 @@ impl TestChain {
         let last = blocks.last().unwrap().clone();
         let certificate = self.certificate(VoteKind::Finalize, &last);
         let mut writes = self.database.writes();
-        for batch in pending.iter().flat_map(|(_, batches)| batches) {
-            self.blocks.put_batch(&mut writes, batch.digest(GENESIS_HASH), batch).unwrap();
+        let bodies = pending.iter().flat_map(|(_, batches)| batches);
+        let bodies: Vec<_> = bodies.map(|batch| (batch.digest(GENESIS_HASH), batch.clone())).collect();
+        // A chain has them in both places.
+        if last.height.0.is_multiple_of(5) {
+            self.blocks.put_batches_in_segment(&mut writes, &bodies).unwrap();
+        } else {
+            for (digest, batch) in &bodies {
+                self.blocks.put_batch(&mut writes, *digest, batch).unwrap();
+            }
         }
         self.blocks.finalize(&mut writes, &blocks, &certificate).unwrap();
         for (block, batches) in &pending {

@@ -102,6 +102,7 @@ pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Resul
     prune_ledger(&mut writes, before, oldest)?;
     prune_events(&mut writes, before, oldest)?;
     writes.commit_unsynced()?;
+    database.remove_unneeded_segments()?;
     forget_history(database, oldest, epochs)?;
     Ok(oldest < wanted)
 }

@@ -255,14 +255,27 @@ impl BlockStore {
 
     /// Keeps a verified batch.
     pub fn put_batch(&self, writes: &mut Writes<'_>, digest: Digest, batch: &Batch) -> Result<(), StorageError> {
-        let mut value = Vec::with_capacity(batch.payload.len() + 96);
-        value.push(FORMAT);
-        value.put_batch(batch);
-        writes.put(Family::Batches, &keys::batch(digest), &value)?;
-        if !self.is_ordered(digest)? {
-            writes.put(Family::Batches, &keys::unordered(digest), &[])?;
+        writes.put(Family::Batches, &keys::batch(digest), &encode_batch(batch))?;
+        self.list_if_unordered(writes, digest)
+    }
+
+    /// Keeps verified batches in a segment; see [`Writes::put_bodies`].
+    pub fn put_batches_in_segment(
+        &self,
+        writes: &mut Writes<'_>,
+        batches: &[(Digest, Batch)],
+    ) -> Result<(), StorageError> {
+        let bodies: Vec<_> =
+            batches.iter().map(|(digest, batch)| (keys::batch(*digest), encode_batch(batch))).collect();
+        writes.put_bodies(&bodies)?;
+        batches.iter().try_for_each(|(digest, _)| self.list_if_unordered(writes, *digest))
+    }
+
+    fn list_if_unordered(&self, writes: &mut Writes<'_>, batch: Digest) -> Result<(), StorageError> {
+        if self.is_ordered(batch)? {
+            return Ok(());
         }
-        Ok(())
+        writes.put(Family::Batches, &keys::unordered(batch), &[])
     }
 
     /// Keeps a contradiction of a key.
@@ -404,6 +417,13 @@ pub(super) fn decode_vote(value: Vec<u8>) -> Result<(PublicKey, SignedVote), Sto
 
 pub(super) fn decode_evidence(value: Vec<u8>) -> Result<(PublicKey, Contradiction), StorageError> {
     decode(value, read_evidence)
+}
+
+fn encode_batch(batch: &Batch) -> Vec<u8> {
+    let mut value = Vec::with_capacity(batch.payload.len() + 96);
+    value.push(FORMAT);
+    value.put_batch(batch);
+    value
 }
 
 fn number(number: u64) -> Vec<u8> {

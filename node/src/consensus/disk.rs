@@ -17,6 +17,9 @@ use crate::snapshot::{SnapshotMaker, SnapshotStore};
 use crate::storage::{Database, StorageError, Writes};
 use crate::validator::ValidatorSetRecord;
 
+/// Bodies that are written together go into a segment from this size on. Below it the sync and the last page cost more than the second copy.
+const SEGMENT_BYTES_MIN: usize = 8 << 10;
+
 /// Called with every executed block, in height order, after its effects are applied.
 pub type ExecutedBlocks = Box<dyn FnMut(Arc<BlockOutcome>) + Send>;
 
@@ -33,6 +36,8 @@ pub struct NodeDisk {
     epoch_blocks: u64,
     /// True while something written may not be durable: also at the start, of what another process wrote.
     unsynced: bool,
+    /// Bodies of turns that had nothing else and asked for no sync. They go first in the next write, and share its sync of the segment.
+    waiting: Vec<(Digest, Batch)>,
 }
 
 impl NodeDisk {
@@ -48,8 +53,20 @@ impl NodeDisk {
     ) -> std::io::Result<Self> {
         let epoch_blocks = ledger.parameters().epoch_blocks;
         let record = record.map(Recorder::start).transpose()?;
-        let unsynced = true;
-        Ok(Self { database, blocks, ledger, record, executed, metrics, snapshots, maker, epoch_blocks, unsynced })
+        let (unsynced, waiting) = (true, Vec::new());
+        Ok(Self {
+            database,
+            blocks,
+            ledger,
+            record,
+            executed,
+            metrics,
+            snapshots,
+            maker,
+            epoch_blocks,
+            unsynced,
+            waiting,
+        })
     }
 
     /// Power of the set computed last that signals this version or a higher one (P1).
@@ -60,25 +77,41 @@ impl NodeDisk {
     /// Writes the effects of the blocks since the last checkpoint: the database of a node that was stopped is whole without executing anything.
     pub(super) fn close(self) -> Result<(), DiskError> {
         let mut writes = self.database.writes_deferring_effects();
+        self.put_batches(&mut writes, &self.waiting).map_err(disk_error)?;
         writes.include_deferred();
         writes.commit_synced().map_err(disk_error)
     }
 
-    fn write(&mut self, mut changes: Vec<Change>, sync: bool) -> Result<(), StorageError> {
+    fn put_batches(&self, writes: &mut Writes<'_>, batches: &[(Digest, Batch)]) -> Result<(), StorageError> {
+        if batches.iter().map(|(_, batch)| batch.payload.len()).sum::<usize>() >= SEGMENT_BYTES_MIN {
+            return self.blocks.put_batches_in_segment(writes, batches);
+        }
+        batches.iter().try_for_each(|(digest, batch)| self.blocks.put_batch(writes, *digest, batch))
+    }
+
+    fn write(&mut self, changes: Vec<Change>, sync: bool) -> Result<(), StorageError> {
         if changes.is_empty() && !self.unsynced {
             return Ok(());
         }
         self.unsynced = !sync;
-        // A batch that is kept and ordered in the same turn must not stay listed as unordered.
-        changes.sort_by_key(|change| !matches!(change, Change::Batch(..)));
+        self.waiting.extend(changes.iter().filter_map(|change| match change {
+            Change::Batch(digest, batch) => Some((*digest, batch.clone())),
+            _ => None,
+        }));
+        if !sync && changes.iter().all(|change| matches!(change, Change::Batch(..))) {
+            return Ok(());
+        }
         let mut writes = self.database.writes_deferring_effects();
+        // First: a batch that is kept and ordered in the same write must not stay listed as unordered.
+        self.put_batches(&mut writes, &self.waiting)?;
+        self.waiting.clear();
         let mut outcomes = Vec::new();
         let mut last_finalized = None;
         let mut ends = Vec::new();
         for change in changes {
             match change {
                 Change::Record(record) => self.blocks.put_record(&mut writes, &record)?,
-                Change::Batch(digest, batch) => self.blocks.put_batch(&mut writes, digest, &batch)?,
+                Change::Batch(..) => {}
                 Change::Finalize(blocks, certificate) => {
                     self.blocks.finalize(&mut writes, &blocks, &certificate)?;
                     last_finalized = blocks.into_iter().next_back().or(last_finalized);
@@ -213,6 +246,9 @@ impl Disk for NodeDisk {
     }
 
     fn batch(&self, digest: Digest) -> Result<Option<Batch>, DiskError> {
+        if let Some((_, batch)) = self.waiting.iter().rfind(|(waiting, _)| *waiting == digest) {
+            return Ok(Some(batch.clone()));
+        }
         self.blocks.batch(digest).map_err(disk_error)
     }
 
@@ -245,5 +281,78 @@ pub(super) fn disk_error(error: StorageError) -> DiskError {
     match error {
         StorageError::Corrupt(what) => DiskError::Corrupt(what),
         StorageError::Failed(what) => DiskError::Failed(what),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::path::Path;
+
+    use bizra_simplex::types::{Signature, ValidatorIndex};
+
+    use super::*;
+    use crate::chain_testing::{genesis_block, open_ledger};
+    use crate::monitoring::Registry;
+
+    fn open(folder: &Path) -> NodeDisk {
+        let database = Database::open(&folder.join("database")).unwrap();
+        let blocks = BlockStore::open(database.clone(), genesis_block()).unwrap();
+        let (ledger, metrics) = (open_ledger(&database), ConsensusMetrics::new(&Registry::new()).unwrap());
+        let store = SnapshotStore::open(&folder.join("snapshots")).unwrap();
+        let maker = SnapshotMaker::start(
+            database.clone(),
+            blocks.clone(),
+            store.clone(),
+            Box::new(|| ()),
+            metrics.snapshots.clone(),
+        );
+        NodeDisk::new(database, blocks, ledger, None, Box::new(drop), metrics, (store, maker.unwrap())).unwrap()
+    }
+
+    /// Two of them are worth a segment.
+    fn keep(disk: &mut NodeDisk, number: u8, sync: bool) {
+        let (payload, signature) = (vec![number; SEGMENT_BYTES_MIN / 2].into(), Signature([0; 64]));
+        let batch = Batch { epoch: Epoch(0), origin: ValidatorIndex(0), sequence: number.into(), payload, signature };
+        disk.commit(vec![Change::Batch(Digest([number; 32]), batch.clone())], Vec::new(), sync).unwrap();
+        assert_eq!(disk.batch(Digest([number; 32])).unwrap(), Some(batch));
+    }
+
+    fn kept(folder: &Path) -> Vec<u64> {
+        open(folder).recover().unwrap().batches.iter().map(|batch| batch.sequence).collect()
+    }
+
+    #[test]
+    fn bodies_wait_until_anything_else_is_written_a_sync_is_asked_for_or_the_node_stops() {
+        let ends: [fn(NodeDisk); 3] = [
+            |mut disk| disk.commit(vec![Change::Forget(Vec::new())], Vec::new(), false).unwrap(),
+            |mut disk| disk.commit(Vec::new(), Vec::new(), true).unwrap(),
+            |disk| disk.close().unwrap(),
+        ];
+        for end in ends {
+            let folder = tempfile::tempdir().unwrap();
+            let has_segment = || folder.path().join("database/000001.bodies").exists();
+            let mut disk = open(folder.path());
+            keep(&mut disk, 1, true);
+            keep(&mut disk, 2, false);
+            keep(&mut disk, 3, false);
+            assert!(!has_segment());
+            end(disk);
+            assert!(has_segment());
+            assert_eq!(kept(folder.path()), [1, 2, 3]);
+        }
+    }
+
+    #[test]
+    fn a_body_that_is_forgotten_while_it_waits_is_not_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut disk = open(folder.path());
+        keep(&mut disk, 1, false);
+        keep(&mut disk, 2, false);
+        disk.commit(vec![Change::Forget(vec![Digest([1; 32])])], Vec::new(), false).unwrap();
+        assert_eq!(disk.batch(Digest([1; 32])).unwrap(), None);
+        drop(disk);
+        assert_eq!(kept(folder.path()), [2]);
     }
 }

@@ -159,6 +159,7 @@ fn kind_of(path: &Path) -> &'static str {
     match () {
         () if is("sst") => "table",
         () if is("blob") => "blob",
+        () if is("bodies") => "segment",
         () if is("log") => "write-ahead log",
         () if name.starts_with("MANIFEST") => "manifest",
         () if name == "CURRENT" => "CURRENT",
@@ -210,10 +211,10 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
         fs::write(&path, &bytes).unwrap();
     }
     eprintln!("flips found, and flips that change nothing, by kind of file: {counts:?}");
-    for kind in ["table", "blob", "write-ahead log", "manifest", "CURRENT", "options"] {
+    for kind in ["table", "blob", "segment", "write-ahead log", "manifest", "CURRENT", "options"] {
         assert!(counts.contains_key(kind), "{kind}");
     }
-    for kind in ["write-ahead log", "manifest", "CURRENT"] {
+    for kind in ["segment", "write-ahead log", "manifest", "CURRENT"] {
         assert_eq!(counts[kind].1, 0, "{kind}");
     }
     assert!(counts["table"].0 > counts["table"].1 && counts["blob"].0 > counts["blob"].1);

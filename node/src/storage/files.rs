@@ -79,7 +79,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> StorageError {
     StorageError::Failed(format!("{} cannot be read: {error}", path.display()))
 }
 
-/// Checks the logs of a closed database, and reads every entry of every family, which checks tables and blobs. Finds any
+/// Checks the logs of a closed database, and reads every entry of every family, which checks tables, blobs and segments. Finds any
 /// flipped byte that could change what is read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
     let mut report = FilesReport::default();

@@ -7,6 +7,7 @@ mod files;
 mod logs;
 mod merge;
 mod recent;
+mod segments;
 mod writes;
 
 use std::path::Path;
@@ -24,6 +25,7 @@ pub use files::{FilesReport, check_files};
 pub(crate) use merge::merge;
 pub use recent::RECEIPT_BYTES;
 use recent::{RECENT, Recent};
+use segments::{SEGMENTS, Segments};
 use writes::Effects;
 pub use writes::Writes;
 
@@ -48,6 +50,13 @@ fn failed(error: rocksdb::Error) -> StorageError {
     }
 }
 
+/// Families that no context reads or writes: this module keeps its own books there.
+const OWN_FAMILIES: [&str; 2] = [RECENT, SEGMENTS];
+
+fn family_named<'d>(database: &'d DB, name: &str) -> Result<&'d ColumnFamily, StorageError> {
+    database.cf_handle(name).ok_or_else(|| StorageError::Corrupt(format!("column family {name} is missing")))
+}
+
 /// A key and its value.
 pub type Entry = (Box<[u8]>, Box<[u8]>);
 
@@ -63,6 +72,7 @@ struct Horizons {
 pub struct Database {
     db: Arc<DB>,
     recent: Arc<Recent>,
+    segments: Arc<Segments>,
     deferred: Arc<RwLock<Deferred>>,
     horizons: Arc<Horizons>,
 }
@@ -95,11 +105,16 @@ impl Database {
         let cache = Cache::new_lru_cache(CACHE_BYTES);
         let families = Family::ALL
             .map(|family| ColumnFamilyDescriptor::new(family.name(), family.options(&cache, Arc::clone(&horizons))));
-        let recent = ColumnFamilyDescriptor::new(RECENT, Options::default());
-        let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain([recent])).map_err(failed)?;
+        let own = [
+            ColumnFamilyDescriptor::new(RECENT, Options::default()),
+            // Grows with the chain and is read for ever, as blocks are, and so shares their cache.
+            ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
+        ];
+        let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain(own)).map_err(failed)?;
         crate::background::yield_rocksdb();
         let recent = Arc::new(Recent::load(&db)?);
-        let database = Self { db: Arc::new(db), recent, deferred: Arc::default(), horizons };
+        let segments = Arc::new(Segments::open(&db)?);
+        let database = Self { db: Arc::new(db), recent, segments, deferred: Arc::default(), horizons };
         database.set_options(&families::merge_by_size())?;
         Ok(database)
     }
@@ -109,13 +124,20 @@ impl Database {
         logs::check(directory)?;
         let mut options = Options::default();
         options.set_wal_recovery_mode(RECOVERY);
-        // Those of older versions lack one.
+        // Those of older versions lack some.
         let names = DB::list_cf(&options, directory).map_err(failed)?;
-        let names =
-            names.iter().filter(|name| *name == RECENT || Family::ALL.iter().any(|family| family.name() == *name));
+        let names = names.iter().filter(|name| {
+            OWN_FAMILIES.contains(&name.as_str()) || Family::ALL.iter().any(|family| family.name() == *name)
+        });
         let db = DB::open_cf_for_read_only(&options, directory, names, false).map_err(failed)?;
         let recent = Arc::new(Recent::load(&db)?);
-        Ok(Self { db: Arc::new(db), recent, deferred: Arc::default(), horizons: Arc::default() })
+        Ok(Self {
+            db: Arc::new(db),
+            recent,
+            segments: Arc::default(),
+            deferred: Arc::default(),
+            horizons: Arc::default(),
+        })
     }
 
     /// True if a process, this one included, has the database in `directory` open. RocksDB holds a lock on a file there.
@@ -133,9 +155,7 @@ impl Database {
     }
 
     fn family(&self, family: Family) -> Result<&ColumnFamily, StorageError> {
-        self.db
-            .cf_handle(family.name())
-            .ok_or_else(|| StorageError::Corrupt(format!("column family {} is missing", family.name())))
+        family_named(&self.db, family.name())
     }
 
     fn deferred(&self) -> RwLockReadGuard<'_, Deferred> {
@@ -156,7 +176,13 @@ impl Database {
         {
             return Ok(Some(value));
         }
-        self.db.get_cf(self.family(family)?, key).map_err(failed)
+        let value = self.db.get_cf(self.family(family)?, key).map_err(failed)?;
+        value.map_or(Ok(None), |value| self.resolve(family, key, value))
+    }
+
+    /// What a stored value stands for: that of a body may point into a segment.
+    fn resolve(&self, family: Family, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+        if family == Family::Batches { segments::resolve(&self.db, key, value) } else { Ok(Some(value)) }
     }
 
     /// Reads many values of one family; the answers are in the order of the keys.
@@ -179,8 +205,10 @@ impl Database {
         }
         drop(deferred);
         let found = self.db.batched_multi_get_cf(self.family(family)?, missing.iter().map(|(_, key)| *key), false);
-        for ((place, _), value) in missing.iter().zip(found) {
-            values[*place] = value.map_err(failed)?.map(|value| value.to_vec());
+        for ((place, key), value) in missing.iter().zip(found) {
+            if let Some(value) = value.map_err(failed)? {
+                values[*place] = self.resolve(family, key, value.to_vec())?;
+            }
         }
         Ok(values)
     }
@@ -201,7 +229,11 @@ impl Database {
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let iterator = self.db.iterator_cf_opt(self.family(family)?, options, mode);
         let written = merge(recent.into_iter().map(Ok), iterator.map(|item| item.map_err(failed)));
-        let written = written.map(|item| item.map(|(key, value)| (key, Some(value))));
+        let written = written.map(move |item| {
+            let (key, value) = item?;
+            let value = self.resolve(family, &key, value.into_vec())?;
+            Ok((key, value.map(Vec::into_boxed_slice)))
+        });
         let all = merge(deferred.sorted(family, from).into_iter().map(Ok), written);
         Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))
     }
@@ -211,16 +243,16 @@ impl Database {
         self.recent.settle(&self.db)
     }
 
-    /// The database as it is now, without deferred effects, whatever is written while it is read. Held long, it keeps what is deleted meanwhile.
+    /// The database as it is now, without deferred effects and the bodies in segments, whatever is written while it is read. Held long, it keeps what is deleted meanwhile.
     pub fn view(&self) -> View<'_> {
         View { database: self, snapshot: self.db.snapshot() }
     }
 
-    /// Reads every entry of every family, past the cache; returns how many there are. Finds damaged tables and blobs.
+    /// Reads every entry of every family, past the cache; returns how many there are. Finds damaged tables, blobs and segments.
     pub fn read_all(&self) -> Result<u64, StorageError> {
         let mut entries = 0;
         let families = Family::ALL.map(|family| self.family(family)).into_iter();
-        for family in families.chain(self.db.cf_handle(RECENT).map(Ok)) {
+        for family in families.chain(OWN_FAMILIES.iter().filter_map(|name| self.db.cf_handle(name)).map(Ok)) {
             let mut options = ReadOptions::default();
             options.set_total_order_seek(true);
             options.set_verify_checksums(true);
@@ -230,7 +262,13 @@ impl Database {
                 entries += 1;
             }
         }
+        segments::read_all(&self.db)?;
         Ok(entries)
+    }
+
+    /// Gives back the room of bodies that were removed, as far as whole segments are free. For one thread.
+    pub fn remove_unneeded_segments(&self) -> Result<(), StorageError> {
+        segments::remove_unneeded(&self.db)
     }
 
     /// Lets compaction drop history whose key ends in, and receipts whose value begins with, a height at or below these.

@@ -14,11 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use std::thread::JoinHandle;
 
 use ahash::HashMap;
-use rocksdb::{
-    ColumnFamily, DB, IngestExternalFileOptions, IteratorMode, Options, SstFileWriter, WriteBatch, WriteOptions,
-};
+use rocksdb::{DB, IngestExternalFileOptions, IteratorMode, Options, SstFileWriter, WriteBatch, WriteOptions};
 
-use super::{Entry, Family, StorageError, failed};
+use super::{Entry, Family, StorageError, failed, family_named};
 
 /// Name of the family of values by turn.
 pub(super) const RECENT: &str = "recent";
@@ -79,10 +77,6 @@ fn write(tables: &RwLock<Tables>) -> RwLockWriteGuard<'_, Tables> {
     tables.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn family(database: &DB) -> Result<&ColumnFamily, StorageError> {
-    database.cf_handle(RECENT).ok_or_else(|| StorageError::Corrupt(format!("column family {RECENT} is missing")))
-}
-
 /// One entry, if its widths are right.
 pub(super) fn entry(key: &[u8], value: &[u8]) -> Result<(Key, Value), StorageError> {
     let read = || Some((key.try_into().ok()?, value.try_into().ok()?));
@@ -139,7 +133,7 @@ impl Recent {
             bytes.extend_from_slice(value);
         }
         let mut tables = write(&self.tables);
-        batch.put_cf(family(database)?, tables.next.to_be_bytes(), bytes);
+        batch.put_cf(family_named(database, RECENT)?, tables.next.to_be_bytes(), bytes);
         tables.next += 1;
         tables.growing.extend(entries.iter().copied());
         drop(tables);
@@ -209,7 +203,9 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
         let mut entries: Vec<(&Key, &Value)> = table.iter().collect();
         entries.sort_unstable_by_key(|(key, _)| **key);
         take_in(database, &entries)?;
-        database.delete_range_cf(family(database)?, 0_u64.to_be_bytes(), next.to_be_bytes()).map_err(failed)?;
+        database
+            .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
+            .map_err(failed)?;
     }
     write(tables).sorting = Arc::default();
     Ok(())
@@ -217,8 +213,7 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
 
 fn take_in(database: &DB, entries: &[(&Key, &Value)]) -> Result<(), StorageError> {
     let receipts = Family::Transactions;
-    let family = database.cf_handle(receipts.name());
-    let family = family.ok_or_else(|| StorageError::Corrupt("the family of receipts is missing".to_owned()))?;
+    let family = family_named(database, receipts.name())?;
     let mut options = Options::default();
     options.set_compression_type(super::COMPRESSION);
     options.set_block_based_table_factory(&receipts.table());

@@ -43,6 +43,12 @@ impl<'a> Writes<'a> {
         Ok(())
     }
 
+    /// Sets values of [`Family::Batches`], by key, and writes them to the disk once instead of twice, at the price of a sync before it returns. For the
+    /// one thread that keeps bodies, once before each commit.
+    pub fn put_bodies(&mut self, bodies: &[(Vec<u8>, Vec<u8>)]) -> Result<(), StorageError> {
+        self.database.segments.append(&self.database.db, &mut self.batch, bodies)
+    }
+
     /// Removes a value, if it is there.
     pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
         if family == Family::Transactions {

@@ -3,9 +3,11 @@
 //!
 //! Families and keys: `blocks` has `b` + height → format, view, block; `h` + block hash → format, height; `f` + height →
 //! format, certificate; `z` → format, last height. `transactions` has id → height, and more; `recent` has the same of the last blocks,
-//! one behind the other. `ledger` has `state` → format, chain, the height up to which effects are written, and more.
+//! one behind the other. `ledger` has `state` → format, chain, the height up to which effects are written, and more. The keys of
+//! `segments` are a file's number, an offset and a length, and more: where a body is.
 
 use std::collections::HashMap;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use rocksdb::{ColumnFamily, DB, IteratorMode, Options, ReadOptions};
@@ -130,7 +132,16 @@ impl RawDatabase {
             .collect()
     }
 
-    /// Reads every entry of every family, with all checksums.
+    /// The bytes at a place in a segment.
+    fn body(&self, place: &[u8]) -> Result<Vec<u8>, Unreadable> {
+        let path = self.db.path().join(format!("{:06}.bodies", number(place.get(..8))));
+        let mut body = vec![0; number(place.get(16..24)) as usize];
+        let read = std::fs::File::open(&path).and_then(|file| file.read_exact_at(&mut body, number(place.get(8..16))));
+        read.map_err(|error| Unreadable(format!("{}: {error}", path.display())))?;
+        Ok(body)
+    }
+
+    /// Reads every entry of every family, with all of RocksDB's checksums, and the bodies in segments.
     pub(crate) fn content(&self) -> Result<Content, Unreadable> {
         let mut hasher = Sha256::new();
         let mut entries = 0;
@@ -140,7 +151,8 @@ impl RawDatabase {
             options.set_verify_checksums(true);
             for entry in self.db.iterator_cf_opt(self.family(name)?, options, IteratorMode::Start) {
                 let (key, value) = entry?;
-                for part in [name.as_bytes(), &key, &value] {
+                let body = if name == "segments" { self.body(&key)? } else { Vec::new() };
+                for part in [name.as_bytes(), &key, &value, &body] {
                     hasher.update((part.len() as u64).to_be_bytes());
                     hasher.update(part);
                 }

@@ -47,6 +47,7 @@ const LOG_HEADER_BYTES: usize = 7;
 pub(crate) enum Kind {
     Table,
     Blob,
+    Segment,
     Log,
     Manifest,
     Current,
@@ -60,9 +61,10 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Table,
         Self::Blob,
+        Self::Segment,
         Self::Log,
         Self::Manifest,
         Self::Current,
@@ -79,6 +81,7 @@ impl Kind {
         match self {
             Self::Table => "table (SST)",
             Self::Blob => "blob",
+            Self::Segment => "segment",
             Self::Log => "log (WAL)",
             Self::Manifest => "MANIFEST",
             Self::Current => "CURRENT",
@@ -105,6 +108,7 @@ impl Kind {
             ("database", name) if name.starts_with("OPTIONS-") => Some(Self::Options),
             ("database", _) if stem_is_number && ending == Some("sst") => Some(Self::Table),
             ("database", _) if stem_is_number && ending == Some("blob") => Some(Self::Blob),
+            ("database", _) if stem_is_number && ending == Some("bodies") => Some(Self::Segment),
             ("database", _) if stem_is_number && ending == Some("log") => Some(Self::Log),
             ("signer", "record") => Some(Self::Record),
             ("signer", "consensus.key") => Some(Self::ConsensusKey),

@@ -32,8 +32,8 @@ const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 /// Of each account; enough for a transfer a millisecond for years.
 const BALANCE: u64 = 1_000_000_000_000;
 
-/// With this memo a transfer has 256 bytes.
-const MEMO: [u8; 60] = [b'.'; 60];
+/// The longest there is: at some hundred transfers a second a node then keeps bodies now in its log and now in segments.
+const MEMO: [u8; 512] = [b'.'; 512];
 
 /// Blocks until a transfer expires: longer than a campaign.
 const EXPIRY_BLOCKS: u64 = 90_000;

@@ -1,0 +1,259 @@
+//! Bodies in files beside RocksDB's, so that they reach the disk once and not also through its log (ADR 0048).
+//!
+//! A segment is bodies one behind the other and nothing else. They are appended and synced first; then one atomic write gives each a
+//! pointer as its value in [`Family::Batches`], and an entry in the family [`SEGMENTS`], from its place to its key. So whatever the database
+//! names is on the disk, and what a crash tears nothing names.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
+
+use super::{Family, StorageError, failed, family_named};
+
+/// Name of the family of keys by place.
+pub(super) const SEGMENTS: &str = "segments";
+
+/// Of a segment's file; its name is its number.
+const EXTENSION: &str = "bodies";
+
+/// First byte of a pointer. A body begins with the number of its format.
+const POINTER: u8 = 0xff;
+
+/// A segment of this size gets no more.
+const SEGMENT_BYTES: u64 = 64 << 20;
+
+/// Bodies go in about the order in which they came: behind so many segments that are still needed none is looked at.
+const NEEDED_MAX: usize = 4;
+
+/// Where a body is. As bytes, places sort as they lie.
+#[derive(Clone, Copy)]
+struct Place {
+    segment: u64,
+    offset: u64,
+    bytes: u64,
+    /// CRC-32 of the body.
+    sum: u32,
+}
+
+impl Place {
+    fn encode(self) -> Vec<u8> {
+        let numbers = [self.segment, self.offset, self.bytes].map(u64::to_be_bytes);
+        [numbers.as_flattened(), &self.sum.to_be_bytes()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let read = || {
+            let (&[segment, offset, bytes], sum) = bytes.as_chunks() else { return None };
+            let [segment, offset, bytes] = [segment, offset, bytes].map(u64::from_be_bytes);
+            Some(Self { segment, offset, bytes, sum: u32::from_be_bytes(sum.try_into().ok()?) })
+        };
+        read().ok_or_else(|| StorageError::Corrupt("the place of a body has another width".to_owned()))
+    }
+
+    fn pointer(self) -> Vec<u8> {
+        [&[POINTER][..], &self.encode()].concat()
+    }
+
+    fn end(self) -> u64 {
+        self.offset.saturating_add(self.bytes)
+    }
+}
+
+/// The segment that is appended to.
+#[derive(Default)]
+struct Tail {
+    segment: u64,
+    /// None until this process has something to append: it goes on with no file that another one may have torn.
+    file: Option<File>,
+    bytes: u64,
+}
+
+/// See the module. The default is for a database that is only read.
+#[derive(Default)]
+pub(super) struct Segments(Mutex<Tail>);
+
+impl Segments {
+    /// Refuses a database that lacks a segment or the end of one, and removes the files that it does not name.
+    pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
+        let mut named = BTreeSet::new();
+        let mut segment = 0;
+        for last in last_places(database)? {
+            let last = last?;
+            open_through(database, last)?;
+            named.insert(path_of(database, last.segment));
+            segment = last.segment;
+        }
+        let directory = database.path();
+        for entry in fs::read_dir(directory).map_err(cannot("list", directory))? {
+            let path = entry.map_err(cannot("list", directory))?.path();
+            if path.extension().is_some_and(|extension| extension == EXTENSION) && !named.contains(&path) {
+                fs::remove_file(&path).map_err(cannot("remove", &path))?;
+            }
+        }
+        Ok(Self(Mutex::new(Tail { segment, ..Tail::default() })))
+    }
+
+    /// Makes bodies durable and adds to `batch` what names them. It must be applied or dropped before the next call.
+    pub(super) fn append(
+        &self,
+        database: &DB,
+        batch: &mut WriteBatch,
+        bodies: &[(Vec<u8>, Vec<u8>)],
+    ) -> Result<(), StorageError> {
+        let (batches, segments) = (family_named(database, Family::Batches.name())?, family_named(database, SEGMENTS)?);
+        let mut tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = if let Some(file) = tail.file.take().filter(|_| tail.bytes < SEGMENT_BYTES) {
+            file
+        } else {
+            *tail = Tail { segment: tail.segment + 1, ..Tail::default() };
+            create(database, tail.segment)?
+        };
+        let path = path_of(database, tail.segment);
+        for (key, body) in bodies {
+            let place = Place {
+                segment: tail.segment,
+                offset: tail.bytes,
+                bytes: body.len() as u64,
+                sum: crc32fast::hash(body),
+            };
+            file.write_all_at(body, place.offset).map_err(cannot("write", &path))?;
+            tail.bytes = place.end();
+            batch.put_cf(batches, key, place.pointer());
+            batch.put_cf(segments, place.encode(), key);
+        }
+        file.sync_data().map_err(cannot("sync", &path))?;
+        tail.file = Some(file);
+        Ok(())
+    }
+}
+
+/// The body that a value of [`Family::Batches`] points to, or the value if it is no pointer. `None` if it was removed since the value was read.
+pub(super) fn resolve(database: &DB, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+    let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
+    read(database, Place::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
+        Some(now) if now == value => Err(error),
+        Some(now) => resolve(database, key, now),
+        None => Ok(None),
+    })
+}
+
+/// Reads every body in every segment.
+pub(super) fn read_all(database: &DB) -> Result<(), StorageError> {
+    // Databases of older versions have none.
+    let Some(segments) = database.cf_handle(SEGMENTS) else { return Ok(()) };
+    for entry in database.iterator_cf(segments, IteratorMode::Start) {
+        read(database, Place::decode(&entry.map_err(failed)?.0)?)?;
+    }
+    Ok(())
+}
+
+/// Removes the oldest segments that nothing points into. The last one stays: a write that names more of it may be on its way.
+pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
+    let (mut lasts, mut needed) = (last_places(database)?.peekable(), 0);
+    while needed < NEEDED_MAX
+        && let Some(last) = lasts.next().transpose()?
+        && lasts.peek().is_some_and(Result::is_ok)
+    {
+        if is_needed(database, last)? {
+            needed += 1;
+            continue;
+        }
+        let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
+        database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(failed)?;
+        // A power cut must not bring a pointer back.
+        database.flush_wal(true).map_err(failed)?;
+        let path = path_of(database, last.segment);
+        fs::remove_file(&path).map_err(cannot("remove", &path))?;
+    }
+    Ok(())
+}
+
+/// True if a key points into the segment that ends with this place. Asked from the end, where the first answer mostly says so.
+fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
+    let from = last.encode();
+    for entry in database.iterator_cf(family_named(database, SEGMENTS)?, IteratorMode::From(&from, Direction::Reverse))
+    {
+        let (place, key) = entry.map_err(failed)?;
+        let place = Place::decode(&place)?;
+        if place.segment != last.segment {
+            break;
+        }
+        if stored(database, &key)? == Some(place.pointer()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The last place of each segment, the oldest first.
+fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Place, StorageError>>, StorageError> {
+    let mut cursor = database.raw_iterator_cf(family_named(database, SEGMENTS)?);
+    let mut from = 0_u64;
+    let mut next = move || {
+        cursor.seek(from.to_be_bytes());
+        if let Some(first) = cursor.key() {
+            from = Place::decode(first)?.segment + 1;
+            cursor.seek_for_prev(from.to_be_bytes());
+        }
+        cursor.status().map_err(failed)?;
+        cursor.key().map(Place::decode).transpose()
+    };
+    Ok(std::iter::from_fn(move || next().transpose()))
+}
+
+fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
+    let (file, path) = (open_through(database, place)?, path_of(database, place.segment));
+    let mut body = vec![0; place.bytes as usize];
+    file.read_exact_at(&mut body, place.offset).map_err(cannot("read", &path))?;
+    if crc32fast::hash(&body) != place.sum {
+        let what = format!("the body at byte {} of {} does not match its checksum", place.offset, path.display());
+        return Err(StorageError::Corrupt(what));
+    }
+    Ok(body)
+}
+
+/// The file of a place, if it is there and long enough.
+fn open_through(database: &DB, place: Place) -> Result<File, StorageError> {
+    let path = path_of(database, place.segment);
+    let file = File::open(&path).map_err(|error| match error.kind() {
+        ErrorKind::NotFound => {
+            StorageError::Corrupt(format!("{} is gone, and bodies of blocks with it", path.display()))
+        }
+        _ => cannot("open", &path)(error),
+    })?;
+    let bytes = file.metadata().map_err(cannot("open", &path))?.len();
+    if bytes < place.end() {
+        let what = format!("{} is cut off: it has {bytes} bytes, and had at least {}", path.display(), place.end());
+        return Err(StorageError::Corrupt(what));
+    }
+    Ok(file)
+}
+
+/// An empty segment whose name outlasts a power cut.
+fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
+    let (path, directory) = (path_of(database, segment), database.path());
+    let file = File::create_new(&path).map_err(cannot("create", &path))?;
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(cannot("sync", directory))?;
+    Ok(file)
+}
+
+fn stored(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+    database.get_cf(family_named(database, Family::Batches.name())?, key).map_err(failed)
+}
+
+fn path_of(database: &DB, segment: u64) -> PathBuf {
+    database.path().join(format!("{segment:06}.{EXTENSION}"))
+}
+
+fn cannot<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> StorageError + 'a {
+    move |error| StorageError::Failed(format!("cannot {action} {}: {error}", path.display()))
+}
+
+#[cfg(test)]
+#[path = "segments_tests.rs"]
+mod tests;

@@ -1,0 +1,143 @@
+#![allow(clippy::unwrap_used)]
+
+use super::super::{Database, check_files};
+use super::*;
+
+fn body(number: u8) -> Vec<u8> {
+    (0..5_000_u32).map(|at| number.wrapping_add((at % 251) as u8)).collect()
+}
+
+fn put(database: &Database, numbers: &[u8]) {
+    let mut writes = database.writes();
+    writes.put_bodies(&numbers.iter().map(|number| (vec![*number], body(*number))).collect::<Vec<_>>()).unwrap();
+    writes.commit_unsynced().unwrap();
+}
+
+fn remove(database: &Database, numbers: &[u8]) {
+    let mut writes = database.writes();
+    for number in numbers {
+        writes.delete(Family::Batches, &[*number]).unwrap();
+    }
+    writes.commit_unsynced().unwrap();
+    database.remove_unneeded_segments().unwrap();
+}
+
+/// The keys there are; each has its body, however it is read.
+fn held(database: &Database) -> Vec<u8> {
+    let check = |(key, value): super::super::Entry| {
+        assert_eq!(*value, body(key[0]));
+        assert_eq!(database.get(Family::Batches, &key).unwrap().unwrap(), *value);
+        key[0]
+    };
+    database.scan(Family::Batches, &[]).unwrap().map(Result::unwrap).map(check).collect()
+}
+
+fn segments(folder: &Path) -> Vec<u64> {
+    (0..20).filter(|number| folder.join(format!("{number:06}.bodies")).exists()).collect()
+}
+
+/// A database with a segment for each list: every start begins one.
+fn with_segments(folder: &Path, lists: &[&[u8]]) -> Database {
+    for list in lists {
+        put(&Database::open(folder).unwrap(), list);
+    }
+    Database::open(folder).unwrap()
+}
+
+#[test]
+fn bodies_are_read_wherever_they_are_and_those_of_segments_are_not_in_the_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    put(&database, &[1, 4]);
+    put(&database, &[3]);
+    let logs = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path());
+    let logs = logs.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
+    assert!((1..1_000).contains(&logs.map(|path| path.metadata().unwrap().len()).sum::<u64>()));
+    let mut writes = database.writes();
+    writes.put(Family::Batches, &[2], &body(2)).unwrap();
+    writes.commit_synced().unwrap();
+    assert_eq!(held(&database), [1, 2, 3, 4]);
+    drop(database);
+    assert_eq!(held(&Database::open_read_only(folder.path()).unwrap()), [1, 2, 3, 4]);
+    assert_eq!(held(&Database::open(folder.path()).unwrap()), [1, 2, 3, 4]);
+    assert_eq!(segments(folder.path()), [1]);
+}
+
+#[test]
+fn a_full_segment_gets_no_more() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    database.segments.append(&database.db, &mut WriteBatch::default(), &[]).unwrap();
+    database.segments.0.lock().unwrap().bytes = SEGMENT_BYTES - 1;
+    put(&database, &[1]);
+    assert_eq!(segments(folder.path()), [1]);
+    put(&database, &[2]);
+    assert_eq!((segments(folder.path()), held(&database)), (vec![1, 2], vec![1, 2]));
+}
+
+#[test]
+fn bodies_whose_write_a_crash_has_prevented_are_not_there_and_harm_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    // Behind others, and alone in a new segment.
+    for before in [&[1][..], &[]] {
+        let database = Database::open(folder.path()).unwrap();
+        put(&database, before);
+        database.writes().put_bodies(&[(vec![9], body(9))]).unwrap();
+    }
+    assert_eq!(segments(folder.path()), [1, 2]);
+    check_files(folder.path()).unwrap();
+    let database = Database::open(folder.path()).unwrap();
+    assert_eq!(segments(folder.path()), [1]);
+    put(&database, &[2]);
+    assert_eq!(held(&database), [1, 2]);
+}
+
+#[test]
+fn a_segment_goes_with_its_last_body_and_one_that_stays_holds_up_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    // 5 was kept twice.
+    let database = with_segments(folder.path(), &[&[1, 2], &[3, 4], &[5], &[5, 6], &[7]]);
+    remove(&database, &[2, 3]);
+    assert_eq!(segments(folder.path()), [1, 2, 4, 5]);
+    remove(&database, &[4]);
+    assert_eq!((segments(folder.path()), held(&database)), (vec![1, 4, 5], vec![1, 5, 6, 7]));
+    remove(&database, &[1, 5, 6, 7]);
+    assert_eq!(segments(folder.path()), [5]);
+    drop(database);
+    check_files(folder.path()).unwrap();
+    assert_eq!(held(&with_segments(folder.path(), &[&[8]])), [8]);
+}
+
+#[test]
+fn who_has_read_a_pointer_just_before_its_segment_went_meets_no_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = with_segments(folder.path(), &[&[1, 2]]);
+    let [gone, moved] = [1, 2].map(|key| stored(&database.db, &[key]).unwrap().unwrap());
+    put(&database, &[2]);
+    remove(&database, &[1]);
+    assert_eq!(segments(folder.path()), [2]);
+    assert_eq!(resolve(&database.db, &[1], gone).unwrap(), None);
+    assert_eq!(resolve(&database.db, &[2], moved).unwrap(), Some(body(2)));
+}
+
+#[test]
+fn a_segment_that_is_changed_cut_off_or_gone_is_damage() {
+    fn assert_damage<T>(result: Result<T, StorageError>, words: &str) {
+        let error = result.err().unwrap();
+        assert!(matches!(&error, StorageError::Corrupt(what) if what.contains(words)), "{error}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    drop(with_segments(folder.path(), &[&[1, 2], &[3]]));
+    let path = folder.path().join("000001.bodies");
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[7_000] ^= 1;
+    fs::write(&path, &bytes).unwrap();
+    assert_damage(check_files(folder.path()), "checksum");
+    assert_damage(Database::open(folder.path()).unwrap().get(Family::Batches, &[2]), "checksum");
+    fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
+    assert_damage(Database::open(folder.path()), "cut off");
+    fs::remove_file(&path).unwrap();
+    assert_damage(Database::open(folder.path()), "is gone");
+    assert_damage(check_files(folder.path()), "is gone");
+    assert_eq!(segments(folder.path()), [2], "a refusal removes nothing");
+}
