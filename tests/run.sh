@@ -97,14 +97,8 @@ all_others() {
     [[ -z $BIZRA_OLDEST ]] || BIZRA_KUBERNETES=$BIZRA_OLDEST BIZRA_HELM=$BIZRA_OLDEST/helm run api-server-oldest \
         cargo test --release --locked --workspace --exclude bizra-e2e --no-fail-fast --test api_server
     run faults-node "$bin/bizra-faults" run --node "$bin/bizra-node" --kills 16 --cuts 5 --flips 24
-    # The rest of the bugs, and the slow ones, are for `make sim-planted`. A search that takes minutes begins at the seed where it ends.
-    run planted "$bin/bizra-planted" --seeds 400 \
-        --bug quorum_of_two_thirds --bug duplicate_signers --bug gap_not_nullified --bug finalize_after_nullify \
-        --bug stale_certificate --bug cross_epoch_replay --bug vote_before_sync --bug write_error_ignored \
-        --bug record_not_written --bug future_views_unbounded --bug catch_up_unchecked --bug batch_ordered_twice:88 \
-        --bug finalize_before_notarization --bug claim_unchecked:336 --bug claim_not_awaited:64 --bug past_the_boundary \
-        --bug rotation_too_early --bug power_counted_twice --bug change_unbounded --bug third_held --bug jailed_stays \
-        --bug release_paid_twice --bug slashed_lost:207 --bug fee_without_nonce --bug hints_unbounded:40
+    # All of them: a change of the engine can blunt an attack, and only the bug that is then missed tells.
+    run planted "$bin/bizra-planted" --seeds 400
     run cluster-unit tests/go-unit.sh tests/e2e/cluster ./cmd/cluster ./csi/... ./internal/...
     run peer-unit tests/go-unit.sh tests/peer ./internal/...
 }

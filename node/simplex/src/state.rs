@@ -199,6 +199,11 @@ impl State {
         &self.config
     }
 
+    /// What this validator has signed in the epoch, and what it may still sign (S3).
+    pub fn safety(&self) -> &Safety {
+        &self.safety
+    }
+
     /// A block above the last finalised one, or that one, for a peer that wants it.
     pub fn block(&self, digest: Digest) -> Option<&Block> {
         self.tree.get(digest)

@@ -245,19 +245,28 @@ impl Adversary {
             PeerMessage::Consensus(Message::Certificate(certificate)) => {
                 self.remember_parent(certificate);
                 self.note_final(certificate);
-                if certificate.vote.kind == VoteKind::Notarize && self.does(random, Behaviour::Tease, 900) {
-                    self.tease(faults, certificate.vote, &mut sends);
-                }
-                if self.sends_on(certificate.vote) && self.does(random, Behaviour::Copy, 300) {
-                    faults.count(Fault::CopiedCertificate);
-                    (0..COPIES).for_each(|_| self.to_all(message, &mut sends));
-                }
             }
             PeerMessage::Batch(batch) if self.does(random, Behaviour::Forge, 500) => {
                 faults.count(Fault::ForgedBatch);
                 self.to_all(&PeerMessage::Batch(forged(random, batch)), &mut sends);
             }
             _ => {}
+        }
+        sends
+    }
+
+    /// Its driver has made a certificate, or taken one. Honest nodes forward few of them and late (R1): a liar does not wait for that.
+    pub(crate) fn certified(&mut self, random: &mut Random, faults: &mut Faults, certificate: &Certificate) -> Sends {
+        let mut sends = Sends::new();
+        self.remember_parent(certificate);
+        self.note_final(certificate);
+        if certificate.vote.kind == VoteKind::Notarize && self.does(random, Behaviour::Tease, 900) {
+            self.tease(faults, certificate.vote, &mut sends);
+        }
+        if self.does(random, Behaviour::Copy, 700) {
+            faults.count(Fault::CopiedCertificate);
+            let message = PeerMessage::Consensus(Message::Certificate(certificate.clone()));
+            (0..COPIES).for_each(|_| self.to_all(&message, &mut sends));
         }
         sends
     }
@@ -375,9 +384,6 @@ impl Adversary {
     ) -> Sends {
         let mut sends = Sends::new();
         for (to, message) in said {
-            if let PeerMessage::Consensus(Message::Certificate(certificate)) = &message {
-                self.note_final(certificate);
-            }
             if self.does(random, Behaviour::Silence, 300) {
                 faults.count(Fault::Silence);
                 continue;
@@ -410,11 +416,6 @@ impl Adversary {
                     if self.does(random, Behaviour::WithholdCertificates, 900) =>
                 {
                     faults.count(Fault::WithheldCertificate);
-                    continue;
-                }
-                PeerMessage::Consensus(Message::Certificate(_)) if self.does(random, Behaviour::Copy, 700) => {
-                    faults.count(Fault::CopiedCertificate);
-                    (0..COPIES).for_each(|_| self.to_all(&message, &mut sends));
                     continue;
                 }
                 PeerMessage::Batch(batch) if self.does(random, Behaviour::Forge, 300) => {

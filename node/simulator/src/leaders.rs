@@ -11,14 +11,35 @@ use crate::schedule::Schedule;
 /// All of a validator's power counts, in 1/1024.
 const WHOLE: u64 = 1024;
 
+/// The turns of one leader, as the chain tells.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Turns {
+    /// With a block.
+    pub led: u64,
+    /// Without.
+    pub missed: u64,
+    /// The most without a block, one after the other.
+    pub missed_in_a_row: u64,
+    /// Since the last one with a block.
+    missed_lately: u64,
+}
+
+impl Turns {
+    fn count(&mut self, has_block: bool) {
+        *(if has_block { &mut self.led } else { &mut self.missed }) += 1;
+        self.missed_lately = if has_block { 0 } else { self.missed_lately + 1 };
+        self.missed_in_a_row = self.missed_in_a_row.max(self.missed_lately);
+    }
+}
+
 /// What the finalised chain tells of its leaders. A new key is no new start: shares and turns are of owners.
 pub(crate) struct Leaders {
     /// Share of its power with which each owner's validator takes turns, in 1/1024, by epoch. Who is not named has all of it.
     shares: Vec<BTreeMap<usize, u64>>,
-    /// Turns of owners since the last cut-off: with a block, without.
-    turns: BTreeMap<usize, (u64, u64)>,
+    /// Turns of owners since the last cut-off.
+    turns: BTreeMap<usize, Turns>,
     /// The same since the genesis.
-    pub(crate) all_turns: BTreeMap<usize, (u64, u64)>,
+    pub(crate) all_turns: BTreeMap<usize, Turns>,
     /// The indices that lead in turn, for the latest epochs.
     orders: BTreeMap<u64, Vec<u16>>,
     /// Epoch and view of the block counted last.
@@ -85,7 +106,7 @@ impl Leaders {
             let leader = self.leader(block.epoch, view, schedule);
             let owner = owners[usize::from(leader)];
             for turns in [self.turns.entry(owner).or_default(), self.all_turns.entry(owner).or_default()] {
-                *(if view == block.view.0 { &mut turns.0 } else { &mut turns.1 }) += 1;
+                turns.count(view == block.view.0);
             }
         }
         self.last = (block.epoch.0, block.view.0);
@@ -99,7 +120,7 @@ impl Leaders {
 
     /// Eight turns at the present share and those on record, at least an eighth; a sixteenth more for who missed none.
     fn next_share(&self, ending: Epoch, owner: usize) -> u64 {
-        let (led, missed) = self.turns.get(&owner).copied().unwrap_or_default();
+        let Turns { led, missed, .. } = self.turns.get(&owner).copied().unwrap_or_default();
         let earned = (8 * self.share(ending, owner) + WHOLE * led) / (8 + led + missed);
         let earned = earned + if missed == 0 { WHOLE / 16 } else { 0 };
         earned.clamp(WHOLE / 8, WHOLE)

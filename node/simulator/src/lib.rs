@@ -4,7 +4,7 @@
 //! ordered by (time, sequence), disks that lose what was not synced, a network that loses, repeats, delays and parts,
 //! and Byzantine validators below a third of the power. Faults last until `heal_at`; then all nodes are up, the network
 //! is calm, and everything owed must be finalised and executed within [`LIVENESS_BOUND`]. The [`oracle`] judges safety
-//! at every commit and send, and liveness at the end. The same seed gives the same run on every machine.
+//! at every start, commit and send, and liveness at the end. The same seed gives the same run on every machine.
 //!
 //! # Faults
 //!
@@ -58,6 +58,7 @@ mod purses;
 mod queue;
 mod random;
 mod rig;
+mod said;
 pub mod scale;
 mod scenario;
 mod schedule;
@@ -72,6 +73,7 @@ pub use adversary::Behaviour;
 pub use audit::{Turn, Turnover};
 pub use faults::{Fault, Faults};
 pub use keys::KeyBook;
+pub use leaders::Turns;
 pub use network::{Order, Weather};
 pub use oracle::Violation;
 pub use random::Random;

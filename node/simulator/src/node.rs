@@ -53,6 +53,8 @@ pub(crate) struct Node {
     pub(crate) clocks: Clocks,
     /// The latest epoch of whose cut-off this process makes a snapshot, or has.
     pub(crate) snapshots: Option<Epoch>,
+    /// The latest epoch in which the oracle has asked this process what it would sign.
+    pub(crate) examined: Option<Epoch>,
     /// Power fails in the middle of its next sending.
     pub(crate) dies_sending: bool,
     /// Votes up to here rest on a database that was lost.
@@ -100,6 +102,7 @@ impl Node {
             slow_milliseconds: 0,
             clocks,
             snapshots: None,
+            examined: None,
             dies_sending: false,
             excused: Moment::default(),
         }
@@ -175,6 +178,7 @@ impl Node {
     pub(crate) fn start(&mut self, now: u64) -> Result<Output, Halt> {
         self.incarnation += 1;
         self.snapshots = None;
+        self.examined = None;
         let record = self.votes.then(|| self.disk.with(|store| self.record_of(store))).transpose()?;
         let (settings, disk, keys) = (self.settings.clone(), self.disk.clone(), self.keys.clone());
         let (clock, wall) = (Millis(self.clock(now)), self.wall(now));

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{Batch, Change, Member};
-use bizra_simplex::types::{Digest, Epoch};
+use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Block, Certificate, Message, Protocol, SignedVote, Version, Vote, VoteKind};
 use sha2::{Digest as _, Sha256};
 
 use crate::audit::{Audit, Turnover};
 use crate::keys::KeyBook;
-use crate::leaders::Leaders;
+use crate::leaders::{Leaders, Turns};
 use crate::ledger::Ledger;
 use crate::node::EPOCH_START;
 use crate::purses::Purses;
+use crate::said::Said;
 use crate::schedule::{Schedule, key_of};
 use crate::store::{checkpoint, next_state, snapshot_root};
 use crate::witness::Witness;
@@ -39,15 +40,6 @@ impl fmt::Display for Violation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "at {} ms, node {}: {}", self.time, self.node, self.what)
     }
-}
-
-/// What an honest key has said of one view.
-#[derive(Clone, Copy, Debug, Default)]
-struct Said {
-    proposed: Option<Digest>,
-    notarized: Option<Digest>,
-    nullified: bool,
-    finalized: Option<Digest>,
 }
 
 /// What is known of one node.
@@ -612,26 +604,8 @@ impl Oracle {
             self.accuse(time, node, format!("sent a vote with a wrong signature: {vote:?}"));
         }
         let said = self.said.entry((node, vote.epoch.0, vote.view.0)).or_default();
-        let repeated = match vote.kind {
-            VoteKind::Notarize => said.notarized == Some(vote.digest),
-            VoteKind::Finalize => said.finalized == Some(vote.digest),
-            VoteKind::Propose => said.proposed == Some(vote.digest),
-            VoteKind::Nullify => true,
-        };
-        let digest = vote.digest;
-        let other = |known: Option<Digest>| known.is_some_and(|known| known != digest);
-        let conflict = match vote.kind {
-            VoteKind::Propose => other(said.proposed.replace(digest)),
-            VoteKind::Notarize => {
-                let late = said.nullified && said.notarized.is_none();
-                other(said.notarized.replace(digest)) || late
-            }
-            VoteKind::Nullify => {
-                said.nullified = true;
-                said.finalized.is_some()
-            }
-            VoteKind::Finalize => other(said.finalized.replace(digest)) || said.nullified,
-        };
+        let (repeated, conflict) = (said.repeats(&vote), said.is_contradicted_by(&vote));
+        said.note(&vote);
         if conflict {
             self.accuse(time, node, format!("contradicts itself with {vote:?}"));
         }
@@ -639,6 +613,15 @@ impl Oracle {
         let lack = if repeated { None } else { self.witnesses[node].lacks(&vote, begins) };
         if let Some(lack) = lack {
             self.accuse(time, node, format!("{lack}: {vote:?}"));
+        }
+    }
+
+    /// S3: an honest node begins to work in an epoch, and must refuse whatever contradicts a vote that it has sent there before.
+    pub fn remembers(&mut self, time: u64, node: usize, epoch: Epoch, would_sign: impl Fn(&Vote) -> bool) {
+        let views = self.said.range((node, epoch.0, 0)..=(node, epoch.0, u64::MAX));
+        let allowed = views.flat_map(|((.., view), said)| said.contradictions(epoch, View(*view))).find(would_sign);
+        if let Some(vote) = allowed {
+            self.accuse(time, node, format!("S3: would contradict itself with {vote:?}"));
         }
     }
 
@@ -653,8 +636,8 @@ impl Oracle {
         }
     }
 
-    /// Turns of each owner's validator since the genesis: with a block, without.
-    pub fn turns(&self) -> Vec<(u64, u64)> {
+    /// Turns of each owner's validator since the genesis.
+    pub fn turns(&self) -> Vec<Turns> {
         let owners = self.leaders.all_turns.keys().next_back().map_or(0, |last| last + 1);
         (0..owners).map(|owner| self.leaders.all_turns.get(&owner).copied().unwrap_or_default()).collect()
     }

@@ -3,6 +3,7 @@
 
 use crate::adversary::Behaviour;
 use crate::campaign::run_scenario;
+use crate::leaders::Turns;
 use crate::network::{Order, Weather};
 use crate::random::Random;
 use crate::scenario::Scenario;
@@ -21,6 +22,9 @@ const EFFORT_MAX: f64 = 3.0;
 
 /// An honest leader may lose this share of its turns at most.
 const MISSED_MAX: f64 = 0.5;
+
+/// And so many in a row. A lost turn shortens the next one's timeout (T3), which a leader that knows of the work does not miss.
+const MISSED_IN_A_ROW_MAX: u64 = 3;
 
 /// How many times as long payloads of honest ones may wait when the liar has begun to say the truth.
 const WAIT_MAX: f64 = 1.5;
@@ -123,9 +127,13 @@ impl Pace {
 
     /// The largest share of its turns that an honest leader loses.
     pub fn missed(&self) -> f64 {
-        let honest = self.lied.turns.iter().enumerate().filter(|(owner, _)| Some(*owner) != self.liar);
-        let shares = honest.map(|(_, (led, missed))| *missed as f64 / (led + missed).max(1) as f64);
-        shares.fold(0.0, f64::max)
+        self.honest_turns()
+            .map(|turns| turns.missed as f64 / (turns.led + turns.missed).max(1) as f64)
+            .fold(0.0, f64::max)
+    }
+
+    fn honest_turns(&self) -> impl Iterator<Item = &Turns> {
+        self.lied.turns.iter().enumerate().filter(|(owner, _)| Some(*owner) != self.liar).map(|(_, turns)| turns)
     }
 
     /// What a liar must not be able to do.
@@ -142,6 +150,9 @@ impl Pace {
         }
         if self.missed() > MISSED_MAX {
             complain(format!("liveness: an honest leader loses {:.2} of its turns", self.missed()));
+        }
+        if let Some(turns) = self.honest_turns().find(|turns| turns.missed_in_a_row > MISSED_IN_A_ROW_MAX) {
+            complain(format!("liveness: an honest leader loses {} turns in a row", turns.missed_in_a_row));
         }
         if self.waits > WAIT_MAX {
             complain(format!("liveness: afterwards payloads wait {:.1} times as long", self.waits));

@@ -109,11 +109,13 @@ impl Adversary {
             .filter(|(_, _, view)| *view < proposal.view)
             .take(4)
             .collect();
-        let (parent, digest, view) = *candidates.get(random.index(candidates.len()))?;
+        // A block of a view that was given up since is the one that others still hold and have no certificate of.
+        let given_up = candidates.iter().find(|(.., view)| *view > certificate.view());
+        let (parent, digest, view) = *given_up.or(candidates.get(random.index(candidates.len())))?;
         proposal.block.height = parent.height.next();
         proposal.block.parent = digest;
         proposal.block.time_milliseconds = proposal.block.time_milliseconds.max(parent.time_milliseconds);
-        if random.chance(700) {
+        if random.chance(500) {
             certificate.vote = Vote { view, kind: VoteKind::Notarize, digest, ..certificate.vote };
             proposal.parent_view = view;
         }

@@ -6,7 +6,7 @@ use bizra_driver::wire::PeerMessage;
 use bizra_driver::{Change, Destination, DiskError, Driver, Halt, Input, Output, Signing};
 use bizra_simplex::block::CHECKPOINT_LAG_MAX;
 use bizra_simplex::types::Digest;
-use bizra_simplex::{Block, Message, Protocol, VoteKind};
+use bizra_simplex::{Block, Message, Protocol, Record, VoteKind};
 use bytes::Bytes;
 
 use crate::adversary::{Adversary, Sends};
@@ -14,6 +14,7 @@ use crate::audit::Turnover;
 use crate::disk::Failure;
 use crate::faults::{Fault, Faults};
 use crate::keys::KeyBook;
+use crate::leaders::Turns;
 use crate::network::{Network, Order};
 use crate::node::{Clocks, Node};
 use crate::oracle::{Oracle, Violation};
@@ -21,6 +22,7 @@ use crate::owners::Owners;
 use crate::queue::{Happening, Queue};
 use crate::random::{Random, fold, fold_bytes};
 use crate::scenario::Scenario;
+use crate::store::Store;
 
 /// Of a thousand snapshots so many are slow.
 const SLOW_SNAPSHOTS: u64 = 100;
@@ -86,8 +88,8 @@ pub struct Report {
     pub checks: u64,
     /// The most blocks above the last final one that any of them holds in the end.
     pub blocks_kept: u64,
-    /// Turns of each owner's validator, as the chain tells: with a block, without.
-    pub turns: Vec<(u64, u64)>,
+    /// Turns of each owner's validator.
+    pub turns: Vec<Turns>,
     /// Mean virtual milliseconds from a payload's arrival until it was executed.
     pub payload_milliseconds: f64,
     /// Faults injected.
@@ -409,7 +411,7 @@ impl World {
         if self.nodes[node].is_up() {
             return;
         }
-        let (height, digest, executed) = self.nodes[node].disk.with(crate::store::Store::tip);
+        let (height, digest, executed) = self.nodes[node].disk.with(Store::tip);
         self.note(3, node, height.0);
         self.say(node, || format!("starts at {height}, executed {executed}"));
         if self.nodes[node].adversary.is_none() {
@@ -453,6 +455,9 @@ impl World {
             if seen.iter().any(|change| matches!(change, Change::Forget(_))) {
                 self.note_held(node);
             }
+            self.check_memory(node);
+        } else {
+            self.misuse_certificates(node, &seen);
         }
         self.make_snapshots(node);
         let syncs = self.nodes[node].disk.take_syncs();
@@ -516,10 +521,22 @@ impl World {
         }
     }
 
+    /// Lets a liar act on the certificates of its driver's turn.
+    fn misuse_certificates(&mut self, node: usize, changes: &[Change]) {
+        for change in changes {
+            if let Change::Record(Record::Certificate(certificate)) = change
+                && let Some(adversary) = &mut self.nodes[node].adversary
+            {
+                let sends = adversary.certified(&mut self.random, &mut self.faults, certificate);
+                self.transmit(node, sends);
+            }
+        }
+    }
+
     /// Begins the snapshots of cut-offs that were executed since. A large state takes everybody long.
     fn make_snapshots(&mut self, node: usize) {
         let begun = self.nodes[node].snapshots;
-        let wanted = self.nodes[node].disk.with(crate::store::Store::snapshots_to_make);
+        let wanted = self.nodes[node].disk.with(Store::snapshots_to_make);
         for epoch in wanted.into_iter().filter(|epoch| Some(*epoch) > begun) {
             self.nodes[node].snapshots = Some(epoch);
             // Drawn apart, so that all nodes draw alike.
@@ -554,6 +571,7 @@ impl World {
                 self.oracle.returned(payload);
             }
             self.oracle.promised(node);
+            self.check_durable(node);
             for (_, message) in &sends {
                 self.oracle.sent(self.now, node, message);
                 self.check_bodies(node, message);
@@ -602,6 +620,24 @@ impl World {
         let (view, kept) = (core.view().0, core.highest_view_kept().0);
         if kept > view + FUTURE_VIEWS_KEPT {
             self.oracle.accuse(self.now, node, format!("R4: keeps votes of view {kept} in view {view}"));
+        }
+    }
+
+    /// S3: a core that was made from the signing record is asked at once. Chance would seldom lead it into a view that it has voted in.
+    fn check_memory(&mut self, node: usize) {
+        let Node { driver: Some(driver), disk, examined, .. } = &mut self.nodes[node] else { return };
+        let epoch = driver.core().config().epoch;
+        // What an old copy does not know, its peers tell it (S5).
+        if examined.replace(epoch) != Some(epoch) && !disk.is_old() {
+            self.oracle.remembers(self.now, node, epoch, |vote| driver.core().safety().may_sign(vote));
+        }
+    }
+
+    /// S2: what a node lets out as final would survive a power cut at this moment.
+    fn check_durable(&mut self, node: usize) {
+        let (tip, durable) = (self.oracle.tip(node), self.nodes[node].disk.with_durable(Store::tip).0);
+        if durable.0 < tip {
+            self.oracle.accuse(self.now, node, format!("durability: {tip} is final, and only {durable} is synced"));
         }
     }
 

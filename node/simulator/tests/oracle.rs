@@ -193,6 +193,29 @@ fn every_contradiction_of_an_honest_key_is_found() {
 }
 
 #[test]
+fn a_node_that_would_contradict_what_it_has_sent_is_found_before_it_does() {
+    use VoteKind::{Finalize, Notarize, Nullify, Propose};
+    let block = Court::child(&Court::new().genesis, 1, vec![]);
+    let (digest, none) = (block_digest(&block), Digest::default());
+    for (sent, forbidden) in [
+        ((Notarize, digest), vec![Notarize]),
+        ((Nullify, none), vec![Notarize, Finalize]),
+        ((Finalize, digest), vec![Nullify, Finalize]),
+    ] {
+        for kind in [Propose, Notarize, Nullify, Finalize] {
+            let mut court = Court::new();
+            court.keeps(1, 1, &block);
+            court.vote(1, 1, sent.0, sent.1);
+            court.oracle.remembers(1, 2, Epoch(0), |_| true);
+            court.oracle.remembers(1, 1, Epoch(1), |_| true);
+            assert!(court.is_content(), "another key and another epoch are free");
+            court.oracle.remembers(1, 1, Epoch(0), |vote| vote.kind == kind);
+            assert_eq!(court.finds("would contradict itself"), forbidden.contains(&kind), "{kind:?} after {sent:?}");
+        }
+    }
+}
+
+#[test]
 fn a_vote_without_what_it_rests_on_is_found() {
     let genesis = Court::new().genesis;
     let block = Court::child(&genesis, 1, vec![]);

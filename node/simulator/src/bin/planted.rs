@@ -19,9 +19,9 @@ struct Arguments {
     /// Try so many seeds for one bug instead, however long they take: then every machine gives the same verdict.
     #[arg(long, conflicts_with = "seconds")]
     seeds: Option<u64>,
-    /// Search for these bugs alone; all without. Each may have a first seed of its own.
-    #[arg(long = "bug", value_name = "NAME[:SEED]", value_parser = bug_of)]
-    bugs: Vec<(Bug, Option<u64>)>,
+    /// Search for these bugs alone; all without.
+    #[arg(long = "bug", value_name = "NAME", value_parser = bug_of)]
+    bugs: Vec<Bug>,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     start: u64,
@@ -30,12 +30,9 @@ struct Arguments {
     jobs: u32,
 }
 
-fn bug_of(text: &str) -> Result<(Bug, Option<u64>), String> {
-    let (name, seed) = text.split_once(':').map_or((text, None), |(name, seed)| (name, Some(seed)));
-    let seed = seed.map(str::parse).transpose().map_err(|error| format!("the seed is no number: {error}"))?;
+fn bug_of(name: &str) -> Result<Bug, String> {
     let names = || Bug::ALL.iter().map(|bug| bug.name()).collect::<Vec<_>>().join(", ");
-    let bug = Bug::ALL.iter().find(|bug| bug.name() == name).ok_or_else(|| format!("one of: {}", names()))?;
-    Ok((*bug, seed))
+    Bug::ALL.iter().copied().find(|bug| bug.name() == name).ok_or_else(|| format!("one of: {}", names()))
 }
 
 struct Found {
@@ -63,8 +60,8 @@ fn violation_of(seed: u64) -> Option<String> {
 
 /// Runs seeds on all threads until one shows the bug. Which one is found does not depend on their number: seeds are handed
 /// out in order, and none that was begun is given up.
-fn search(bug: Bug, start: u64, arguments: &Arguments) -> Found {
-    let jobs = arguments.jobs.max(1);
+fn search(bug: Bug, arguments: &Arguments) -> Found {
+    let (start, jobs) = (arguments.start, arguments.jobs.max(1));
     let limit = Duration::from_secs(arguments.seconds) / jobs;
     let began = Instant::now();
     let (next, shown) = (AtomicU64::new(start), AtomicBool::new(false));
@@ -98,14 +95,13 @@ fn search(bug: Bug, start: u64, arguments: &Arguments) -> Found {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let all: Vec<_> = Bug::ALL.iter().map(|bug| (*bug, None)).collect();
-    let bugs = if arguments.bugs.is_empty() { &all } else { &arguments.bugs };
+    let bugs = if arguments.bugs.is_empty() { Bug::ALL } else { &arguments.bugs };
     // A panic is an oracle too; its message is in the violation.
     std::panic::set_hook(Box::new(|_| {}));
     println!("{:<32} {:>6} {:>8} {:>8}  found by", "planted bug", "seed", "seconds", "real");
     let mut found = Vec::new();
-    for &(bug, start) in bugs {
-        let result = search(bug, start.unwrap_or(arguments.start), &arguments);
+    for &bug in bugs {
+        let result = search(bug, &arguments);
         let (seed, by) = result.violation.as_ref().map_or(("-".to_owned(), "NOT FOUND".to_owned()), |(seed, found)| {
             (seed.to_string(), found.chars().take(90).collect::<String>().replace('\n', " "))
         });
