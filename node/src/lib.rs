@@ -10,6 +10,7 @@ pub mod configuration;
 pub mod connections;
 pub mod consensus;
 pub mod event_store;
+mod folder;
 pub mod gateway;
 mod generations;
 #[cfg(test)]

@@ -2,6 +2,8 @@
 //! it meets its tests in seconds.
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
+#[path = "../../src/folder.rs"]
+mod folder;
 #[path = "../../src/consensus/record_file.rs"]
 #[allow(unreachable_pub)]
 mod record_file;

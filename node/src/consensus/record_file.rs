@@ -45,8 +45,7 @@ impl RecordFile {
         let file = options.open(path).map_err(io("create", path))?;
         let record = Self { path: path.to_owned(), file };
         record.write(&SigningRecord::create(binding))?;
-        let folder = path.parent().unwrap_or(Path::new("."));
-        File::open(folder).and_then(|folder| folder.sync_all()).map_err(io("sync the folder of", path))
+        crate::folder::sync_parent(path).map_err(io("sync the folder of", path))
     }
 
     /// Opens the file and reads the record.

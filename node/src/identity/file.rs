@@ -28,7 +28,7 @@ pub(super) fn create(path: &Path, content: &[u8]) -> Result<(), IdentityError> {
 
 /// Makes the names in a folder durable.
 pub(super) fn sync_folder(path: &Path) -> Result<(), IdentityError> {
-    File::open(path).and_then(|folder| folder.sync_all()).map_err(io("sync", path))
+    crate::folder::sync(path).map_err(io("sync", path))
 }
 
 /// Reads a secret after checking that only its owner can.

@@ -1,7 +1,7 @@
 //! What the client trusts, and the file it keeps it in between two runs.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -199,8 +199,7 @@ impl Trust {
             OpenOptions::new().write(true).create(true).truncate(true).open(&aside).map_err(io("create", &aside))?;
         out.write_all(&text).and_then(|()| out.sync_all()).map_err(io("write", &aside))?;
         fs::rename(&aside, path).map_err(io("replace", path))?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(folder).and_then(|folder| folder.sync_all()).map_err(io("sync the folder of", path))
+        crate::folder::sync_parent(path).map_err(io("sync the folder of", path))
     }
 }
 

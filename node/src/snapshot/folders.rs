@@ -18,9 +18,8 @@ use std::path::{Path, PathBuf};
 
 use bizra_simplex::Block;
 
-use super::store::sync_folder;
 use crate::block::BlockStore;
-use crate::storage::{Database, StorageError};
+use crate::storage::{Database, StorageError, cannot};
 
 /// The mark of a damaged database.
 const MARK: &str = "FOUND-CORRUPT";
@@ -51,10 +50,6 @@ pub enum Obeyed {
 #[derive(Clone, Debug)]
 pub struct DatabaseFolders {
     data_dir: PathBuf,
-}
-
-fn failed(action: &str, path: &Path, error: &io::Error) -> StorageError {
-    StorageError::Failed(format!("cannot {action} {}: {error}", path.display()))
 }
 
 impl DatabaseFolders {
@@ -92,13 +87,13 @@ impl DatabaseFolders {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> Result<(), StorageError> {
-        fs::rename(from, to).map_err(|error| failed("rename", from, &error))?;
-        sync_folder(&self.data_dir).map_err(|error| StorageError::Failed(error.to_string()))
+        fs::rename(from, to).map_err(cannot("rename", from))?;
+        crate::folder::sync(&self.data_dir).map_err(cannot("sync", &self.data_dir))
     }
 
     fn remove(path: &Path) -> Result<(), StorageError> {
         match fs::remove_dir_all(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("remove", path, &error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(cannot("remove", path)(error)),
             _ => Ok(()),
         }
     }
@@ -134,14 +129,14 @@ impl DatabaseFolders {
     /// Marks the database as damaged, by the node that has just stopped for it.
     pub fn mark_corrupt(&self) -> Result<(), StorageError> {
         let path = self.database().join(MARK);
-        File::create(&path).and_then(|mark| mark.sync_all()).map_err(|error| failed("make", &path, &error))
+        File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("make", &path))
     }
 
     /// Takes the mark away: the database was opened after all.
     pub fn unmark_corrupt(&self) -> Result<(), StorageError> {
         let path = self.database().join(MARK);
         match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("remove", &path, &error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(cannot("remove", &path)(error)),
             _ => Ok(()),
         }
     }
@@ -162,7 +157,7 @@ impl DatabaseFolders {
         let new = self.data_dir.join("reset-order.new");
         File::create(&new)
             .and_then(|mut file| file.write_all(order.as_bytes()).and_then(|()| file.sync_all()))
-            .map_err(|error| failed("write", &new, &error))?;
+            .map_err(cannot("write", &new))?;
         self.rename(&new, &noted)?;
         if !self.database().exists() || (when == ResetWhen::FoundCorrupt && !self.is_marked_corrupt()) {
             return Ok(Obeyed::NotNeeded);

@@ -223,17 +223,12 @@ impl SnapshotStore {
         let path = making.join(MANIFEST);
         let mut file = File::create(&path).map_err(failed("create", &path))?;
         file.write_all(&manifest.encode()).and_then(|()| file.sync_all()).map_err(failed("write", &path))?;
-        sync_folder(&making)?;
+        crate::folder::sync(&making).map_err(failed("sync", &making))?;
         fs::rename(&making, self.path(cutoff)).map_err(failed("rename", &making))?;
-        sync_folder(&self.folder)?;
+        crate::folder::sync(&self.folder).map_err(failed("sync", &self.folder))?;
         let root = manifest.root();
         self.add(cutoff, manifest);
         self.forget_old(needed)?;
         Ok(root)
     }
-}
-
-/// Makes the names in a folder durable.
-pub(super) fn sync_folder(path: &Path) -> Result<(), SnapshotError> {
-    File::open(path).and_then(|folder| folder.sync_all()).map_err(failed("sync", path))
 }

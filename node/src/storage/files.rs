@@ -8,7 +8,7 @@
 
 use std::path::Path;
 
-use super::{Database, StorageError};
+use super::{Database, StorageError, cannot};
 
 const BLOCK_BYTES: usize = 32 * 1024;
 const HEADER_BYTES: usize = 7;
@@ -75,16 +75,12 @@ fn check_log(bytes: &[u8]) -> Result<u64, usize> {
     Ok(records)
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> StorageError {
-    StorageError::Failed(format!("{} cannot be read: {error}", path.display()))
-}
-
 /// Checks the logs of a closed database, and reads every entry of every family, which checks tables, blobs and segments. Finds any
 /// flipped byte that could change what is read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
     let mut report = FilesReport::default();
     let current = directory.join("CURRENT");
-    let manifest = std::fs::read(&current).map_err(|error| unreadable(&current, &error))?;
+    let manifest = std::fs::read(&current).map_err(cannot("read", &current))?;
     let manifest = std::str::from_utf8(&manifest).ok().and_then(|name| name.strip_suffix('\n'));
     let manifest = manifest.filter(|name| {
         name.strip_prefix(MANIFEST_PREFIX).is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
@@ -94,11 +90,11 @@ pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
     if !directory.join(&manifest).exists() {
         return Err(StorageError::Corrupt(format!("the file CURRENT names {manifest}, which is missing")));
     }
-    for entry in std::fs::read_dir(directory).map_err(|error| unreadable(directory, &error))? {
-        let path = entry.map_err(|error| unreadable(directory, &error))?.path();
+    for entry in std::fs::read_dir(directory).map_err(cannot("read", directory))? {
+        let path = entry.map_err(cannot("read", directory))?.path();
         let is_log = path.extension().is_some_and(|extension| extension == "log");
         if is_log || path.file_name().is_some_and(|name| *name == *manifest) {
-            let bytes = std::fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+            let bytes = std::fs::read(&path).map_err(cannot("read", &path))?;
             report.records += check_log(&bytes).map_err(|offset| {
                 StorageError::Corrupt(format!(
                     "{} has no sound record at byte {offset} of {}: damage, or, after a crash, a write that was never \

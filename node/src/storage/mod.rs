@@ -50,6 +50,11 @@ fn failed(error: rocksdb::Error) -> StorageError {
     }
 }
 
+/// Turns an I/O error into one that says what was being done to what.
+pub(crate) fn cannot<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(std::io::Error) -> StorageError + 'a {
+    move |error| StorageError::Failed(format!("cannot {action} {}: {error}", path.display()))
+}
+
 /// Families that no context reads or writes: this module keeps its own books there.
 const OWN_FAMILIES: [&str; 2] = [RECENT, SEGMENTS];
 

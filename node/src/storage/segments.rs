@@ -6,14 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
 
-use super::{Family, StorageError, failed, family_named};
+use super::{Family, StorageError, cannot, failed, family_named};
 
 /// Name of the family of keys by place.
 pub(super) const SEGMENTS: &str = "segments";
@@ -84,8 +84,9 @@ impl Segments {
         let mut segment = 0;
         for last in last_places(database)? {
             let last = last?;
-            open_through(database, last)?;
-            named.insert(path_of(database, last.segment));
+            let path = path_of(database, last.segment);
+            open_through(&path, last)?;
+            named.insert(path);
             segment = last.segment;
         }
         let directory = database.path();
@@ -207,7 +208,8 @@ fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Place, Stora
 }
 
 fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
-    let (file, path) = (open_through(database, place)?, path_of(database, place.segment));
+    let path = path_of(database, place.segment);
+    let file = open_through(&path, place)?;
     let mut body = vec![0; place.bytes as usize];
     file.read_exact_at(&mut body, place.offset).map_err(cannot("read", &path))?;
     if crc32fast::hash(&body) != place.sum {
@@ -218,15 +220,14 @@ fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
 }
 
 /// The file of a place, if it is there and long enough.
-fn open_through(database: &DB, place: Place) -> Result<File, StorageError> {
-    let path = path_of(database, place.segment);
-    let file = File::open(&path).map_err(|error| match error.kind() {
+fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
+    let file = File::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => {
             StorageError::Corrupt(format!("{} is gone, and bodies of blocks with it", path.display()))
         }
-        _ => cannot("open", &path)(error),
+        _ => cannot("open", path)(error),
     })?;
-    let bytes = file.metadata().map_err(cannot("open", &path))?.len();
+    let bytes = file.metadata().map_err(cannot("open", path))?.len();
     if bytes < place.end() {
         let what = format!("{} is cut off: it has {bytes} bytes, and had at least {}", path.display(), place.end());
         return Err(StorageError::Corrupt(what));
@@ -236,9 +237,9 @@ fn open_through(database: &DB, place: Place) -> Result<File, StorageError> {
 
 /// An empty segment whose name outlasts a power cut.
 fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
-    let (path, directory) = (path_of(database, segment), database.path());
+    let path = path_of(database, segment);
     let file = File::create_new(&path).map_err(cannot("create", &path))?;
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(cannot("sync", directory))?;
+    crate::folder::sync_parent(&path).map_err(cannot("sync the folder of", &path))?;
     Ok(file)
 }
 
@@ -248,10 +249,6 @@ fn stored(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
 
 fn path_of(database: &DB, segment: u64) -> PathBuf {
     database.path().join(format!("{segment:06}.{EXTENSION}"))
-}
-
-fn cannot<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> StorageError + 'a {
-    move |error| StorageError::Failed(format!("cannot {action} {}: {error}", path.display()))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bizra_node::cli::load::genesis_accounts;
-use bizra_node::transaction::{Address, ChainId, TransactionId, Transfer};
+use bizra_node::transaction::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
@@ -33,7 +33,7 @@ const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 const BALANCE: u64 = 1_000_000_000_000;
 
 /// The longest there is: at some hundred transfers a second a node then keeps bodies now in its log and now in segments.
-const MEMO: [u8; 512] = [b'.'; 512];
+const MEMO: [u8; MEMO_MAX_BYTES] = [b'.'; MEMO_MAX_BYTES];
 
 /// Blocks until a transfer expires: longer than a campaign.
 const EXPIRY_BLOCKS: u64 = 90_000;
