@@ -8,13 +8,18 @@
 use bizra_simplex::types::Digest;
 use sha2::{Digest as _, Sha256};
 
+use crate::accounts::Account;
 use crate::stored::StorageError;
 use crate::validator::EntryKey;
+use crate::xof;
 
 const LANES: usize = 1_024;
 /// Width of the stored form.
 pub const LATTICE_BYTES: usize = 2 * LANES;
 const ENTRY_DOMAIN: &[u8] = b"bizra/v1/state\0";
+
+// Nearly all entries are accounts, and `xof` is for them.
+const _: () = assert!(ENTRY_DOMAIN.len() + EntryKey::BYTES + Account::BYTES == blake3::BLOCK_LEN);
 
 /// The sum over a set of entries.
 #[derive(Clone, PartialEq, Eq)]
@@ -30,9 +35,11 @@ impl Default for LtHash {
 
 fn element(key: &EntryKey, value: &[u8]) -> [u8; LATTICE_BYTES] {
     let mut bytes = [0; LATTICE_BYTES];
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(ENTRY_DOMAIN).update(&key.0).update(value);
-    hasher.finalize_xof().fill(&mut bytes);
+    let input = [ENTRY_DOMAIN, &key.0, value].concat();
+    match input.as_array().filter(|_| xof::is_quicker()) {
+        Some(block) => xof::fill(block, &mut bytes),
+        None => blake3::Hasher::new().update(&input).finalize_xof().fill(&mut bytes),
+    }
     bytes
 }
 

@@ -17,6 +17,7 @@ mod receipt;
 mod stored;
 mod summary;
 mod validator;
+mod xof;
 
 pub use accounts::{Account, BlockAccounts, Slot, Touched};
 pub use block::{BlockOutcome, Executed, Ordered, Skipped, State, Sums, Surroundings, execute};

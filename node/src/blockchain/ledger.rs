@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bizra_driver::batch::Batch;
 use bizra_ledger::{
-    BlockAccounts, BlockOutcome, Executed, LtHash, Moment, Ordered, RECEIPT_BLOCKS, Receipt, Skipped, Sums,
-    Surroundings,
+    BlockAccounts, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, Receipt, Skipped, Sums, Surroundings,
 };
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
@@ -24,6 +23,7 @@ use super::history::{Change, encode_log, log_key};
 use super::metrics::LedgerMetrics;
 use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
 use super::restart::LedgerRestart;
+use super::sealing::Unsealed;
 use super::state_entries::StateEntries;
 use super::{failures, genesis, sealing};
 
@@ -65,9 +65,9 @@ pub struct Ledger {
     pub(super) registry: Registry,
     /// The restarts of the chain, in their order.
     pub(super) restarts: Arc<Vec<LedgerRestart>>,
-    /// The commitment as of the last checkpoint, totals and recent blocks left out.
-    pub(super) lattice: LtHash,
-    /// What changed since.
+    /// The commitment, totals and recent blocks left out.
+    pub(super) unsealed: Unsealed,
+    /// What changed since the last checkpoint.
     pub(super) changes: Vec<Change>,
     /// Something failed under an older version of the protocol, lately enough that its receipt keeps it out. Looked for at the start
     /// alone: later the database may lack the last blocks.
@@ -132,7 +132,7 @@ impl Ledger {
         };
         metrics.executed_height.set(state.executed.cast_signed());
         failures::index(&database, state.executed)?;
-        let sealing::Recovered { lattice, changes, leaves, recent } = sealing::recover(&database, state.executed)?;
+        let sealing::Recovered { unsealed, changes, leaves, recent } = sealing::recover(&database, state.executed)?;
         Ok(Self {
             old_failures: failures::remain(&database, state.executed)?,
             entries: StateEntries::new(database.clone()),
@@ -144,7 +144,7 @@ impl Ledger {
             state,
             registry,
             restarts: Arc::default(),
-            lattice,
+            unsealed,
             changes,
             leaves,
             recent,
@@ -274,6 +274,8 @@ impl Ledger {
         let first_change = self.changes.len();
         accounts::write(&accounts, writes, height, &mut self.changes)?;
         self.entries.write(writes, height, &mut self.changes)?;
+        let log = self.changes.get(first_change..).unwrap_or_default();
+        self.unsealed.note(log);
         accounts::remember(&accounts, &mut self.unwritten, &mut self.cache);
         let hash = block.digest();
         let summary = BlockSummary::of(hash, &receipts);
@@ -301,7 +303,6 @@ impl Ledger {
                 self.checkpoints.pop_first();
             }
         } else {
-            let log = self.changes.get(first_change..).unwrap_or_default();
             writes.put(Family::Ledger, &log_key(height), &encode_log(log))?;
         }
 

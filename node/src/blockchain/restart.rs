@@ -8,16 +8,11 @@ use std::sync::Arc;
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Epoch};
 
-use super::history::{Change, Value};
 use super::ledger::Ledger;
-use super::sealing::commitment;
 use crate::storage::StorageError;
 use crate::transaction::Address;
-use crate::validator::{Entries as _, Member, ValidatorSetRecord};
+use crate::validator::{Member, ValidatorSetRecord};
 use bizra_ledger::Effect;
-
-use super::accounts;
-use bizra_ledger::BlockAccounts;
 
 /// What a document of a restart says to the ledger. Its signatures are valid; what they weigh the ledger knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,29 +166,6 @@ impl Ledger {
     fn restarted_version(&self, restart: &LedgerRestart) -> u32 {
         let ended = self.registry.set(restart.block_epoch);
         ended.map_or(self.registry.parameters().protocol_version, |set| set.version)
-    }
-
-    /// Commitment to the state after the executed block, also between checkpoints.
-    pub fn state_commitment(&self) -> Result<Digest, StorageError> {
-        let mut lattice = self.lattice.clone();
-        let mut changes = self.changes.clone();
-        changes.sort_by_key(|change| (change.key, change.height));
-        let mut accounts = BlockAccounts::default();
-        let groups: Vec<_> = changes
-            .chunk_by(|first, second| first.key == second.key)
-            .filter_map(|group| group.first())
-            .map(|first| (first, first.key.account().map(|address| accounts.mention(address))))
-            .collect();
-        accounts::load(&mut accounts, &self.unwritten, &self.cache, &self.database)?;
-        for (Change { key, old, .. }, slot) in groups {
-            let now = match slot {
-                Some(slot) => Value::account(accounts.get(slot)),
-                None => Value::entry(self.entries.get(key)?),
-            };
-            old.bytes().into_iter().for_each(|bytes| lattice.remove(key, bytes));
-            now.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
-        }
-        Ok(commitment(&lattice, &self.state, &self.recent))
     }
 
     /// Executes the restart before `block`, if there is one. The error says why the ledger cannot go on.

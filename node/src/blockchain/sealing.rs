@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use ahash::HashSet;
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height};
@@ -17,9 +18,30 @@ use crate::transaction::Address;
 use crate::validator::{Domain, Entries as _, EntryKey, RECENT_BLOCKS};
 use bizra_ledger::{Account, BlockAccounts, LATTICE_BYTES, LtHash, merkle};
 
+/// The sum over all entries, on its way from one checkpoint to the next.
+///
+/// Votes wait while a checkpoint is sealed. So an entry's old value leaves with the block that first changes it, and only the new one,
+/// which may change again, waits for the checkpoint.
+pub(super) struct Unsealed {
+    /// Over all entries but the changed ones.
+    lattice: LtHash,
+    changed: HashSet<EntryKey>,
+}
+
+impl Unsealed {
+    /// Notes changes since the checkpoint, in the order of their heights.
+    pub(super) fn note(&mut self, changes: &[Change]) {
+        for Change { key, old, .. } in changes {
+            if self.changed.insert(*key) {
+                old.bytes().into_iter().for_each(|bytes| self.lattice.remove(key, bytes));
+            }
+        }
+    }
+}
+
 /// What a start needs of the blocks since the last checkpoint.
 pub(super) struct Recovered {
-    pub(super) lattice: LtHash,
+    pub(super) unsealed: Unsealed,
     pub(super) changes: Vec<Change>,
     pub(super) leaves: Vec<Digest>,
     pub(super) recent: VecDeque<Digest>,
@@ -72,46 +94,54 @@ pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, S
         let BlockSummary { transactions_root, receipts_root, .. } = summary(database, height)?;
         leaves.push(BlockSummary::leaf(height, transactions_root, receipts_root));
     }
-    Ok(Recovered { lattice, changes, leaves, recent: recent_blocks(database, executed)? })
+    let mut unsealed = Unsealed { lattice, changed: HashSet::default() };
+    unsealed.note(&changes);
+    Ok(Recovered { unsealed, changes, leaves, recent: recent_blocks(database, executed)? })
 }
 
 impl Ledger {
+    /// Commitment to the state after the executed block, also between checkpoints.
+    pub fn state_commitment(&self) -> Result<Digest, StorageError> {
+        Ok(commitment(&self.lattice()?, &self.state, &self.recent))
+    }
+
+    /// The sum over all entries after the executed block.
+    fn lattice(&self) -> Result<LtHash, StorageError> {
+        let mut accounts = BlockAccounts::default();
+        let slot_of = |key: &EntryKey| key.account().map(|address| accounts.mention(address));
+        let slots: Vec<_> = self.unsealed.changed.iter().map(slot_of).collect();
+        accounts::load(&mut accounts, &self.unwritten, &self.cache, &self.database)?;
+        let mut lattice = self.unsealed.lattice.clone();
+        for (key, slot) in self.unsealed.changed.iter().zip(slots) {
+            let now = match slot {
+                Some(slot) => Value::account(accounts.get(slot)),
+                None => Value::entry(self.entries.get(key)?),
+            };
+            now.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
+        }
+        Ok(lattice)
+    }
+
     /// Seals the executed height, which is a checkpoint's.
     pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
         writes.include_deferred();
         let height = self.state.executed;
         let mut changes = std::mem::take(&mut self.changes);
         changes.sort_unstable_by_key(|change| (change.key, change.height));
-        let mut accounts = BlockAccounts::default();
-        let groups: Vec<_> = changes
-            .chunk_by(|first, second| first.key == second.key)
-            .map(|group| (group, group.first().and_then(|change| change.key.account())))
-            .map(|(group, account)| (group, account.map(|address| accounts.mention(address))))
-            .collect();
-        accounts::load(&mut accounts, &self.unwritten, &self.cache, &self.database)?;
-        for (group, slot) in groups {
-            let Some(Change { key, old, .. }) = group.first() else { continue };
-            let now = match slot {
-                Some(slot) => Value::account(accounts.get(slot)),
-                None => Value::entry(self.entries.get(key)?),
-            };
+        for group in changes.chunk_by(|first, second| first.key == second.key) {
+            let Some(Change { key, .. }) = group.first() else { continue };
             write_history(writes, key, height, group)?;
-            if old.bytes() != now.bytes() {
-                old.bytes().into_iter().for_each(|bytes| self.lattice.remove(key, bytes));
-                now.bytes().into_iter().for_each(|bytes| self.lattice.add(key, bytes));
-            }
         }
         for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..height {
             writes.delete(Family::Ledger, &log_key(logged))?;
         }
         let receipts = merkle::root(&std::mem::take(&mut self.leaves));
-        let checkpoint = Checkpoint {
-            height: Height(height),
-            state: commitment(&self.lattice, &self.state, &self.recent),
-            receipts,
-        };
+        let lattice = self.lattice()?;
+        let state = commitment(&lattice, &self.state, &self.recent);
+        let checkpoint = Checkpoint { height: Height(height), state, receipts };
         writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
-        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&self.lattice, &self.state))?;
+        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &self.state))?;
+        self.unsealed = Unsealed { lattice, changed: HashSet::default() };
         Ok(checkpoint)
     }
 }

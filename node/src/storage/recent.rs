@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
 
-use ahash::HashMap;
+use ahash::{HashMap, HashMapExt as _};
 use rocksdb::{DB, IngestExternalFileOptions, IteratorMode, Options, SstFileWriter, WriteBatch, WriteOptions};
 
 use super::{Entry, Family, StorageError, failed, family_named};
@@ -27,8 +27,9 @@ const KEY_BYTES: usize = 32;
 /// Width of a stored receipt.
 pub const RECEIPT_BYTES: usize = 37;
 
-/// As many are sorted at once: what a hash table of 2^17 places holds, 9 MiB.
-const ENTRIES_MAX: usize = 7 << 14;
+/// As many are sorted at once. A hash table of 2^17 places, 9 MiB, holds them and the checkpoint's that go beyond: votes would wait while it
+/// is doubled.
+const ENTRIES_MAX: usize = 6 << 14;
 
 /// As many may wait for the thread. Then writes do.
 const ENTRIES_WAITING_MAX: usize = 8 * ENTRIES_MAX;
@@ -189,7 +190,8 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
     let (table, next) = {
         let _nobody_writes = lock(writing);
         let mut tables = write(tables);
-        let mut table = std::mem::take(&mut tables.growing);
+        let empty = Table::with_capacity(tables.growing.len().min(ENTRIES_MAX));
+        let mut table = std::mem::replace(&mut tables.growing, empty);
         // What could not be taken in before.
         for (key, value) in tables.sorting.iter() {
             table.entry(*key).or_insert(*value);
