@@ -20,15 +20,11 @@ const BYTES_AT_ONCE: usize = 1 << 20;
 /// together they are cheaper.
 const BUSY_BYTES: usize = 4 << 10;
 
-/// What is checked without waiting for more, some 512 transactions: more at once is hardly cheaper.
-const ENOUGH_BYTES: usize = 128 << 10;
+/// What is checked without waiting for more, some 48 transactions. Such batches were collected for long, and so come too seldom to be worth a wait.
+const ENOUGH_BYTES: usize = 12 << 10;
 
 /// How long the first batch waits for others.
 const GATHER_TIME: Duration = Duration::from_millis(5);
-
-/// From this size on, some 48 transactions, there is much load, and the next ones are waited for longer.
-const FULL_BYTES: usize = 12 << 10;
-const GATHER_TIME_FULL: Duration = Duration::from_millis(15);
 
 /// A batch with its digest.
 type Unchecked = (Digest, Batch);
@@ -92,8 +88,7 @@ fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unchecked>) -> Option
         if !(BUSY_BYTES..ENOUGH_BYTES).contains(&bytes) {
             return Some(batches);
         }
-        let time = if bytes < FULL_BYTES { GATHER_TIME } else { GATHER_TIME_FULL };
-        match receiver.recv_timeout(time.saturating_sub(started.elapsed())) {
+        match receiver.recv_timeout(GATHER_TIME.saturating_sub(started.elapsed())) {
             Ok(batch) => waiting.add(batch),
             Err(_) => return Some(batches),
         }
