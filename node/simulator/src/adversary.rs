@@ -141,8 +141,8 @@ pub(crate) struct Adversary {
     /// The vote for the latest block known to be final.
     pub(crate) finalized: Option<Vote>,
     archive: VecDeque<Bytes>,
-    /// What it sent on last: two liars would go on for ever.
-    sent_on: Option<Vote>,
+    /// Of the proposal that it sent on last: two liars would go on for ever.
+    sent_on: Option<(Epoch, View)>,
     sequence: u64,
 }
 
@@ -291,12 +291,10 @@ impl Adversary {
     }
 
     fn sends_on(&mut self, vote: Vote) -> bool {
-        let newer = |known: Vote| (known.epoch, known.view, known.kind) < (vote.epoch, vote.view, vote.kind);
-        let sends = self.sent_on.is_none_or(newer);
-        if sends {
-            self.sent_on = Some(vote);
-        }
-        sends
+        let place = Some((vote.epoch, vote.view));
+        let is_newer = self.sent_on < place;
+        self.sent_on = self.sent_on.max(place);
+        is_newer
     }
 
     fn remember(&mut self, proposal: &Proposal) {

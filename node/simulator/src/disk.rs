@@ -267,6 +267,11 @@ impl SimulatedDisk {
         inner.durable.make_snapshot(epoch);
     }
 
+    /// Height of the last finalised block that would survive a crash.
+    pub(crate) fn durable_height(&self) -> u64 {
+        self.with_durable(Store::tip).0.0
+    }
+
     /// Reads what would survive a crash.
     pub(crate) fn with_durable<T>(&self, read: impl FnOnce(&Store) -> T) -> T {
         read(&self.0.borrow().durable)

@@ -555,10 +555,13 @@ impl Oracle {
         }
     }
 
-    /// Everything a node did until now is durable and may have been told to clients.
-    pub fn promised(&mut self, node: usize) {
-        let watched = &mut self.nodes[node];
-        watched.promised = watched.tip;
+    /// Everything a node did until now may have been told to clients. S2: it would survive a power cut, which leaves the height `durable`.
+    pub fn promised(&mut self, time: u64, node: usize, durable: u64) {
+        let tip = self.tip(node);
+        if durable < tip {
+            self.accuse(time, node, format!("durability: {tip} is final, and only {durable} is synced"));
+        }
+        self.nodes[node].promised = tip;
     }
 
     /// A node will start from another volume: what it promised is not to be expected of it.

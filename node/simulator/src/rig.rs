@@ -117,6 +117,11 @@ impl Participant {
         self.disk.take_seen()
     }
 
+    /// Height of the last finalised block that is synced.
+    pub(crate) fn durable_height(&self) -> u64 {
+        self.disk.durable_height()
+    }
+
     /// The view it is in.
     pub(crate) fn view(&self) -> u64 {
         self.driver.core().view().0

@@ -192,7 +192,7 @@ impl Run<'_> {
             hold.get_or_insert(self.now + HOLD);
         }
         if honest {
-            self.oracle.promised(validator);
+            self.oracle.promised(self.now, validator, self.processes[process].durable_height());
             for (_, message) in &output.sends {
                 self.oracle.sent(self.now, validator, message);
             }

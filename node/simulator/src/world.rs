@@ -570,8 +570,7 @@ impl World {
             for payload in &returned {
                 self.oracle.returned(payload);
             }
-            self.oracle.promised(node);
-            self.check_durable(node);
+            self.oracle.promised(self.now, node, self.nodes[node].disk.durable_height());
             for (_, message) in &sends {
                 self.oracle.sent(self.now, node, message);
                 self.check_bodies(node, message);
@@ -630,14 +629,6 @@ impl World {
         // What an old copy does not know, its peers tell it (S5).
         if examined.replace(epoch) != Some(epoch) && !disk.is_old() {
             self.oracle.remembers(self.now, node, epoch, |vote| driver.core().safety().may_sign(vote));
-        }
-    }
-
-    /// S2: what a node lets out as final would survive a power cut at this moment.
-    fn check_durable(&mut self, node: usize) {
-        let (tip, durable) = (self.oracle.tip(node), self.nodes[node].disk.with_durable(Store::tip).0);
-        if durable.0 < tip {
-            self.oracle.accuse(self.now, node, format!("durability: {tip} is final, and only {durable} is synced"));
         }
     }
 

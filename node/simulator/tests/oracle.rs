@@ -112,7 +112,7 @@ fn a_sound_history_is_accepted() {
         court.vote(node as u16, 1, VoteKind::Finalize, block_digest(&block));
         court.commit(node, &block);
         court.oracle.committed(2, node, &[Change::Execute(block.clone(), vec![batch.clone()])]);
-        court.oracle.promised(node);
+        court.oracle.promised(2, node, 1);
         court.oracle.restarted(3, node, (1, block_digest(&block)), 1);
     }
     assert!(court.is_content(), "{:?}", court.oracle.violations());
@@ -288,7 +288,11 @@ fn lost_finality_and_lost_payloads_are_found() {
     let mut court = Court::new();
     let block = Court::child(&court.genesis, 1, vec![]);
     court.commit(0, &block);
-    court.oracle.promised(0);
+    court.oracle.promised(1, 0, 0);
+    assert!(court.finds("only 0 is synced"));
+    let mut court = Court::new();
+    court.commit(0, &block);
+    court.oracle.promised(1, 0, 1);
     court.oracle.restarted(2, 0, (0, block_digest(&court.genesis)), 0);
     assert!(court.finds("durability"));
     let mut court = Court::new();
