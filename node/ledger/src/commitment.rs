@@ -35,10 +35,15 @@ impl Default for LtHash {
 
 fn element(key: &EntryKey, value: &[u8]) -> [u8; LATTICE_BYTES] {
     let mut bytes = [0; LATTICE_BYTES];
-    let input = [ENTRY_DOMAIN, &key.0, value].concat();
-    match input.as_array().filter(|_| xof::is_quicker()) {
-        Some(block) => xof::fill(block, &mut bytes),
-        None => blake3::Hasher::new().update(&input).finalize_xof().fill(&mut bytes),
+    if value.len() == Account::BYTES && xof::is_quicker() {
+        let mut block = [0; blake3::BLOCK_LEN];
+        let (domain, entry) = block.split_at_mut(ENTRY_DOMAIN.len());
+        domain.copy_from_slice(ENTRY_DOMAIN);
+        entry[..EntryKey::BYTES].copy_from_slice(&key.0);
+        entry[EntryKey::BYTES..].copy_from_slice(value);
+        xof::fill(&block, &mut bytes);
+    } else {
+        blake3::Hasher::new().update(ENTRY_DOMAIN).update(&key.0).update(value).finalize_xof().fill(&mut bytes);
     }
     bytes
 }
