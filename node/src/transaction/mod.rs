@@ -32,5 +32,4 @@ pub use metrics::TransactionMetrics;
 pub use pending::FinalityWaiter;
 pub use pool::{Outlets, PoolClosed, REQUEST_TRANSACTIONS_MAX, StreamSubmitter, TransactionPool};
 pub use relaying::{Answer, Outgoing, Role};
-pub use signatures::SIGNATURES_AT_ONCE_MAX;
 pub use verify::{PayloadError, PayloadVerifier};

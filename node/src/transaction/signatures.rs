@@ -21,8 +21,8 @@ use sha2::{Digest as _, Sha512};
 use crate::generations::Generations;
 use bizra_transaction::Transaction;
 
-/// Most signatures checked in one equation; larger sets gain little and delay the first answer.
-pub const SIGNATURES_AT_ONCE_MAX: usize = 1_024;
+/// Most signatures checked in one equation; so many come together only behind a backlog. Larger sets gain little.
+pub(super) const SIGNATURES_AT_ONCE_MAX: usize = 4_096;
 
 /// Size of the pieces a failed set is cut into before its signatures are checked one by one. Bounds what a sender of
 /// bad signatures can make others pay to a few times the price of a good one.

@@ -129,6 +129,17 @@ proptest! {
 }
 
 #[test]
+fn invalid_ones_beyond_the_first_equation_are_found() {
+    let good = transaction(1, 0);
+    let mut forged = good.to_vec();
+    forged[70] ^= 1;
+    let bad = [SIGNATURES_AT_ONCE_MAX - 1, SIGNATURES_AT_ONCE_MAX + 50];
+    let chosen = |index| item(if bad.contains(&index) { &forged[..] } else { &good[..] });
+    let items: Vec<_> = (0..SIGNATURES_AT_ONCE_MAX + 100).map(chosen).collect();
+    assert_eq!(SignatureChecker::default().find_invalid(&items), bad);
+}
+
+#[test]
 fn a_response_above_the_group_order_is_invalid_alone_and_together() {
     let bytes = transaction(1, 0);
     let canonical = response(&Transaction::decode(&bytes).unwrap()).unwrap().to_bytes();

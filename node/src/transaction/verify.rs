@@ -66,7 +66,7 @@ impl PayloadVerifier {
     }
 
     /// Checks many payloads, of one or of many origins; the answers are in the order of the payloads. Signatures are
-    /// checked up to 1,024 at once across payloads, and by halves of the payloads when a check fails (D5).
+    /// checked up to 4,096 at once across payloads, and by halves of the payloads when a check fails (D5).
     /// Call it on a verification thread, and for each payload once. A payload this node packed itself was verified at
     /// admission already.
     pub fn verify(&mut self, payloads: &[Bytes]) -> Vec<Result<(), PayloadError>> {
@@ -89,7 +89,6 @@ impl PayloadVerifier {
                 signatures += range.len();
                 signatures <= SIGNATURES_AT_ONCE_MAX
             });
-            // A payload with more than 1,024 signatures goes alone; it is checked in pieces of 1,024.
             let (group, later) = rest.split_at(within.count().max(1));
             self.bisect(group, &items, &mut results);
             rest = later;
@@ -192,11 +191,13 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_signature_beyond_the_first_thousand_is_found() {
-        let good = transaction(chain(), 1, 0);
-        let mut transactions = vec![good; 1_100];
-        transactions[1_050] = forged(1);
-        let results = PayloadVerifier::new(chain()).verify(&[payload(&transactions)]);
-        assert_eq!(results, [Err(PayloadError::InvalidSignature { index: 1_050 })]);
+    fn a_bad_signature_beyond_the_first_equation_is_found() {
+        let mut transactions = vec![transaction(chain(), 1, 0); SIGNATURES_AT_ONCE_MAX / 4];
+        let mut payloads = vec![payload(&transactions); 5];
+        transactions[50] = forged(1);
+        payloads.push(payload(&transactions));
+        let results = PayloadVerifier::new(chain()).verify(&payloads);
+        assert_eq!(results[..5], [Ok(()); 5]);
+        assert_eq!(results[5..], [Err(PayloadError::InvalidSignature { index: 50 })]);
     }
 }

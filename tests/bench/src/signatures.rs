@@ -1,8 +1,6 @@
 //! What a signature check costs by itself: the floor under what a transaction can cost a validator.
 
-use bizra_node::transaction::{
-    Address, ChainId, PayloadBuilder, PayloadVerifier, SIGNATURES_AT_ONCE_MAX, TraceId, Transfer,
-};
+use bizra_node::transaction::{Address, ChainId, PayloadBuilder, PayloadVerifier, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::batch::Verifier;
 use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes};
@@ -10,7 +8,10 @@ use getrandom::SysRng;
 use getrandom::rand_core::UnwrapErr;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Payloads of 1,024 transactions each; together as many senders as a run has.
+/// Signatures of a payload, and of a batch of `ed25519-zebra`. Not the node's constant: no change of ours may move the unit.
+const BATCH: usize = 1_024;
+
+/// Together as many senders as a run has.
 const PAYLOADS: usize = 10;
 
 /// Memo that makes a transfer 256 bytes long.
@@ -28,10 +29,10 @@ pub struct CheckCost {
 /// Measures on all cores at once, as busy as the validators keep them.
 pub fn measure() -> Result<CheckCost, String> {
     let chain = ChainId::new("bench").ok_or("the chain id is not one")?;
-    let keys: Vec<SigningKey> = (0..PAYLOADS * SIGNATURES_AT_ONCE_MAX).map(key).collect();
+    let keys: Vec<SigningKey> = (0..PAYLOADS * BATCH).map(key).collect();
     let transactions: Option<Vec<Bytes>> = keys.iter().map(|key| transfer(chain, key)).collect();
     let transactions = transactions.ok_or("a transfer cannot be signed")?;
-    let payloads: Option<Vec<Bytes>> = transactions.chunks(SIGNATURES_AT_ONCE_MAX).map(payload).collect();
+    let payloads: Option<Vec<Bytes>> = transactions.chunks(BATCH).map(payload).collect();
     let payloads = payloads.ok_or("a payload is empty")?;
     let signed: Vec<_> = keys.iter().map(|key| (VerificationKeyBytes::from(key), key.sign(&[0; 213]))).collect();
 
@@ -48,10 +49,10 @@ pub fn measure() -> Result<CheckCost, String> {
 
 fn measure_here(chain: ChainId, payloads: &[Bytes], signed: &[(VerificationKeyBytes, Signature)]) -> Option<CheckCost> {
     let mut verifier = PayloadVerifier::new(chain);
-    let mut check = || payloads.iter().all(|payload| verifier.verify(std::slice::from_ref(payload)) == [Ok(())]);
+    let mut check = || verifier.verify(payloads).iter().all(Result::is_ok);
     // The first time its keys are new.
     let (warm, (valid, node)) = (check(), timed(&mut check));
-    let (zebra_valid, zebra) = timed(|| signed.chunks(SIGNATURES_AT_ONCE_MAX).all(self::check));
+    let (zebra_valid, zebra) = timed(|| signed.chunks(BATCH).all(self::check));
     let count = signed.len() as f64;
     (warm && valid && zebra_valid).then_some(CheckCost { node: node / count, zebra: zebra / count })
 }
