@@ -8,7 +8,7 @@ use bizra_simplex::block::CHECKPOINT_INTERVAL;
 
 use super::checkpoint::checkpoint_of;
 use super::record::{corrupt, numbered};
-use crate::storage::{Database, Family, Fields, StorageError, Writes};
+use crate::storage::{Database, Family, Fields, Run, StorageError, Writes};
 use crate::validator::EntryKey;
 use bizra_ledger::Account;
 
@@ -103,26 +103,35 @@ pub(super) fn read_log(database: &Database, height: u64) -> Result<Vec<Change>, 
     value.map_or(Ok(Vec::new()), |bytes| decode_log(height, &bytes))
 }
 
-/// Key of an entry's history between two checkpoints, in the `History` family.
-pub(super) fn history_key(key: &EntryKey, checkpoint: u64) -> Vec<u8> {
-    [&key.0[..], &checkpoint.to_be_bytes()].concat()
-}
-
-/// Writes the history of one entry: its changes between two checkpoints, ascending.
+/// Writes the changes between a checkpoint and the one before as history: of each entry its own, ascending.
 pub(super) fn write_history(
     writes: &mut Writes<'_>,
-    key: &EntryKey,
     checkpoint: u64,
-    changes: &[Change],
+    changes: &mut [Change],
 ) -> Result<(), StorageError> {
-    let mut value = Vec::with_capacity(1 + changes.len() * (3 + Account::BYTES));
-    value.push(VERSION);
-    for change in changes {
-        // Less than CHECKPOINT_INTERVAL, which a byte holds.
-        value.push(checkpoint.saturating_sub(change.height) as u8);
-        change.old.write(&mut value);
+    changes.sort_unstable_by_key(|change| (change.key, change.height));
+    let mut run = Run::default();
+    for group in changes.chunk_by(|first, second| first.key == second.key) {
+        let Some(Change { key, .. }) = group.first() else { continue };
+        run.push(&key.0, |value| {
+            value.push(VERSION);
+            for change in group {
+                // Less than CHECKPOINT_INTERVAL, which a byte holds.
+                value.push(checkpoint.saturating_sub(change.height) as u8);
+                change.old.write(value);
+            }
+        });
     }
-    writes.put(Family::History, &history_key(key, checkpoint), &value)
+    writes.put_history(checkpoint, run)
+}
+
+/// The entry and the checkpoint that a key of history names.
+pub(super) fn split_history_key(key: &[u8]) -> Result<(EntryKey, u64), StorageError> {
+    let split = || {
+        let (entry, checkpoint) = key.split_last_chunk()?;
+        Some((EntryKey(entry.try_into().ok()?), u64::from_be_bytes(*checkpoint)))
+    };
+    split().ok_or_else(|| corrupt("the key of a former value"))
 }
 
 pub(super) fn decode_history(checkpoint: u64, bytes: &[u8]) -> Result<Vec<(u64, Value)>, StorageError> {
@@ -146,11 +155,9 @@ pub(super) fn value_at(
     height: u64,
     executed: u64,
 ) -> Result<Option<Value>, StorageError> {
-    let from = history_key(key, checkpoint_of(height.saturating_add(1)));
-    for item in database.scan(Family::History, &from)? {
+    for item in database.history_of(&key.0, checkpoint_of(height.saturating_add(1)))? {
         let (found, value) = item?;
-        let Some((_, checkpoint)) = found.split_last_chunk().filter(|(name, _)| *name == key.0) else { break };
-        let changes = decode_history(u64::from_be_bytes(*checkpoint), &value)?;
+        let changes = decode_history(split_history_key(&found)?.1, &value)?;
         if let Some((_, old)) = changes.into_iter().find(|(changed, _)| *changed > height) {
             return Ok(Some(old));
         }

@@ -8,7 +8,7 @@ use bizra_simplex::types::Digest;
 
 use super::checkpoint::{checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
 use super::failures;
-use super::history::{Value, decode_history, read_log};
+use super::history::{Value, decode_history, read_log, split_history_key};
 use super::pruning::OLDEST_KEY;
 use super::reader::LedgerReader;
 use super::record::{LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt};
@@ -60,14 +60,6 @@ fn former(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMap<
         }
     }
     Ok(former)
-}
-
-fn split_history_key(key: &[u8]) -> Result<(EntryKey, u64), StorageError> {
-    let split = || {
-        let (entry, sealed) = key.split_last_chunk()?;
-        Some((EntryKey(entry.try_into().ok()?), u64::from_be_bytes(*sealed)))
-    };
-    split().ok_or_else(|| corrupt("the key of a former value"))
 }
 
 /// Writes the state at `checkpoint` to `target`, an empty database, so that a ledger can be opened there, and compares

@@ -126,12 +126,8 @@ impl Ledger {
     pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
         writes.include_deferred();
         let height = self.state.executed;
-        let mut changes = std::mem::take(&mut self.changes);
-        changes.sort_unstable_by_key(|change| (change.key, change.height));
-        for group in changes.chunk_by(|first, second| first.key == second.key) {
-            let Some(Change { key, .. }) = group.first() else { continue };
-            write_history(writes, key, height, group)?;
-        }
+        write_history(writes, height, &mut self.changes)?;
+        self.changes.clear();
         for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..height {
             writes.delete(Family::Ledger, &log_key(logged))?;
         }
@@ -141,7 +137,8 @@ impl Ledger {
         let checkpoint = Checkpoint { height: Height(height), state, receipts };
         writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
         writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &self.state))?;
-        self.unsealed = Unsealed { lattice, changed: HashSet::default() };
+        self.unsealed.lattice = lattice;
+        self.unsealed.changed.clear();
         Ok(checkpoint)
     }
 }

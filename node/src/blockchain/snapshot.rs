@@ -14,13 +14,13 @@ use bizra_simplex::types::Digest;
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::failures::{self, StoredReceipt};
-use super::history::{decode_history, decode_log, history_key, log_key};
+use super::history::{decode_history, decode_log, log_key, split_history_key};
 use super::pruning::OLDEST_KEY;
 use super::record::{
     LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt, superseded_key, totals_key,
 };
 use super::sealing::{commitment, encode_lattice, recent_blocks, sum_entries};
-use crate::storage::{Database, Family, Fields, StorageError, View, Writes, merge};
+use crate::storage::{Database, Family, Fields, StorageError, View, Writes, history_key, merge};
 use crate::transaction::TransactionId;
 use crate::validator::{Domain, EntryKey, RECENT_BLOCKS};
 use bizra_ledger::{Account, RECEIPT_BLOCKS};
@@ -101,21 +101,19 @@ impl Reading<'_> {
     /// Entries that the checkpoints above the cut-off changed, as they were at the cut-off.
     fn former(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
         let sealed_since = self.executed - self.executed % CHECKPOINT_INTERVAL > self.cutoff;
-        let mut history = if sealed_since { Some(self.view.cursor(Family::History)?) } else { None };
+        let mut history = if sealed_since { Some(self.view.history()?) } else { None };
         let mut next = move || -> Result<Option<(EntryKey, Stored)>, StorageError> {
             let Some(history) = &mut history else { return Ok(None) };
             while let Some((name, value)) = history.entry()? {
-                let mut fields = Fields(name);
-                let (key, checkpoint) =
-                    fields.take().map(EntryKey).zip(fields.u64()).ok_or_else(|| corrupt("the key of history"))?;
+                let (key, checkpoint) = split_history_key(name)?;
                 // An entry's history may be long: only its first change above the cut-off tells what was there.
                 if checkpoint <= self.cutoff {
-                    history.advance(&history_key(&key, self.cutoff + 1));
+                    history.advance(&history_key(&key.0, self.cutoff + 1))?;
                     continue;
                 }
                 let oldest = decode_history(checkpoint, value)?.into_iter().next();
                 let (_, old) = oldest.ok_or_else(|| corrupt("history"))?;
-                history.advance(&history_key(&key, u64::MAX));
+                history.advance(&history_key(&key.0, u64::MAX))?;
                 return Ok(Some((key, old.bytes().map(<[u8]>::to_vec))));
             }
             Ok(None)
@@ -205,7 +203,7 @@ pub fn read_snapshot<E: From<StorageError>>(
     if failures::are_charged(&view, cutoff)? {
         return failures::listed(&view, cutoff)?.into_iter().try_for_each(take_receipt);
     }
-    database.settle()?;
+    database.settle(Family::Transactions)?;
     let view = database.view();
     let reading = Reading { view: &view, ..reading };
     for receipt in merge(reading.superseded()?.into_iter().map(Ok), reading.receipts()?) {

@@ -50,7 +50,7 @@ fn deferred_effects_are_read_at_once_and_a_crash_loses_all_of_them_and_nothing_e
     with_a_turn(&database);
     assert_has_the_turn(&database);
     // Sorting takes no receipt whose block would be executed again.
-    database.settle().unwrap();
+    database.settle(Family::Transactions).unwrap();
     drop(database);
     let database = Database::open(folder.path()).unwrap();
     assert!(all(&database, Family::State).iter().map(|(_, value)| value).eq([b"old"; 3]));

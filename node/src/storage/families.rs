@@ -24,7 +24,7 @@ pub enum Family {
     Accounts,
     /// blockchain: state entries other than accounts.
     State,
-    /// blockchain: former values of state entries, by entry and height.
+    /// blockchain: former values of state entries, by entry and checkpoint.
     History,
     /// blockchain: receipts by transaction id.
     Transactions,

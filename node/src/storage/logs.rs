@@ -16,7 +16,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::StorageError;
+use super::{StorageError, cannot};
 
 const BLOCK_BYTES: u64 = 32 * 1024;
 const HEADER_BYTES: u64 = 7;
@@ -26,7 +26,7 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
 /// Refuses a folder with such a record, and a database without a write-ahead log. Reads headers only.
 pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
-    let failed = |error: io::Error| StorageError::Failed(format!("{}: {error}", directory.display()));
+    let failed = |error| cannot("read", directory)(error);
     let entries = match std::fs::read_dir(directory) {
         // A new database.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -41,7 +41,7 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
         // RocksDB writes its options down after it has made a log.
         was_open |= is_number(name.strip_prefix("OPTIONS-"));
         if (is_log || is_number(name.strip_prefix("MANIFEST-")))
-            && let Some(offset) = recycled_record(&path).map_err(failed)?
+            && let Some(offset) = recycled_record(&path).map_err(cannot("read", &path))?
         {
             return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an impossible type")));
         }

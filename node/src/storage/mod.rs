@@ -7,7 +7,10 @@ mod files;
 mod logs;
 mod merge;
 mod recent;
+mod runs;
 mod segments;
+mod sorter;
+mod view;
 mod writes;
 
 use std::path::Path;
@@ -25,7 +28,10 @@ pub use files::{FilesReport, check_files};
 pub(crate) use merge::merge;
 pub use recent::RECEIPT_BYTES;
 use recent::{RECENT, Recent};
+use runs::{Merged, RUNS, Runs};
+pub use runs::{Name, Run, history_key};
 use segments::{SEGMENTS, Segments};
+pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::Writes;
 
@@ -56,7 +62,7 @@ pub(crate) fn cannot<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(st
 }
 
 /// Families that no context reads or writes: this module keeps its own books there.
-const OWN_FAMILIES: [&str; 2] = [RECENT, SEGMENTS];
+const OWN_FAMILIES: [&str; 3] = [RECENT, RUNS, SEGMENTS];
 
 fn family_named<'d>(database: &'d DB, name: &str) -> Result<&'d ColumnFamily, StorageError> {
     database.cf_handle(name).ok_or_else(|| StorageError::Corrupt(format!("column family {name} is missing")))
@@ -77,6 +83,7 @@ struct Horizons {
 pub struct Database {
     db: Arc<DB>,
     recent: Arc<Recent>,
+    runs: Arc<Runs>,
     segments: Arc<Segments>,
     deferred: Arc<RwLock<Deferred>>,
     horizons: Arc<Horizons>,
@@ -112,14 +119,16 @@ impl Database {
             .map(|family| ColumnFamilyDescriptor::new(family.name(), family.options(&cache, Arc::clone(&horizons))));
         let own = [
             ColumnFamilyDescriptor::new(RECENT, Options::default()),
-            // Grows with the chain and is read for ever, as blocks are, and so shares their cache.
+            // These two are read as blocks are, and so share their cache.
+            ColumnFamilyDescriptor::new(RUNS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
             ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
         ];
         let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain(own)).map_err(failed)?;
         crate::background::yield_rocksdb();
         let recent = Arc::new(Recent::load(&db)?);
+        let runs = Arc::new(Runs::open(&db)?);
         let segments = Arc::new(Segments::open(&db)?);
-        let database = Self { db: Arc::new(db), recent, segments, deferred: Arc::default(), horizons };
+        let database = Self { db: Arc::new(db), recent, runs, segments, deferred: Arc::default(), horizons };
         database.set_options(&families::merge_by_size())?;
         Ok(database)
     }
@@ -139,6 +148,7 @@ impl Database {
         Ok(Self {
             db: Arc::new(db),
             recent,
+            runs: Arc::default(),
             segments: Arc::default(),
             deferred: Arc::default(),
             horizons: Arc::default(),
@@ -176,13 +186,20 @@ impl Database {
         if let Found::Here(value) = self.deferred().get(family, key) {
             return Ok(value.map(<[u8]>::to_vec));
         }
-        if family == Family::Transactions
-            && let Some(value) = self.recent.get(key)
-        {
+        if let Some(value) = self.unsorted(family, key)? {
             return Ok(Some(value));
         }
         let value = self.db.get_cf(self.family(family)?, key).map_err(failed)?;
         value.map_or(Ok(None), |value| self.resolve(family, key, value))
+    }
+
+    /// The value of a key that is written and not in its family yet.
+    fn unsorted(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        match family {
+            Family::Transactions => Ok(self.recent.get(key)),
+            Family::History => runs::get(&self.db, key),
+            _ => Ok(None),
+        }
     }
 
     /// What a stored value stands for: that of a body may point into a segment.
@@ -202,7 +219,7 @@ impl Database {
             values.push(match deferred.get(family, key) {
                 Found::Here(value) => value.map(<[u8]>::to_vec),
                 Found::Elsewhere => {
-                    let recent = if family == Family::Transactions { self.recent.get(key) } else { None };
+                    let recent = self.unsorted(family, key)?;
                     missing.extend(recent.is_none().then_some((place, key)));
                     recent
                 }
@@ -232,8 +249,10 @@ impl Database {
         let deferred = self.deferred();
         // What is sorted in between is in both.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
+        let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
+        let runs = runs.into_iter().flatten().skip_while(move |item| item.as_ref().is_ok_and(|(key, _)| **key < *from));
         let iterator = self.db.iterator_cf_opt(self.family(family)?, options, mode);
-        let written = merge(recent.into_iter().map(Ok), iterator.map(|item| item.map_err(failed)));
+        let written = merge(recent.into_iter().map(Ok).chain(runs), iterator.map(|item| item.map_err(failed)));
         let written = written.map(move |item| {
             let (key, value) = item?;
             let value = self.resolve(family, &key, value.into_vec())?;
@@ -243,12 +262,21 @@ impl Database {
         Ok(all.filter_map(|item| item.map(|(key, value)| Some((key, value?))).transpose()))
     }
 
-    /// Sorts the receipts of the last blocks: a [`View`] has those alone that are.
-    pub fn settle(&self) -> Result<(), StorageError> {
-        self.recent.settle(&self.db)
+    /// Iterates over the entries of [`Family::History`] of one name, from a checkpoint on.
+    pub fn history_of(
+        &self,
+        name: &Name,
+        checkpoint: u64,
+    ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + use<'_>, StorageError> {
+        let runs = runs::of(&self.db, name, checkpoint)?;
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(history_key(name, checkpoint)..history_key(name, u64::MAX));
+        let tables = self.db.iterator_cf_opt(self.family(Family::History)?, options, rocksdb::IteratorMode::Start);
+        Ok(merge(runs.into_iter().map(Ok), tables.map(|item| item.map_err(failed))))
     }
 
-    /// The database as it is now, without deferred effects and the bodies in segments, whatever is written while it is read. Held long, it keeps what is deleted meanwhile.
+    /// The database as it is now, whatever is written while it is read: without deferred effects, receipts that are not settled and the bodies in
+    /// segments. Held long, it keeps what is deleted meanwhile.
     pub fn view(&self) -> View<'_> {
         View { database: self, snapshot: self.db.snapshot() }
     }
@@ -296,9 +324,18 @@ impl Database {
         Ok(())
     }
 
+    /// Puts what is written of a family, and kept beside it, into its tables.
+    pub fn settle(&self, family: Family) -> Result<(), StorageError> {
+        match family {
+            Family::Transactions => self.recent.settle(&self.db),
+            Family::History => self.runs.settle(&self.db),
+            _ => Ok(()),
+        }
+    }
+
     /// Compacts a family now, which applies [`Self::forget_through`] to all of it. Takes as long as rewriting it.
     pub fn compact(&self, family: Family) -> Result<(), StorageError> {
-        self.settle()?;
+        self.settle(family)?;
         self.db.compact_range_cf(self.family(family)?, None::<&[u8]>, None::<&[u8]>);
         Ok(())
     }
@@ -311,75 +348,6 @@ impl Database {
     /// The same for the one thread that executes blocks. Their effects stay in memory until [`Writes::include_deferred`].
     pub fn writes_deferring_effects(&self) -> Writes<'_> {
         Writes::new(self, Effects::Deferred)
-    }
-}
-
-/// The database at one moment.
-pub struct View<'a> {
-    database: &'a Database,
-    snapshot: rocksdb::Snapshot<'a>,
-}
-
-/// So many steps cost less than a seek.
-const CURSOR_STEPS: u32 = 8;
-
-impl View<'_> {
-    /// A walk that begins at the first entry of a family.
-    pub fn cursor(&self, family: Family) -> Result<Cursor<'_>, StorageError> {
-        let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
-        options.fill_cache(false);
-        let mut iterator = self.snapshot.raw_iterator_cf_opt(self.database.family(family)?, options);
-        iterator.seek_to_first();
-        Ok(Cursor(iterator))
-    }
-
-    /// Reads one value.
-    pub fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        self.snapshot.get_cf(self.database.family(family)?, key).map_err(failed)
-    }
-
-    /// Iterates over keys at or after `from`, in key order.
-    pub fn scan<'s>(
-        &'s self,
-        family: Family,
-        from: &'s [u8],
-    ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 's, StorageError> {
-        let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
-        let mut options = ReadOptions::default();
-        options.set_total_order_seek(true);
-        // Read once, front to back: what queries keep in the cache stays there.
-        options.fill_cache(false);
-        let iterator = self.snapshot.iterator_cf_opt(self.database.family(family)?, options, mode);
-        Ok(iterator.map(|item| item.map_err(failed)))
-    }
-}
-
-/// Key and value in place.
-pub type BorrowedEntry<'c> = (&'c [u8], &'c [u8]);
-
-/// A walk over a family that can leave entries out.
-pub struct Cursor<'v>(rocksdb::DBRawIterator<'v>);
-
-impl Cursor<'_> {
-    /// The present entry; `None` behind the last.
-    pub fn entry(&self) -> Result<Option<BorrowedEntry<'_>>, StorageError> {
-        let entry = self.0.item();
-        if entry.is_none() {
-            self.0.status().map_err(failed)?;
-        }
-        Ok(entry)
-    }
-
-    /// Goes to the first entry at or after a key that lies ahead.
-    pub fn advance(&mut self, to: &[u8]) {
-        for _ in 0..CURSOR_STEPS {
-            if self.0.key().is_none_or(|key| key >= to) {
-                return;
-            }
-            self.0.next();
-        }
-        self.0.seek(to);
     }
 }
 

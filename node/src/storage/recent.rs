@@ -9,13 +9,12 @@
 //!
 //! Whatever a crash interrupts begins again with step 2: nothing is lost, and what is there twice is there alike.
 
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::thread::JoinHandle;
 
 use ahash::{HashMap, HashMapExt as _};
-use rocksdb::{DB, IngestExternalFileOptions, IteratorMode, Options, SstFileWriter, WriteBatch, WriteOptions};
+use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
 
+use super::sorter::{Sorter, take_in};
 use super::{Entry, Family, StorageError, failed, family_named};
 
 /// Name of the family of values by turn.
@@ -30,9 +29,6 @@ pub const RECEIPT_BYTES: usize = 37;
 /// As many are sorted at once. A hash table of 2^17 places, 9 MiB, holds them and the checkpoint's that go beyond: votes would wait while it
 /// is doubled.
 const ENTRIES_MAX: usize = 6 << 14;
-
-/// As many may wait for the thread. Then writes do.
-const ENTRIES_WAITING_MAX: usize = 8 * ENTRIES_MAX;
 
 /// The table that is being written.
 const TABLE_NAME: &str = "receipts.tmp";
@@ -63,7 +59,7 @@ pub(super) struct Recent {
     tables: Arc<RwLock<Tables>>,
     /// Held while a turn is in memory and not yet in the database: it must not be sorted before it is certain.
     writing: Arc<Mutex<()>>,
-    sorter: Mutex<Option<JoinHandle<Result<(), StorageError>>>>,
+    sorter: Sorter,
 }
 
 fn read(tables: &RwLock<Tables>) -> RwLockReadGuard<'_, Tables> {
@@ -100,7 +96,7 @@ impl Recent {
             }
             tables.next = number.saturating_add(1);
         }
-        Ok(Self { tables: Arc::new(RwLock::new(tables)), writing: Arc::default(), sorter: Mutex::default() })
+        Ok(Self { tables: Arc::new(RwLock::new(tables)), writing: Arc::default(), sorter: Sorter::default() })
     }
 
     /// The value of a key, if it is one of these.
@@ -143,46 +139,18 @@ impl Recent {
 
     /// To be called after a write: has the entries sorted once there are enough.
     pub(super) fn sort_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
-        let entries = read(&self.tables).growing.len();
-        if entries < ENTRIES_MAX {
+        let backlog = read(&self.tables).growing.len() / ENTRIES_MAX;
+        if backlog == 0 {
             return Ok(());
         }
-        let mut sorter = self.sorter();
-        if entries < ENTRIES_WAITING_MAX && sorter.as_ref().is_some_and(|thread| !thread.is_finished()) {
-            return Ok(());
-        }
-        finish(&mut sorter)?;
         let (database, tables, writing) = (Arc::clone(database), Arc::clone(&self.tables), Arc::clone(&self.writing));
-        let thread = std::thread::Builder::new().name("sorter".to_owned()).spawn(move || {
-            crate::background::yield_here();
-            sort(&database, &tables, &writing)
-        });
-        *sorter = Some(thread.map_err(|error| StorageError::Failed(format!("no thread can be started: {error}")))?);
-        Ok(())
+        self.sorter.begin(backlog, move || sort(&database, &tables, &writing))
     }
 
     /// Has all entries sorted before it returns.
     pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
-        let mut sorter = self.sorter();
-        finish(&mut sorter)?;
-        sort(database, &self.tables, &self.writing)
+        self.sorter.now(|| sort(database, &self.tables, &self.writing))
     }
-
-    fn sorter(&self) -> MutexGuard<'_, Option<JoinHandle<Result<(), StorageError>>>> {
-        lock(&self.sorter)
-    }
-}
-
-impl Drop for Recent {
-    fn drop(&mut self) {
-        // Who opens the database next must find it closed. What failed is sorted then.
-        let _ = finish(&mut self.sorter());
-    }
-}
-
-fn finish(sorter: &mut Option<JoinHandle<Result<(), StorageError>>>) -> Result<(), StorageError> {
-    let Some(thread) = sorter.take() else { return Ok(()) };
-    thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the thread that sorts receipts died".to_owned())))
 }
 
 /// Steps 2 and 3. There is one at a time.
@@ -200,40 +168,15 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
         (Arc::clone(&tables.sorting), tables.next)
     };
     if !table.is_empty() {
-        // A table outlasts a power cut. The turns that it is of must, too.
-        database.flush_wal(true).map_err(failed)?;
         let mut entries: Vec<(&Key, &Value)> = table.iter().collect();
         entries.sort_unstable_by_key(|(key, _)| **key);
-        take_in(database, &entries)?;
+        take_in(database, Family::Transactions, TABLE_NAME, entries.into_iter().map(Ok))?;
         database
             .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
             .map_err(failed)?;
     }
     write(tables).sorting = Arc::default();
     Ok(())
-}
-
-fn take_in(database: &DB, entries: &[(&Key, &Value)]) -> Result<(), StorageError> {
-    let receipts = Family::Transactions;
-    let family = family_named(database, receipts.name())?;
-    let mut options = Options::default();
-    options.set_compression_type(super::COMPRESSION);
-    options.set_block_based_table_factory(&receipts.table());
-    let path = Path::new(database.path()).join(TABLE_NAME);
-    // RocksDB takes a table in by a second name and then removes this one, which a crash may undo. Writing over it would destroy the
-    // table that is in use.
-    if let Err(error) = std::fs::remove_file(&path)
-        && error.kind() != std::io::ErrorKind::NotFound
-    {
-        return Err(StorageError::Failed(format!("{} cannot be removed: {error}", path.display())));
-    }
-    let mut writer = SstFileWriter::create(&options);
-    writer.open(&path).map_err(failed)?;
-    entries.iter().try_for_each(|(key, value)| writer.put(key, value)).map_err(failed)?;
-    writer.finish().map_err(failed)?;
-    let mut options = IngestExternalFileOptions::default();
-    options.set_move_files(true);
-    database.ingest_external_file_cf_opts(family, &options, vec![path]).map_err(failed)
 }
 
 #[cfg(test)]
@@ -283,7 +226,7 @@ mod tests {
         check(&Database::open_read_only(folder.path()).unwrap(), count, value);
         let database = Database::open(folder.path()).unwrap();
         check(&database, count, value);
-        database.settle().unwrap();
+        database.settle(Family::Transactions).unwrap();
         assert!(database.recent.sorted(&[]).is_empty());
         check(&database, count, value);
         drop(database);
@@ -298,12 +241,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         put(&database, 0..1_000, 1);
-        database.settle().unwrap();
+        database.settle(Family::Transactions).unwrap();
         let files = std::fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().path());
         let table = files.filter(|file| file.extension().is_some_and(|kind| kind == "sst")).max().unwrap();
         std::fs::hard_link(table, folder.path().join(TABLE_NAME)).unwrap();
         put(&database, 1_000..1_100, 1);
-        database.settle().unwrap();
+        database.settle(Family::Transactions).unwrap();
         drop(database);
         check(&Database::open(folder.path()).unwrap(), 1_100, |_| 1);
     }

@@ -4,7 +4,7 @@ use rocksdb::{WriteBatch, WriteOptions};
 
 use super::deferred::{Slice, Update};
 use super::recent::{self, Key as Id, Value as Receipt};
-use super::{Database, Family, StorageError, failed};
+use super::{Database, Family, Run, StorageError, failed};
 
 /// When effects of blocks go into the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,8 @@ impl<'a> Writes<'a> {
         } else if self.defers(family) {
             self.updates.push((family, Slice::from_slice(key), Some(Slice::from_slice(value))));
         } else {
+            // A run would hide it. Nodes write history by `put_history`.
+            self.database.settle(family)?;
             self.batch.put_cf(self.database.family(family)?, key, value);
         }
         Ok(())
@@ -49,15 +51,19 @@ impl<'a> Writes<'a> {
         self.database.segments.append(&self.database.db, &mut self.batch, bodies)
     }
 
+    /// Sets all entries of [`Family::History`] that are of one checkpoint.
+    pub fn put_history(&mut self, checkpoint: u64, run: Run) -> Result<(), StorageError> {
+        self.database.runs.put(&self.database.db, &mut self.batch, checkpoint, run)
+    }
+
     /// Removes a value, if it is there.
     pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
-        if family == Family::Transactions {
-            // No node does it: old receipts go by compaction.
-            self.database.settle()?;
-        } else if self.defers(family) {
+        if self.defers(family) {
             self.updates.push((family, Slice::from_slice(key), None));
             return Ok(());
         }
+        // Of no cost to a node: old receipts and history go by compaction.
+        self.database.settle(family)?;
         self.batch.delete_cf(self.database.family(family)?, key);
         Ok(())
     }
@@ -120,6 +126,7 @@ impl<'a> Writes<'a> {
                 }
             }
         }
+        database.runs.merge_when_full(&database.db)?;
         database.recent.sort_when_full(&database.db)
     }
 }

@@ -1,0 +1,254 @@
+//! History of the last checkpoints, until it is merged into a table (ADR 0050).
+//!
+//! A checkpoint has history of thousands of entries, whose keys belong between those of the checkpoints before. Votes would wait while
+//! RocksDB finds the place of each. So history gets there in three steps:
+//! 1. A checkpoint writes all of its own as one value, a sorted [`Run`], into the family [`RUNS`] under its height. Readers search it there.
+//! 2. [`BYTES_MAX`] of runs are merged on a thread of their own into a table, and RocksDB takes that in whole.
+//! 3. These runs are removed.
+//!
+//! Whatever a crash interrupts begins again with step 2. Who looks at runs first and then at tables, or at both at one moment, misses
+//! nothing, and what is in both is there alike.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use rocksdb::{DB, IteratorMode, Snapshot, WriteBatch};
+
+use super::sorter::{Sorter, take_in};
+use super::{Entry, Family, StorageError, failed, family_named};
+
+/// Name of the family of runs.
+pub(super) const RUNS: &str = "runs";
+
+/// The table that is being written.
+const TABLE_NAME: &str = "history.tmp";
+
+const VERSION: u8 = 1;
+
+/// As much is merged at once. The family's write buffer holds that and what comes meanwhile, so that runs are not flushed.
+const BYTES_MAX: usize = 24 << 20;
+
+/// Or as many runs: a question about an old height searches each.
+const RUNS_MAX: usize = 256;
+
+/// What has a history. A key of [`Family::History`] is a name and the height of a checkpoint.
+pub type Name = [u8; 33];
+
+/// The history of one checkpoint.
+///
+/// Stored as: version; name and value of each entry; where each entry ends, and their number, in four bytes each.
+pub struct Run {
+    bytes: Vec<u8>,
+    ends: Vec<[u8; 4]>,
+}
+
+impl Default for Run {
+    fn default() -> Self {
+        Self { bytes: vec![VERSION], ends: Vec::new() }
+    }
+}
+
+impl Run {
+    /// Adds an entry whose name is above all before; `value` appends its value.
+    pub fn push(&mut self, name: &Name, value: impl FnOnce(&mut Vec<u8>)) {
+        self.bytes.extend_from_slice(name);
+        value(&mut self.bytes);
+        // RocksDB refuses a longer value.
+        self.ends.push((self.bytes.len() as u32).to_be_bytes());
+    }
+
+    fn encode(mut self) -> Vec<u8> {
+        self.bytes.extend_from_slice(self.ends.as_flattened());
+        self.bytes.extend_from_slice(&(self.ends.len() as u32).to_be_bytes());
+        self.bytes
+    }
+}
+
+fn corrupt() -> StorageError {
+    StorageError::Corrupt("the history of a checkpoint does not decode".to_owned())
+}
+
+/// A stored run, read in place.
+struct Stored<'a> {
+    bytes: &'a [u8],
+    ends: &'a [[u8; 4]],
+}
+
+impl<'a> Stored<'a> {
+    fn read(value: &'a [u8]) -> Result<Self, StorageError> {
+        let read = || {
+            let (rest, count) = value.split_last_chunk()?;
+            let width = (u32::from_be_bytes(*count) as usize).checked_mul(4)?;
+            let (bytes, ends) = rest.split_at(rest.len().checked_sub(width)?);
+            (bytes.first() == Some(&VERSION)).then_some(Self { bytes, ends: ends.as_chunks().0 })
+        };
+        read().ok_or_else(corrupt)
+    }
+
+    fn entry(&self, place: usize) -> Result<(&'a Name, &'a [u8]), StorageError> {
+        let end = |place| self.ends.get(place).map(|end: &[u8; 4]| u32::from_be_bytes(*end) as usize);
+        let read = || self.bytes.get(place.checked_sub(1).map_or(Some(1), end)?..end(place)?)?.split_first_chunk();
+        read().ok_or_else(corrupt)
+    }
+
+    fn find(&self, name: &Name) -> Result<Option<&'a [u8]>, StorageError> {
+        let (mut low, mut high) = (0, self.ends.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let (found, value) = self.entry(middle)?;
+            match found.cmp(name) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return Ok(Some(value)),
+                Ordering::Greater => high = middle,
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Key of an entry's history between two checkpoints, in [`Family::History`].
+pub fn history_key(name: &Name, checkpoint: u64) -> Vec<u8> {
+    [&name[..], &checkpoint.to_be_bytes()].concat()
+}
+
+/// The value of a key of [`Family::History`], if a run has it.
+pub(super) fn get(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+    let (Some(family), Some((name, checkpoint))) = (database.cf_handle(RUNS), key.split_first_chunk()) else {
+        return Ok(None);
+    };
+    let Some(run) = database.get_pinned_cf(family, checkpoint).map_err(failed)? else { return Ok(None) };
+    Ok(Stored::read(&run)?.find(name)?.map(<[u8]>::to_vec))
+}
+
+/// What the runs from a checkpoint on have of one name, ascending, as entries of [`Family::History`].
+pub(super) fn of(database: &DB, name: &Name, checkpoint: u64) -> Result<Vec<Entry>, StorageError> {
+    let Some(family) = database.cf_handle(RUNS) else { return Ok(Vec::new()) };
+    // This sort of walk copies no run.
+    let mut runs = database.raw_iterator_cf(family);
+    runs.seek(checkpoint.to_be_bytes());
+    let mut entries = Vec::new();
+    while let Some((checkpoint, run)) = runs.item() {
+        let value = Stored::read(run)?.find(name)?;
+        entries.extend(value.map(|value| ([name, checkpoint].concat().into(), value.into())));
+        runs.next();
+    }
+    runs.status().map_err(failed)?;
+    Ok(entries)
+}
+
+/// What all runs hold, ascending, as entries of [`Family::History`].
+pub(super) struct Merged {
+    /// By checkpoint, ascending.
+    runs: Vec<Entry>,
+    /// Of each run that is not at its end: the next name, the run, and the name's place in it.
+    heads: BinaryHeap<Reverse<(Name, usize, usize)>>,
+}
+
+impl Merged {
+    /// Copies the runs of one moment. A database that no version with this family has opened has none.
+    pub(super) fn read(database: &DB, moment: &Snapshot<'_>) -> Result<Self, StorageError> {
+        let mut merged = Self { runs: Vec::new(), heads: BinaryHeap::new() };
+        let Some(family) = database.cf_handle(RUNS) else { return Ok(merged) };
+        for run in moment.iterator_cf(family, IteratorMode::Start) {
+            let run = run.map_err(failed)?;
+            merged.heads.push(Reverse((*Stored::read(&run.1)?.entry(0)?.0, merged.runs.len(), 0)));
+            merged.runs.push(run);
+        }
+        Ok(merged)
+    }
+
+    fn take(&mut self, run: usize, place: usize) -> Result<Entry, StorageError> {
+        let (checkpoint, bytes) = &self.runs[run];
+        let stored = Stored::read(bytes)?;
+        if place + 1 < stored.ends.len() {
+            self.heads.push(Reverse((*stored.entry(place + 1)?.0, run, place + 1)));
+        }
+        let (name, value) = stored.entry(place)?;
+        Ok(([name, &checkpoint[..]].concat().into(), value.into()))
+    }
+}
+
+impl Iterator for Merged {
+    type Item = Result<Entry, StorageError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let Reverse((_, run, place)) = self.heads.pop()?;
+        Some(self.take(run, place))
+    }
+}
+
+/// Writes runs, and has them merged once there are enough.
+#[derive(Default)]
+pub(super) struct Runs {
+    /// Of the runs since the last merge began.
+    weight: Arc<AtomicUsize>,
+    sorter: Sorter,
+}
+
+impl Runs {
+    /// Weighs what the last process has left.
+    pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
+        let runs = Self::default();
+        for run in database.iterator_cf(family_named(database, RUNS)?, IteratorMode::Start) {
+            runs.weigh(&run.map_err(failed)?.1);
+        }
+        Ok(runs)
+    }
+
+    fn weigh(&self, run: &[u8]) {
+        self.weight.fetch_add(run.len().max(BYTES_MAX / RUNS_MAX), Relaxed);
+    }
+
+    /// Step 1.
+    pub(super) fn put(
+        &self,
+        database: &DB,
+        batch: &mut WriteBatch,
+        checkpoint: u64,
+        run: Run,
+    ) -> Result<(), StorageError> {
+        if !run.ends.is_empty() {
+            let bytes = run.encode();
+            self.weigh(&bytes);
+            batch.put_cf(family_named(database, RUNS)?, checkpoint.to_be_bytes(), bytes);
+        }
+        Ok(())
+    }
+
+    /// To be called after a write.
+    pub(super) fn merge_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
+        let backlog = self.weight.load(Relaxed) / BYTES_MAX;
+        if backlog == 0 {
+            return Ok(());
+        }
+        let (database, weight) = (Arc::clone(database), Arc::clone(&self.weight));
+        self.sorter.begin(backlog, move || merge(&database, &weight))
+    }
+
+    /// Has all runs merged before it returns.
+    pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
+        self.sorter.now(|| merge(database, &self.weight))
+    }
+}
+
+/// Steps 2 and 3.
+fn merge(database: &DB, weight: &AtomicUsize) -> Result<(), StorageError> {
+    weight.store(0, Relaxed);
+    let merged = Merged::read(database, &database.snapshot())?;
+    if merged.runs.is_empty() {
+        return Ok(());
+    }
+    let family = family_named(database, RUNS)?;
+    let mut removal = WriteBatch::default();
+    merged.runs.iter().for_each(|(checkpoint, _)| removal.delete_cf(family, checkpoint));
+    take_in(database, Family::History, TABLE_NAME, merged)?;
+    database.write(removal).map_err(failed)?;
+    // Now that next to nothing in the write buffer is needed any more, next to nothing of it reaches the disk.
+    database.flush_cf(family).map_err(failed)
+}
+
+#[cfg(test)]
+#[path = "runs_tests.rs"]
+mod tests;

@@ -1,0 +1,95 @@
+//! Making tables beside the database, on a thread that votes do not wait for (ADR 0035).
+
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+
+use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
+
+use super::{COMPRESSION, Family, StorageError, cannot, failed, family_named};
+
+/// So many times what is sorted at once may wait for the thread. Then writes do.
+const BACKLOG_MAX: usize = 8;
+
+type Thread = JoinHandle<Result<(), StorageError>>;
+
+/// Sees to it that there is one sort at a time.
+#[derive(Default)]
+pub(super) struct Sorter(Mutex<Option<Thread>>);
+
+impl Sorter {
+    /// Begins a sort unless the last is still at work. `backlog` is how many times its share is there to be sorted. Fails if the last has.
+    pub(super) fn begin(
+        &self,
+        backlog: usize,
+        sort: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
+    ) -> Result<(), StorageError> {
+        let mut last = self.last();
+        if backlog < BACKLOG_MAX && last.as_ref().is_some_and(|thread| !thread.is_finished()) {
+            return Ok(());
+        }
+        finish(&mut last)?;
+        let thread = std::thread::Builder::new().name("sorter".to_owned()).spawn(move || {
+            crate::background::yield_here();
+            sort()
+        });
+        *last = Some(thread.map_err(|error| StorageError::Failed(format!("no thread can be started: {error}")))?);
+        Ok(())
+    }
+
+    /// Sorts on the calling thread, after the last sort has ended.
+    pub(super) fn now(&self, sort: impl FnOnce() -> Result<(), StorageError>) -> Result<(), StorageError> {
+        let mut last = self.last();
+        finish(&mut last)?;
+        sort()
+    }
+
+    fn last(&self) -> MutexGuard<'_, Option<Thread>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Sorter {
+    fn drop(&mut self) {
+        // Who opens the database next must find it closed. What failed is sorted then.
+        let _ = finish(&mut self.last());
+    }
+}
+
+fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
+    let Some(thread) = last.take() else { return Ok(()) };
+    thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the thread that sorts tables died".to_owned())))
+}
+
+/// Makes a table of ascending entries, at least one, in the file `name`, and has RocksDB take it into a family. The entries must be of
+/// turns that are written.
+pub(super) fn take_in(
+    database: &DB,
+    family: Family,
+    name: &str,
+    entries: impl Iterator<Item = Result<(impl AsRef<[u8]>, impl AsRef<[u8]>), StorageError>>,
+) -> Result<(), StorageError> {
+    // A table outlasts a power cut. The turns that it is of must, too.
+    database.flush_wal(true).map_err(failed)?;
+    let mut options = Options::default();
+    options.set_compression_type(COMPRESSION);
+    options.set_block_based_table_factory(&family.table());
+    let path = Path::new(database.path()).join(name);
+    // RocksDB takes a table in by a second name and then removes this one, which a crash may undo. Writing over it would destroy the
+    // table that is in use.
+    if let Err(error) = std::fs::remove_file(&path)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        return Err(cannot("remove", &path)(error));
+    }
+    let mut writer = SstFileWriter::create(&options);
+    writer.open(&path).map_err(failed)?;
+    for entry in entries {
+        let (key, value) = entry?;
+        writer.put(key, value).map_err(failed)?;
+    }
+    writer.finish().map_err(failed)?;
+    let mut options = IngestExternalFileOptions::default();
+    options.set_move_files(true);
+    database.ingest_external_file_cf_opts(family_named(database, family.name())?, &options, vec![path]).map_err(failed)
+}
