@@ -19,7 +19,7 @@ use comet::{Application, Network, Programs, Settings};
 use ladder::{Ladder, Outcome};
 
 /// Rates that everybody is offered, transactions a second.
-const RUNGS: [u32; 9] = [1_000, 2_000, 3_000, 4_500, 6_500, 10_000, 14_000, 20_000, 28_000];
+const RUNGS: [u32; 10] = [1_000, 2_000, 3_000, 4_500, 6_500, 10_000, 14_000, 20_000, 28_000, 40_000];
 const RUNGS_QUICK: [u32; 3] = [2_000, 6_000, 12_000];
 
 /// Rates tried between rungs.
