@@ -242,7 +242,7 @@ bench-traces: build-dist ## Measure throughput with and without traces to a real
 	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(BIN)/bizra-bench-traces
 
 .PHONY: bench-peer
-bench-peer: build-dist ## Measure ours next to CometBFT, both stock and tuned (15 minutes; QUICK=1: 4); JSON in target/bench/peer.json
+bench-peer: build-dist ## Measure ours next to CometBFT, both stock and tuned (20 minutes; QUICK=1: 4); JSON in target/bench/peer.json
 	@tests/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
 	@tests/step.sh build-peer tests/peer/build.sh
 	@$(BIN)/bizra-bench --node $(DIST)/bizra-node peer --programs "$$(tests/peer/build.sh)" $(if $(QUICK),--quick)
