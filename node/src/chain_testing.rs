@@ -16,15 +16,13 @@ use bizra_simplex::{Certificate, Contradiction, Protocol, Record, SignedVote, Ve
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
-use crate::block::BlockStore;
-use crate::blockchain::{Ledger, LedgerMetrics};
+use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
 use crate::configuration::genesis::Member;
 use crate::event_store;
+use crate::mempool::{Address, ChainId, Equivocation, KeyProof, Operation, PayloadBuilder, Terms, TraceId, Transfer};
+use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::Database;
-use crate::transaction::{
-    Address, ChainId, Equivocation, KeyProof, Operation, PayloadBuilder, Terms, TraceId, Transfer,
-};
 
 pub(crate) const GENESIS_HASH: Digest = Digest([5; 32]);
 const EPOCH_BLOCKS: u64 = 32;

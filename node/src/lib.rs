@@ -1,8 +1,8 @@
 //! A BIZRA node: one folder a bounded context, wired together in [`node`].
 
+pub mod api;
 mod background;
-pub mod block;
-pub mod blockchain;
+pub mod block_store;
 #[cfg(test)]
 mod chain_testing;
 pub mod cli;
@@ -11,25 +11,24 @@ pub mod connections;
 pub mod consensus;
 pub mod event_store;
 mod folder;
-pub mod gateway;
 mod generations;
 #[cfg(test)]
 mod golden;
 mod hexadecimal;
 pub mod identity;
 pub mod light;
+pub mod mempool;
 mod metrics;
 pub mod monitoring;
-pub mod network;
 pub mod node;
+pub mod p2p;
 pub mod recovery;
 pub mod relay;
 pub mod replay;
 pub mod retention;
 pub mod snapshot;
+pub mod state;
 pub mod storage;
-pub mod transaction;
-pub mod validator;
 
 // What ships cannot plant bugs, whatever features a workspace build unites: that takes this crate's own feature.
 const _: () = assert!(

@@ -1,12 +1,12 @@
 //! The metrics of all contexts, for who wants to know them without a running node.
 
-use crate::blockchain::LedgerMetrics;
+use crate::api::GatewayMetrics;
 use crate::connections::ConnectionMetrics;
 use crate::consensus::ConsensusMetrics;
-use crate::gateway::GatewayMetrics;
+use crate::mempool::TransactionMetrics;
 use crate::monitoring::{self, Registry};
-use crate::network;
-use crate::transaction::TransactionMetrics;
+use crate::p2p;
+use crate::state::LedgerMetrics;
 
 /// They say the same as `bizra_finalized_height` and `bizra_view`, and stay for who uses them.
 const SAID_TWICE: [&str; 2] = ["`bizra_consensus_finalized_height`", "`bizra_consensus_view`"];
@@ -20,7 +20,7 @@ pub(crate) fn table() -> Result<String, prometheus::Error> {
     TransactionMetrics::new(&registry)?;
     GatewayMetrics::new(&registry)?;
     ConnectionMetrics::new(&registry)?;
-    network::register_metrics(&registry)?;
+    p2p::register_metrics(&registry)?;
     let table = registry.table();
     let mut rows: Vec<&str> = table.lines().filter(|row| !SAID_TWICE.iter().any(|name| row.contains(name))).collect();
     // An end for the last line, too.

@@ -17,26 +17,26 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 
-use crate::block::BlockStore;
-use crate::blockchain::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
+use crate::api::admin::{AdminEndpoint, look_at};
+use crate::api::{
+    BlockReader as _, Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http,
+};
+use crate::block_store::BlockStore;
 use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, SigningConfiguration};
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
 use crate::event_store;
-use crate::gateway::{
-    BlockReader as _, Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http,
-};
 use crate::identity::SignerFolder;
+use crate::mempool::{ChainId, Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
-use crate::network::admin::{AdminEndpoint, look_at};
-use crate::network::{Network, NetworkConfig, NetworkError, TlsMaterial};
+use crate::p2p::{Network, NetworkConfig, NetworkError, TlsMaterial};
 use crate::recovery::{PinnedRestarts, RecoveryError};
 use crate::relay::{RelaySetup, relay, relay_endpoint};
 use crate::retention::Pruner;
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
+use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
 use crate::storage::{Database, StorageError};
-use crate::transaction::{ChainId, Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 
 /// Frames of peers waiting for the driver; peers are pressed back beyond. Room for what one peer may have unconsumed in all
 /// its lanes, and as much again, so that a peer that floods does not take the others' places.
@@ -411,7 +411,7 @@ impl From<LedgerError> for Termination {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::transaction::OPAQUE_CHAIN;
+    use crate::mempool::OPAQUE_CHAIN;
 
     #[test]
     fn a_volume_is_full_a_little_before_its_last_byte() {

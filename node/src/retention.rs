@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bizra_simplex::types::Height;
 
-use crate::block::BlockStore;
-use crate::blockchain::{LedgerReader, forget_history, prune_ledger};
+use crate::block_store::BlockStore;
 use crate::configuration::RetentionConfiguration;
 use crate::event_store::prune_events;
+use crate::state::{LedgerReader, forget_history, prune_ledger};
 use crate::storage::{Database, StorageError};
 
 /// Time between two looks.
@@ -121,9 +121,9 @@ mod tests {
     use ed25519_zebra::SigningKey;
 
     use super::*;
-    use crate::blockchain::{Ledger, LedgerMetrics};
     use crate::event_store;
-    use crate::transaction::{Address, ChainId, PayloadBuilder, TraceId, Transfer};
+    use crate::mempool::{Address, ChainId, PayloadBuilder, TraceId, Transfer};
+    use crate::state::{Ledger, LedgerMetrics};
 
     const BLOCKS: u64 = 700;
 
@@ -203,7 +203,7 @@ mod tests {
         let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
         drop(ledger);
         let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();
-        crate::blockchain::verify_commitment(&database).unwrap();
+        crate::state::verify_commitment(&database).unwrap();
         let parent = chain[BLOCKS as usize].digest();
         let next = Block { height: Height(BLOCKS + 1), parent, batches: Vec::new(), ..chain[BLOCKS as usize].clone() };
         ledger.execute(&next, &[], &mut database.writes()).unwrap();

@@ -8,7 +8,7 @@ use tracing_subscriber::fmt;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-/// Environment variable with the filter, as in `info,bizra_node::network=debug`.
+/// Environment variable with the filter, as in `info,bizra_node::p2p=debug`.
 pub const FILTER_VARIABLE: &str = "BIZRA_LOG";
 
 const DEFAULT_FILTER: &str = "info";

@@ -10,7 +10,7 @@ use super::output::OutputArgs;
 use super::owner_key;
 use super::termination::CliError;
 use crate::hexadecimal;
-use crate::transaction::Address;
+use crate::mempool::Address;
 
 /// Show the balance and nonce of an account.
 #[derive(Args, Clone, Debug)]

@@ -137,7 +137,7 @@ mod tests {
 
     #[tokio::test]
     async fn of_several_nodes_the_first_that_can_be_reached_is_asked() {
-        let node = crate::gateway::testing::OneNode::start(Vec::new()).await;
+        let node = crate::api::testing::OneNode::start(Vec::new()).await;
         let nodes = NodeArgs { node: format!("127.0.0.1:1,{}", node.grpc) };
         chain(&mut nodes.connect().await.unwrap()).await.unwrap();
         let error = connect("127.0.0.1:1", None).await.unwrap_err().to_string();

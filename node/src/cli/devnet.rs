@@ -18,7 +18,7 @@ use clap::Args;
 
 use super::signals::StopSignals;
 use super::termination::CliError;
-use crate::transaction::OPAQUE_CHAIN;
+use crate::mempool::OPAQUE_CHAIN;
 use children::{Load, Nodes};
 use layout::Layout;
 

@@ -10,8 +10,8 @@ use clap::Args;
 use super::client::{NodeArgs, refused};
 use super::output::{OutputArgs, OutputFormat, is_read};
 use super::termination::CliError;
+use crate::api::event_json;
 use crate::event_store::{Position, PositionError};
-use crate::gateway::event_json;
 
 /// Print the events of finalised blocks, each once, in order.
 #[derive(Args, Clone, Debug)]

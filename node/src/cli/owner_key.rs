@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::output::progress;
 use super::termination::CliError;
-use crate::transaction::Address;
+use crate::mempool::Address;
 
 /// Longest file that may be a key, in whatever form it was saved.
 const FILE_MAX_BYTES: u64 = 1024;

@@ -16,10 +16,10 @@ use super::light::{LightArgs, ShownTransaction};
 use super::output::{self, JsonArgs, OutputArgs};
 use super::termination::CliError;
 use super::transaction::transaction_id;
-use crate::blockchain::{Failure, InclusionProof};
 use crate::hexadecimal;
 use crate::light::{Remote, inclusion_proof};
-use crate::transaction::TransactionId;
+use crate::mempool::TransactionId;
+use crate::state::{Failure, InclusionProof};
 
 const CHECKPOINT_PATIENCE: Duration = Duration::from_mins(1);
 const CHECKPOINT_POLL: Duration = Duration::from_millis(250);

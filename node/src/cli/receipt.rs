@@ -10,7 +10,7 @@ use super::client::refused;
 use super::output::OutputArgs;
 use super::termination::CliError;
 use crate::light::Remote;
-use crate::transaction::TransactionId;
+use crate::mempool::TransactionId;
 
 /// Longest wait the node grants in one call.
 const WAIT_MILLISECONDS: u32 = 20_000;

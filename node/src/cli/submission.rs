@@ -17,9 +17,9 @@ use super::output::OutputArgs;
 use super::owner_key::{self, OwnerKey};
 use super::receipt::{Receipt, fetch};
 use super::termination::CliError;
-use crate::blockchain::Failure;
 use crate::light::Remote;
-use crate::transaction::{ChainId, DecodeError, Rejection, Terms, TransactionId};
+use crate::mempool::{ChainId, DecodeError, Rejection, Terms, TransactionId};
+use crate::state::Failure;
 
 /// How long a transaction is waited for if nobody says. Finality takes some 50 ms, and seconds while a leader is away.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -168,9 +168,9 @@ mod tests {
     use futures::future::join_all;
 
     use super::*;
+    use crate::api::testing::OneNode;
     use crate::cli::CommandLine;
-    use crate::gateway::testing::OneNode;
-    use crate::transaction::{Address, Transfer};
+    use crate::mempool::{Address, Transfer};
 
     /// A node, and the key file of an account that has 100 there.
     async fn node_and_key(folder: &Path) -> (OneNode, PathBuf) {
@@ -205,7 +205,7 @@ mod tests {
         let (node, file) = node_and_key(folder.path()).await;
         let key = owner_key::read(&file).unwrap();
         let transfer = |nonce, amount| {
-            let chain = ChainId::new(crate::gateway::testing::CHAIN).unwrap();
+            let chain = ChainId::new(crate::api::testing::CHAIN).unwrap();
             let recipient = Address([7; 32]);
             Transfer { chain, nonce, fee: 0, expiry_height: 100, recipient, amount, memo: b"" }.sign(&key).unwrap()
         };

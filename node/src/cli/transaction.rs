@@ -16,7 +16,7 @@ use super::receipt::fetch;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use crate::hexadecimal;
-use crate::transaction::{ChainId, DecodeError, Terms, TransactionId, Transfer};
+use crate::mempool::{ChainId, DecodeError, Terms, TransactionId, Transfer};
 
 /// Send a transaction, or look at one.
 #[derive(Args, Clone, Debug)]

@@ -15,9 +15,9 @@ use super::files;
 use super::output::{self, JsonArgs, OutputArgs};
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
-use crate::gateway::MemberBody;
+use crate::api::MemberBody;
 use crate::identity::SignerFolder;
-use crate::transaction::{KeyProof, Operation};
+use crate::mempool::{KeyProof, Operation};
 
 /// Manage the stake of an account.
 #[derive(Subcommand, Clone, Debug)]

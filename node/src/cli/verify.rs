@@ -8,11 +8,11 @@ use clap::Args;
 
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
-use crate::blockchain::{ConservationError, verify_conservation};
 use crate::configuration::LoadedGenesis;
 use crate::identity::{IdentityError, SignerFolder};
 use crate::recovery::PinnedRestarts;
 use crate::replay::{Depth, ReplayError, ReplayReport, replay};
+use crate::state::{ConservationError, verify_conservation};
 use crate::storage::{Database, StorageError, check_files};
 
 /// Blocks between two lines of progress.

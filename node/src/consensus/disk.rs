@@ -10,12 +10,12 @@ use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
 use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
-use crate::block::BlockStore;
-use crate::blockchain::{BlockOutcome, Ledger, RestartError};
+use crate::block_store::BlockStore;
 use crate::event_store;
 use crate::snapshot::{SnapshotMaker, SnapshotStore};
+use crate::state::{BlockOutcome, Ledger, RestartError};
 use crate::storage::{Database, StorageError, Writes};
-use crate::validator::ValidatorSetRecord;
+use bizra_ledger::ValidatorSetRecord;
 
 /// Bodies that are written together go into a segment from this size on. Below it the sync and the last page cost more than the second copy.
 const SEGMENT_BYTES_MIN: usize = 8 << 10;

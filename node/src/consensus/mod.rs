@@ -1,7 +1,7 @@
 //! The driver on real ground: a thread of its own, RocksDB and the signing record, the node's keys, the network.
 //!
 //! What enters: frames of peers, payloads of the transaction pool. What leaves: frames, executed blocks
-//! ([`crate::blockchain::BlockOutcome`], after they are applied), and the node's status.
+//! ([`crate::state::BlockOutcome`], after they are applied), and the node's status.
 
 mod disk;
 mod keys;

@@ -23,15 +23,15 @@ use super::keys::NodeKeys;
 use super::metrics::ConsensusMetrics;
 use super::record_file::{RecordFile, RecordFileError};
 use super::verifier::Verifier;
-use crate::block::BlockStore;
-use crate::blockchain::Ledger;
+use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
+use crate::mempool::{ChainId, PackedBatch};
 use crate::monitoring::StatusHandle;
-use crate::network::{NetworkEvent, NetworkHandle, PeerId};
+use crate::p2p::{NetworkEvent, NetworkHandle, PeerId};
 use crate::snapshot::{DatabaseFolders, Progress, SnapshotMaker, SnapshotService, SnapshotSetup, SnapshotStore};
+use crate::state::Ledger;
 use crate::storage::Database;
-use crate::transaction::{ChainId, PackedBatch};
 
 /// Inputs of one turn at most: keeps a turn short when much is waiting.
 const INPUTS_PER_TURN_MAX: usize = 512;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use bizra_driver::{Batch, Input};
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
 
-use crate::transaction::{ChainId, PayloadVerifier};
+use crate::mempool::{ChainId, PayloadVerifier};
 
 /// Payload bytes checked in one go; enough for the largest batches, small enough to answer soon.
 const BYTES_AT_ONCE: usize = 1 << 20;

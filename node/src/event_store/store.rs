@@ -11,9 +11,9 @@ use tokio::sync::{Semaphore, watch};
 
 use super::subscription::{Events, Start, Subscription, SubscriptionRequest};
 use super::whole::WholeBlocks;
+use crate::api::{BlockReader, BlockView};
 use crate::background::Background;
-use crate::blockchain::{BlockOutcome, LedgerReader};
-use crate::gateway::{BlockReader, BlockView};
+use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::{Database, Family, StorageError, Writes};
 
 /// Most open subscriptions: each holds a few thousand events and one body at most.

@@ -12,13 +12,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::block::BlockStore;
-use crate::blockchain::{BlockOutcome, Effect, Failure, Moment, Receipt, Skip, Skipped, prune_ledger};
+use crate::block_store::BlockStore;
 use crate::chain_testing::{GENESIS_HASH, TestChain, address, contradiction, genesis_block, open_ledger, public};
 use crate::golden::assert_golden;
+use crate::mempool::{Address, TraceId, TransactionId};
+use crate::state::{BlockOutcome, Effect, Failure, Moment, Receipt, Skip, Skipped, prune_ledger};
 use crate::storage::Database;
-use crate::transaction::{Address, TraceId, TransactionId};
-use crate::validator::{Conduct, Member};
+use bizra_ledger::{Conduct, Member};
 
 fn log(chain: &TestChain) -> (EventWriter, EventLog) {
     open(chain.database.clone(), Arc::new(chain.blocks.clone())).unwrap()

@@ -11,10 +11,10 @@ use bizra_simplex::types::{Digest, Epoch, Height};
 use super::source::{Fault, Source, inclusion_proof};
 use super::trust::{Trust, genesis_epoch};
 use super::{chain_rules, verify_signatures};
-use crate::blockchain::{Failure, InclusionProof, ProofError};
 use crate::configuration::LoadedGenesis;
 use crate::identity::EXACT_GENESIS;
-use crate::transaction::TransactionId;
+use crate::mempool::TransactionId;
+use crate::state::{Failure, InclusionProof, ProofError};
 
 /// A node may move on to the next epoch while it is asked; more often than this within one walk it is playing.
 const ROUNDS_MAX: usize = 8;

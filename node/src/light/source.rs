@@ -10,7 +10,7 @@ use bizra_proto::v1::ledger_client::LedgerClient;
 
 use super::client::{LightClientError, Stop};
 use super::remote::{Credentials, Remote, endpoint};
-use crate::blockchain::InclusionProof;
+use crate::state::InclusionProof;
 
 /// A node that takes longer is passed by.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);

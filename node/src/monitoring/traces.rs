@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 
 use super::{MonitoringError, Registry};
 use crate::light::endpoint;
-use crate::transaction::TraceId;
+use crate::mempool::TraceId;
 
 /// Blocks that wait for their spans at most.
 const BLOCKS_MAX: usize = 256;
@@ -305,7 +305,7 @@ mod tests {
     use tokio_stream::wrappers::TcpListenerStream;
 
     use super::*;
-    use crate::transaction::TransactionId;
+    use crate::mempool::TransactionId;
 
     /// Hands on what it is sent.
     struct Collector(mpsc::UnboundedSender<ExportTraceServiceRequest>);

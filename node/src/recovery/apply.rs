@@ -1,7 +1,7 @@
 //! Applying a document to a node's volume. The order is what makes it safe: everything is checked first; then the signing
 //! record's floor goes up, durably, and this key can never again help the epoch that ended; then the document is pinned.
 //! A crash between two steps leaves a node that signs nothing, and the same command goes on from there. The ledger's part
-//! is not done here: it belongs to the first block after the restart, see [`crate::blockchain::LedgerRestart`].
+//! is not done here: it belongs to the first block after the restart, see [`crate::state::LedgerRestart`].
 
 use bizra_driver::signing_record::SigningRecord;
 use bizra_simplex::ValidatorSet;
@@ -12,7 +12,7 @@ use super::document::{CheckedRestart, RestartDocument};
 use super::survey::{Volume, highest_finalize};
 use crate::configuration::Configuration;
 use crate::consensus::{ConsensusError, NodeKeys, binding, open_record};
-use crate::validator::ValidatorSetRecord;
+use bizra_ledger::ValidatorSetRecord;
 
 /// What was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,11 +15,11 @@ use ed25519_zebra::{Signature, SigningKey, VerificationKey, VerificationKeyBytes
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::blockchain::LedgerRestart;
 use crate::configuration::LoadedGenesis;
 use crate::identity::EXACT_GENESIS;
-use crate::transaction::Address;
-use crate::validator::{Conduct, Member};
+use crate::mempool::Address;
+use crate::state::LedgerRestart;
+use bizra_ledger::{Conduct, Member};
 
 const DOCUMENT_DOMAIN: &[u8] = b"bizra/v1/restart\0";
 const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/restart-owner\0";

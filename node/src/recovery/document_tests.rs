@@ -3,7 +3,7 @@
 use super::super::fixture::{block, document, genesis, key, public, validator};
 use super::*;
 use crate::golden::assert_golden;
-use crate::validator::ValidatorSetRecord;
+use bizra_ledger::ValidatorSetRecord;
 
 type Change = Box<dyn Fn(&mut RestartDocument)>;
 

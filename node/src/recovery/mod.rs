@@ -20,10 +20,10 @@ pub use draft::{Draft, DraftError, draft};
 pub use pinned::PinnedRestarts;
 pub use report::{Report, report};
 
-use crate::blockchain::{LedgerError, RestartError};
 use crate::configuration::ConfigurationError;
 use crate::consensus::ConsensusError;
 use crate::identity::IdentityError;
+use crate::state::{LedgerError, RestartError};
 use crate::storage::StorageError;
 
 /// Why a step of a recovery was not taken. Nothing was changed, unless it says so.

@@ -8,11 +8,11 @@ use bizra_simplex::types::{Digest, Epoch};
 
 use super::RecoveryError;
 use super::document::{CheckedRestart, RestartDocument};
-use crate::block::BlockStore;
-use crate::blockchain::LedgerRestart;
+use crate::api::BlockReader as _;
+use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
-use crate::gateway::BlockReader as _;
 use crate::identity::SignerFolder;
+use crate::state::LedgerRestart;
 
 /// The restarts of a chain, as this volume has pinned them; the oldest first.
 #[derive(Clone, Debug, Default)]

@@ -11,14 +11,14 @@ use bizra_simplex::{Anchor, Block, Certificate, Record, Vote, VoteKind};
 
 use super::RecoveryError;
 use super::pinned::PinnedRestarts;
-use crate::block::BlockStore;
-use crate::blockchain::{Ledger, LedgerMetrics};
+use crate::block_store::BlockStore;
 use crate::configuration::{Configuration, LoadedGenesis};
 use crate::consensus::{RecordFile, binding};
 use crate::identity::{IdentityError, SignerFolder};
 use crate::snapshot::DatabaseFolders;
+use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::{Database, StorageError};
-use crate::validator::ValidatorSetRecord;
+use bizra_ledger::ValidatorSetRecord;
 
 /// A stopped node, opened.
 pub(super) struct Volume {

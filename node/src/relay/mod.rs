@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use crate::blockchain::LedgerReader;
-use crate::network::{Connector, NetworkHandle, PeerId, Throttle};
-use crate::transaction::{Answer, Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionId, TransactionPool};
+use crate::mempool::{Answer, Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionId, TransactionPool};
+use crate::p2p::{Connector, NetworkHandle, PeerId, Throttle};
+use crate::state::LedgerReader;
 use runs::{Key, Runs};
 pub use server::{RelayEndpoint, relay_endpoint};
 

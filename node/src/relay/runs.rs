@@ -11,7 +11,7 @@ use ahash::HashMap;
 use bizra_transaction::{Address, TransactionId};
 use sha2::{Digest as _, Sha256};
 
-use crate::transaction::{Answer, Outgoing, Rejection};
+use crate::mempool::{Answer, Outgoing, Rejection};
 
 /// A client hears within this time whether its transaction is admitted; it is less than the deadline of its request.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(2_500);
@@ -221,7 +221,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::transaction::TraceId;
+    use crate::mempool::TraceId;
 
     const SENDER: Address = Address([9; 32]);
 

@@ -8,8 +8,8 @@ use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TraceId, TransactionPool};
 use crate::node::stopped;
-use crate::transaction::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TraceId, TransactionPool};
 
 /// The service for other nodes, for the port that they reach.
 pub type RelayEndpoint = RelayServer<RelayService>;

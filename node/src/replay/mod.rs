@@ -10,17 +10,17 @@ use bizra_simplex::Block;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Epoch, Height};
 
-use crate::block::{BlockStore, ChainCheck, ChainReport, IndexReport, VerifyError, verify_indexes};
-use crate::blockchain::{
+use crate::api::BlockReader as _;
+use crate::block_store::{BlockStore, ChainCheck, ChainReport, IndexReport, VerifyError, verify_indexes};
+use crate::configuration::LoadedGenesis;
+use crate::event_store::{self, Event, EventData, EventError, EventLog, OfTransaction};
+use crate::recovery::PinnedRestarts;
+use crate::state::{
     CommitmentError, Difference, Ledger, LedgerError, LedgerMetrics, LedgerReader, Receipt, Since, compare_ledgers,
     rebuild, rebuildable,
 };
-use crate::configuration::LoadedGenesis;
-use crate::event_store::{self, Event, EventData, EventError, EventLog, OfTransaction};
-use crate::gateway::BlockReader as _;
-use crate::recovery::PinnedRestarts;
 use crate::storage::{Database, StorageError};
-use crate::validator::ValidatorSetRecord;
+use bizra_ledger::ValidatorSetRecord;
 
 /// Blocks replayed in one write.
 const BLOCKS_PER_WRITE: u64 = 16;

@@ -7,9 +7,9 @@ use std::path::Path;
 use sha2::{Digest as _, Sha256};
 
 use super::*;
-use crate::blockchain::verify_conservation;
 use crate::chain_testing::TestChain;
 use crate::retention;
+use crate::state::verify_conservation;
 use crate::storage::{Family, check_files};
 
 /// Everything but the files: what `verify` does with a database that can be read.

@@ -6,7 +6,7 @@
 use bizra_simplex::types::Digest;
 use sha2::{Digest as _, Sha256};
 
-use crate::blockchain::{Section, SnapshotItem, merkle};
+use crate::state::{Section, SnapshotItem, merkle};
 
 pub use bizra_driver::wire::{SNAPSHOT_CHUNK_BYTES_MAX as CHUNK_BYTES_MAX, SNAPSHOT_CHUNKS_MAX as CHUNKS_MAX};
 

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use bizra_simplex::Block;
 
-use crate::block::BlockStore;
+use crate::block_store::BlockStore;
 use crate::storage::{Database, StorageError, cannot};
 
 /// The mark of a damaged database.

@@ -17,9 +17,9 @@ use bytes::Bytes;
 
 use super::chunk::{chunk_hash, decode_chunk, snapshot_root};
 use super::folders::DatabaseFolders;
-use crate::block::BlockStore;
-use crate::blockchain::{put_item, recent_block, seal_snapshot};
-use crate::network::PeerId;
+use crate::block_store::BlockStore;
+use crate::p2p::PeerId;
+use crate::state::{put_item, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
 
 /// How long an answer may take, in milliseconds; a chunk may wait for its sender's budget.

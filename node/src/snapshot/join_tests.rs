@@ -13,9 +13,9 @@ use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::super::store::SnapshotStore;
 use super::*;
-use crate::blockchain::{Ledger, LedgerMetrics, LedgerReader};
-use crate::gateway::BlockReader as _;
-use crate::transaction::Address;
+use crate::api::BlockReader as _;
+use crate::mempool::Address;
+use crate::state::{Ledger, LedgerMetrics, LedgerReader};
 
 const HASH: Digest = Digest([5; 32]);
 const EPOCH_BLOCKS: u64 = 32;

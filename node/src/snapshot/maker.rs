@@ -9,8 +9,8 @@ use std::time::Instant;
 use prometheus::{IntCounter, IntGauge};
 
 use super::store::{SnapshotError, SnapshotStore};
-use crate::block::BlockStore;
-use crate::blockchain::{LedgerReader, cutoffs_since};
+use crate::block_store::BlockStore;
+use crate::state::{LedgerReader, cutoffs_since};
 use crate::storage::Database;
 
 /// What the thread counts.

@@ -15,10 +15,10 @@ use tokio::sync::oneshot;
 use super::folders::DatabaseFolders;
 use super::join::{Chain, Joiner, Policy, Progress, Surroundings};
 use super::store::SnapshotStore;
-use crate::block::BlockStore;
-use crate::blockchain::LedgerReader;
+use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
-use crate::network::{NetworkHandle, PeerId};
+use crate::p2p::{NetworkHandle, PeerId};
+use crate::state::LedgerReader;
 use crate::storage::{Database, StorageError};
 
 /// Messages that wait for the thread; more are dropped, and asked for again.

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bizra_simplex::types::Digest;
 
 use super::chunk::{CHUNK_BYTES_MAX, CHUNKS_MAX, Chunker, chunk_hash, snapshot_root};
-use crate::blockchain::{SnapshotItem, read_snapshot};
+use crate::state::{SnapshotItem, read_snapshot};
 use crate::storage::{Database, StorageError};
 
 /// Snapshots kept, and all that a boundary to come names. The newest is not named by a boundary yet; of the two before, the older may still be on its way to a

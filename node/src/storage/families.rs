@@ -16,19 +16,19 @@ use super::Horizons;
 pub enum Family {
     /// consensus: certificates and proposals above the last finalised block, highest votes seen.
     Consensus,
-    /// block: finalised blocks by height, finalisations by height.
+    /// `block_store`: finalised blocks by height, finalisations by height.
     Blocks,
-    /// block: batches by digest.
+    /// `block_store`: batches by digest.
     Batches,
-    /// blockchain: accounts by address.
+    /// `state`: accounts by address.
     Accounts,
-    /// blockchain: state entries other than accounts.
+    /// `state`: state entries other than accounts.
     State,
-    /// blockchain: former values of state entries, by entry and checkpoint.
+    /// `state`: former values of state entries, by entry and checkpoint.
     History,
-    /// blockchain: receipts by transaction id.
+    /// `state`: receipts by transaction id.
     Transactions,
-    /// blockchain: totals and the executed height.
+    /// `state`: totals and the executed height.
     Ledger,
     /// event store: what blocks and bodies do not say of a block's events, by height.
     Events,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bizra_hostile::raw::{CONSENSUS_LANE, frame};
 use bizra_node::identity::ConsensusKey;
-use bizra_node::network::{NetworkEvent, PeerId};
+use bizra_node::p2p::{NetworkEvent, PeerId};
 use bytes::Bytes;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};

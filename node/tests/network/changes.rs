@@ -8,7 +8,7 @@ use std::time::Duration;
 use bizra_hostile::raw::{self, CONSENSUS_LANE, frame};
 use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, ConsensusKey, TlsKey};
-use bizra_node::network::{NetworkEvent, PeerId, TlsMaterial};
+use bizra_node::p2p::{NetworkEvent, PeerId, TlsMaterial};
 use bytes::Bytes;
 
 use crate::world::{Node, Setup, World, free_address, honest};

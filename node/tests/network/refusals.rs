@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bizra_hostile::raw::{self, CONSENSUS_LANE, DATA_LANE, frame, hello};
 use bizra_node::identity::connection::{Proof, Role, Statement};
 use bizra_node::identity::{Authority, ConsensusKey};
-use bizra_node::network::{NetworkEvent, PeerId};
+use bizra_node::p2p::{NetworkEvent, PeerId};
 use bizra_proto::v1::peer_server::{Peer, PeerServer};
 use bizra_proto::v1::relay_client::RelayClient;
 use bizra_proto::v1::{Frame, SendResponse};
@@ -234,7 +234,7 @@ async fn an_oversized_frame_ends_its_stream_and_nothing_else() {
     let key = ConsensusKey::generate().unwrap();
     let mut caller = world.caller("beta", a, "alpha").await;
     let first = honest(&caller, DATA_LANE, &key, "beta", "alpha");
-    let oversized = frame(vec![0; bizra_node::network::FRAME_MAX_BYTES + 100]);
+    let oversized = frame(vec![0; bizra_node::p2p::FRAME_MAX_BYTES + 100]);
     let refusal = caller.send(vec![first.clone(), oversized]).await.unwrap_err();
     assert_eq!(refusal.code(), Code::OutOfRange, "{refusal}");
     caller.send(vec![first, frame("small")]).await.unwrap();

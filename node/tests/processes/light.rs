@@ -9,7 +9,7 @@ use crate::common::process::{self, Process};
 use bizra_driver::light::{Headers, Link};
 use bizra_node::identity::SignerFolder;
 use bizra_node::light::{Fault, LightClient, LightClientError, Source, Trust, shortest_unbonding};
-use bizra_node::transaction::TransactionId;
+use bizra_node::mempool::TransactionId;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};

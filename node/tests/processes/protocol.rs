@@ -4,7 +4,7 @@ use crate::common::devnet::Devnet;
 use crate::common::patience::{PATIENCE, wait};
 use crate::common::process::Process;
 use bizra_driver::PublicKey;
-use bizra_node::block::BlockStore;
+use bizra_node::block_store::BlockStore;
 use bizra_node::consensus::Ended;
 use bizra_node::identity::SignerFolder;
 use bizra_node::monitoring::StatusHandle;

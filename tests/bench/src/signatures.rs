@@ -1,6 +1,6 @@
 //! What a signature check costs by itself: the floor under what a transaction can cost a validator.
 
-use bizra_node::transaction::{Address, ChainId, PayloadBuilder, PayloadVerifier, TraceId, Transfer};
+use bizra_node::mempool::{Address, ChainId, PayloadBuilder, PayloadVerifier, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::batch::Verifier;
 use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes};

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_node::transaction::{Address, ChainId, TransactionId, Transfer};
+use bizra_node::mempool::{Address, ChainId, TransactionId, Transfer};
 use bizra_proto::v1::{
     GetAccountRequest, GetChainRequest, GetTransactionRequest, SubmitRequest, ledger_client::LedgerClient,
 };

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bizra_node::cli::load::genesis_accounts;
-use bizra_node::transaction::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
+use bizra_node::mempool::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use bizra_driver::wire::PeerMessage;
 use bizra_node::identity::SignerFolder;
-use bizra_node::network::{Network, NetworkConfig, NetworkEvent, TlsMaterial};
+use bizra_node::p2p::{Network, NetworkConfig, NetworkEvent, TlsMaterial};
 use bizra_simplex::types::{Digest, ValidatorIndex};
 use bizra_simplex::{Message, SignedVote, VoteKind};
 use ed25519_zebra::{Signature, VerificationKey};

@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, FILE_BLOCKS, RecordError, SigningRecord};
 use bizra_driver::wire::PeerMessage;
+use bizra_node::api::read_transaction;
 use bizra_node::configuration::{Configuration, LoadedGenesis};
 use bizra_node::event_store::{BlockRecord, EventFilter, Position};
-use bizra_node::gateway::read_transaction;
 use bizra_node::identity::Authority;
 use bizra_node::identity::certificates::dns_names;
-use bizra_node::network::read_hello;
+use bizra_node::mempool::{ChainId, Payload, PayloadVerifier, Transaction};
+use bizra_node::p2p::read_hello;
 use bizra_node::snapshot::chunk::{Chunker, decode_chunk};
-use bizra_node::transaction::{ChainId, Payload, PayloadVerifier, Transaction};
 use bizra_proto::ceremony::{KeyReport, verify_possession};
 use bizra_proto::exit::Termination;
 use bizra_proto::v1;

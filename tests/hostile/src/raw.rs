@@ -71,7 +71,7 @@ pub fn client_config(
     key_pem: &str,
     versions: &[&'static SupportedProtocolVersion],
 ) -> io::Result<Arc<ClientConfig>> {
-    bizra_node::network::tls::install_provider();
+    bizra_node::p2p::tls::install_provider();
     let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).map_err(io::Error::other);
     let mut roots = RootCertStore::empty();
     roots.add(certificate(authority_pem)?).map_err(io::Error::other)?;

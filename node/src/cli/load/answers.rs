@@ -9,7 +9,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
 use crate::light::Remote;
-use crate::transaction::{Naming, TransactionId};
+use crate::mempool::{Naming, TransactionId};
 
 /// Messages under way before sending waits; what waits stays on its schedule and shows in the figures.
 const MESSAGES_UNDER_WAY_MAX: usize = 64;

@@ -16,7 +16,7 @@ use crate::cli::owner_key::OwnerKey;
 use crate::cli::termination::CliError;
 use crate::cli::{client, owner_key};
 use crate::light::Remote;
-use crate::transaction::Transfer;
+use crate::mempool::Transfer;
 
 /// Account reads in flight at a time.
 const READS_AT_ONCE: usize = 64;

@@ -202,7 +202,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::gateway::testing::OneNode;
+    use crate::api::testing::OneNode;
 
     #[derive(Parser)]
     struct Line {

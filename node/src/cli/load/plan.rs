@@ -12,7 +12,7 @@ use ed25519_zebra::SigningKey;
 
 use crate::cli::owner_key;
 use crate::cli::termination::CliError;
-use crate::transaction::{ChainId, Transfer};
+use crate::mempool::{ChainId, Transfer};
 
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
@@ -175,7 +175,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::super::accounts;
     use super::*;
-    use crate::transaction::Transaction;
+    use crate::mempool::Transaction;
 
     #[test]
     fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {

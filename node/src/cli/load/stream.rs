@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::answers::{Answer, Answers, Name};
 use super::plan::Scheduled;
 use crate::light::Remote;
-use crate::transaction::Naming;
+use crate::mempool::Naming;
 
 /// What is due is sent together this often.
 const TICK: Duration = Duration::from_millis(5);

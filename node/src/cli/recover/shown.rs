@@ -37,7 +37,7 @@ struct ShownValidator {
 /// What a document says of itself.
 pub(super) fn shown(checked: &CheckedRestart) -> Shown {
     let document = &checked.document;
-    let validator = |member: &crate::validator::Member| ShownValidator {
+    let validator = |member: &bizra_ledger::Member| ShownValidator {
         name: member.name.clone(),
         owner: member.owner.to_string(),
         public_key: hex::encode(member.consensus_key),

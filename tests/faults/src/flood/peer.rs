@@ -6,7 +6,7 @@ use bizra_driver::wire::PeerMessage;
 use bizra_hostile::Hostile;
 use bizra_hostile::frames::{forgeries, questions};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE, frame};
-use bizra_node::network::NetworkEvent;
+use bizra_node::p2p::NetworkEvent;
 use bizra_simplex::Message;
 use bytes::Bytes;
 use tokio::runtime::Handle;

@@ -1,0 +1,334 @@
+//! The explorer: pages about the chain for people, made by the node from what it has, without an index.
+//!
+//! Pages need no script; with one they follow the chain. What somebody else wrote, such as names of validators and memos, is text and stays text:
+//! the templates escape it, and the content security policy lets nothing run but the one script of this folder. Every page names the height that
+//! it is about, and says of what it does not know that it does not know it.
+
+mod pages;
+#[cfg(test)]
+mod tests;
+
+use axum::Router;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use bizra_simplex::Turns;
+use bizra_simplex::types::{Epoch, Height, ValidatorIndex};
+use maud::Markup;
+use serde::Deserialize;
+
+use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, QueryError};
+use super::{BlockView, Gateway};
+use crate::event_store::{EventData, OfTransaction};
+use crate::hexadecimal;
+use crate::mempool::{Address, TransactionId};
+use crate::state::{Account, Receipt};
+use crate::storage::StorageError;
+use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
+
+/// Blocks on the first page, and on each before it.
+const BLOCKS_PER_PAGE: u64 = 20;
+
+/// Transactions on a block's page.
+const TRANSACTIONS_PER_PAGE: u32 = 50;
+
+/// Nothing is loaded from elsewhere, nothing written into a page runs, and no other page can frame one.
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
+    form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// The pages' routes.
+pub(super) fn router() -> Router<Gateway> {
+    Router::new()
+        .route("/explorer", get(overview))
+        .route("/explorer/blocks/{height}", get(block))
+        .route("/explorer/transactions/{id}", get(transaction))
+        .route("/explorer/accounts/{address}", get(account))
+        .route("/explorer/validators", get(validators))
+        .route("/explorer/parameters", get(parameters))
+        .route("/explorer/search", get(search))
+        .route("/explorer/style.css", get(async || file("text/css; charset=utf-8", include_str!("style.css"))))
+        .route("/explorer/live.js", get(async || file("text/javascript; charset=utf-8", include_str!("live.js"))))
+}
+
+/// True if a browser asks.
+pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    accepted.is_some_and(|accepted| accepted.contains("text/html"))
+}
+
+fn file(kind: &'static str, text: &'static str) -> Response {
+    ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], text).into_response()
+}
+
+/// A page, or why there is none.
+struct Page(StatusCode, Markup);
+
+impl IntoResponse for Page {
+    fn into_response(self) -> Response {
+        let headers = [
+            (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (header::REFERRER_POLICY, "no-referrer"),
+            (header::CACHE_CONTROL, "no-store"),
+        ];
+        (self.0, headers, self.1.into_string()).into_response()
+    }
+}
+
+/// What a page cannot be made of, as a page.
+struct Missing(StatusCode, String);
+
+impl From<QueryError> for Missing {
+    fn from(error: QueryError) -> Self {
+        let status = match &error {
+            QueryError::NotFound(_) | QueryError::Future { .. } | QueryError::NoHistory => StatusCode::NOT_FOUND,
+            QueryError::HistoryAway => StatusCode::FAILED_DEPENDENCY,
+            QueryError::Pruned { .. } => StatusCode::GONE,
+            QueryError::Behind { .. } | QueryError::Busy | QueryError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            QueryError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self(status, error.to_string())
+    }
+}
+
+impl From<PathRejection> for Missing {
+    fn from(rejection: PathRejection) -> Self {
+        Self(StatusCode::BAD_REQUEST, rejection.body_text())
+    }
+}
+
+/// What every page says: which chain it is, and as of when.
+struct Head {
+    chain: Chain,
+    /// Time of the last block, milliseconds since 1970.
+    time: u64,
+}
+
+impl Gateway {
+    async fn head(&self) -> Result<Head, QueryError> {
+        let chain = self.chain().await?;
+        let height = chain.height;
+        let last = self.read(move |gateway| gateway.blocks.block(height)).await?;
+        Ok(Head { chain, time: last.map_or(0, |last| last.header.time_milliseconds) })
+    }
+
+    /// Makes a page of what `content` finds, or one that says why not.
+    async fn page(&self, title: &str, content: impl Future<Output = Result<Markup, Missing>>) -> Page {
+        let head = self.head().await;
+        let (head, content) = match head {
+            Ok(head) => (Some(head), content.await),
+            Err(error) => (None, Err(error.into())),
+        };
+        let (status, outcome) = match content {
+            Ok(content) => (StatusCode::OK, content),
+            Err(Missing(status, why)) => (status, pages::missing(&why)),
+        };
+        self.metrics.count("explorer", title, status.as_str());
+        Page(status, pages::frame(title, head.as_ref(), &outcome))
+    }
+
+    /// Who validated in these epochs, if the node still knows.
+    async fn sets(&self, blocks: &[FinalizedBlock]) -> Result<Sets, QueryError> {
+        let mut epochs: Vec<Epoch> = blocks.iter().map(|found| found.block.header.epoch).collect();
+        epochs.dedup();
+        let sets = self.read(move |gateway| {
+            epochs.into_iter().map(|epoch| Ok((epoch, gateway.ledger.validator_set(Some(epoch.0))?))).collect()
+        });
+        Ok(Sets(sets.await?))
+    }
+}
+
+/// Validators by epoch.
+struct Sets(Vec<(Epoch, Option<ValidatorSetRecord>)>);
+
+impl Sets {
+    /// The leader that made a block.
+    fn proposer(&self, block: &BlockView) -> Option<&Member> {
+        let (_, set) = self.0.iter().find(|(epoch, _)| *epoch == block.header.epoch)?;
+        set.as_ref()?.members.get(usize::from(block.header.proposer.0))
+    }
+}
+
+#[derive(Deserialize)]
+struct Before {
+    before: Option<u64>,
+}
+
+async fn overview(State(gateway): State<Gateway>, Query(Before { before }): Query<Before>) -> Page {
+    let content = async {
+        // Without a height it is the end of the chain.
+        let from = before.map(|before| before.saturating_sub(BLOCKS_PER_PAGE).max(1));
+        let limit = before.map_or(BLOCKS_PER_PAGE, |before| before.saturating_sub(1).clamp(1, BLOCKS_PER_PAGE));
+        let mut blocks = gateway.blocks(from, limit).await?;
+        blocks.reverse();
+        let sets = gateway.sets(&blocks).await?;
+        Ok(pages::overview(&blocks, &sets, before.is_some()))
+    };
+    gateway.page("Blocks", content).await
+}
+
+/// A transaction of a block: what was asked for, and what became of it.
+struct Listed {
+    of: OfTransaction,
+    asked: EventData,
+    receipt: Option<Receipt>,
+}
+
+#[derive(Deserialize)]
+struct FromPlace {
+    #[serde(default)]
+    from: u32,
+}
+
+async fn block(
+    State(gateway): State<Gateway>,
+    height: Result<Path<u64>, PathRejection>,
+    Query(FromPlace { from }): Query<FromPlace>,
+) -> Page {
+    let content = async {
+        let Path(height) = height?;
+        let block = gateway.block(height).await?;
+        let sets = gateway.sets(std::slice::from_ref(&block)).await?;
+        let listed = gateway.read(move |gateway| gateway.listed(height, from)).await?;
+        Ok(pages::block(&block, sets.proposer(&block.block), &listed, from))
+    };
+    gateway.page("Block", content).await
+}
+
+impl Gateway {
+    /// Some transactions of a block.
+    fn listed(&self, height: u64, from: u32) -> Result<Vec<Listed>, StorageError> {
+        let events = self.events.submitted(height, from..from.saturating_add(TRANSACTIONS_PER_PAGE));
+        let events = events.map_err(|error| StorageError::Failed(error.to_string()))?;
+        let found = events.into_iter().filter_map(|event| Some((event.transaction?, event.data)));
+        let (of, asked): (Vec<_>, Vec<_>) = found.unzip();
+        let records = self.ledger.transactions(&of.iter().map(|of| of.id).collect::<Vec<_>>())?;
+        let listed = of.into_iter().zip(asked).zip(records);
+        Ok(listed
+            .map(|((of, asked), record)| {
+                // Before version 3 of the protocol the same bytes may have been executed again later.
+                let receipt = record.map(|record| record.receipt).filter(|receipt| receipt.height == height);
+                Listed { of, asked, receipt }
+            })
+            .collect())
+    }
+}
+
+fn bytes(text: &str, what: &str) -> Result<[u8; 32], Missing> {
+    hexadecimal::parse(text).ok_or_else(|| Missing(StatusCode::BAD_REQUEST, format!("{what} has 64 hex digits")))
+}
+
+async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, PathRejection>) -> Page {
+    let content = async {
+        let Path(id) = id?;
+        let id = TransactionId(bytes(&id, "a transaction's id")?);
+        let FinalizedTransaction { receipt, encoded } = gateway.transaction(id, std::time::Duration::ZERO).await?;
+        Ok(pages::transaction(&receipt, encoded.as_deref()))
+    };
+    gateway.page("Transaction", content).await
+}
+
+/// An account and everything that belongs to it.
+struct Holder {
+    address: Address,
+    account: Account,
+    next_nonce: u64,
+    validator: Option<Validator>,
+    stake: Stake,
+    turns: Turns,
+}
+
+#[derive(Deserialize)]
+struct BeforePlace {
+    before: Option<String>,
+}
+
+async fn account(
+    State(gateway): State<Gateway>,
+    address: Result<Path<String>, PathRejection>,
+    Query(BeforePlace { before }): Query<BeforePlace>,
+) -> Page {
+    let content = async {
+        let Path(address) = address?;
+        let address = Address(bytes(&address, "an address")?);
+        let (account, height) = gateway.account(address, None).await?;
+        let ((validator, stake, turns), _) = gateway.validator(address, None).await?;
+        let next_nonce = gateway.next_nonce(&address, &account);
+        let before = before.and_then(|before| before.parse().ok());
+        // The rest of the page does without.
+        let history = gateway.history(&address, before, 0).await.map_err(|error| error.to_string());
+        Ok(pages::account(&Holder { address, account, next_nonce, validator, stake, turns }, height, &history))
+    };
+    gateway.page("Account", content).await
+}
+
+/// A validator of the present epoch.
+struct Voter {
+    member: Member,
+    /// Since the last cut-off.
+    turns: Turns,
+    /// Whether it signed the last finalization that this node has.
+    signed: Option<bool>,
+}
+
+async fn validators(State(gateway): State<Gateway>) -> Page {
+    let content = async {
+        let (epoch, view, voters) = gateway.read(Gateway::voters).await?;
+        Ok(pages::validators(epoch, view, &voters))
+    };
+    gateway.page("Validators", content).await
+}
+
+impl Gateway {
+    /// The last block's epoch, the view in which that became final, and who votes.
+    fn voters(&self) -> Result<(Epoch, u64, Vec<Voter>), StorageError> {
+        let (height, _) = self.blocks.finalized();
+        let block = self.blocks.block(height)?;
+        let (epoch, view) = block.map_or((Epoch(0), 0), |block| (block.header.epoch, block.view));
+        let set = self.ledger.validator_set(Some(epoch.0))?;
+        let certificate = self.blocks.finalised_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
+        let voters = set.into_iter().flat_map(|set| set.members).zip(0..).map(|(member, index)| {
+            let turns = match self.ledger.validator(&member.owner, None)? {
+                crate::state::AtHeight::Found((_, _, turns), _) => turns,
+                _ => Turns::default(),
+            };
+            let signed = certificate
+                .as_ref()
+                .map(|certificate| certificate.signatures.iter().any(|(signer, _)| *signer == ValidatorIndex(index)));
+            Ok(Voter { member, turns, signed })
+        });
+        Ok((epoch, view, voters.collect::<Result<_, StorageError>>()?))
+    }
+}
+
+async fn parameters(State(gateway): State<Gateway>) -> Page {
+    let content = async {
+        let chain = gateway.chain().await?;
+        Ok(pages::parameters(&chain))
+    };
+    gateway.page("Parameters", content).await
+}
+
+#[derive(Deserialize)]
+struct Searched {
+    #[serde(default)]
+    q: String,
+}
+
+/// Leads to whatever has this height, id or address.
+async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Searched>) -> Response {
+    if let Ok(height) = q.replace([',', '\u{a0}', ' '], "").parse::<u64>() {
+        return Redirect::to(&format!("/explorer/blocks/{height}")).into_response();
+    }
+    if let Some(id) = hexadecimal::parse(&q) {
+        let is_transaction = gateway.transaction(TransactionId(id), std::time::Duration::ZERO).await.is_ok();
+        let kind = if is_transaction { "transactions" } else { "accounts" };
+        return Redirect::to(&format!("/explorer/{kind}/{}", hex::encode(id))).into_response();
+    }
+    let why = "Search for a height, the id of a transaction or the address of an account: a number, or 64 hex digits.";
+    let content = async { Err(Missing(StatusCode::BAD_REQUEST, why.to_owned())) };
+    gateway.page("Search", content).await.into_response()
+}

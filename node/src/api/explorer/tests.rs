@@ -1,0 +1,76 @@
+#![allow(clippy::unwrap_used)]
+
+use std::time::Duration;
+
+use ed25519_zebra::SigningKey;
+
+use crate::api::testing::{CHAIN, OneNode};
+use crate::api::tests::{address, get, node, post, raw};
+use crate::mempool::{ChainId, TransactionId, Transfer};
+
+async fn page(node: &OneNode, path: &str) -> (u16, String) {
+    let (head, body) = raw(node, &format!("GET {path} HTTP/1.0\r\nAccept: text/html"), b"").await;
+    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+    assert!(head.contains("content-security-policy: default-src 'none'"), "{head}");
+    assert!(body.contains("<title>") && body.ends_with("</html>"), "{body}");
+    (status, body)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pages_show_what_is_known_and_foreign_text_stays_text() {
+    let node = node().await;
+    let memo = b"<script>alert(1)</script> & \"so on\"";
+    let chain = ChainId::new(CHAIN).unwrap();
+    let transfer = |nonce, amount| {
+        let transfer = Transfer { chain, nonce, fee: 0, expiry_height: 1_000, recipient: address(2), amount, memo };
+        transfer.sign(&SigningKey::from([1; 32])).unwrap()
+    };
+    for (nonce, amount) in [(0, 7), (1, 8)] {
+        let transaction = transfer(nonce, amount);
+        assert_eq!(post(&node, &transaction).await.0, 202);
+        let id = TransactionId::of(&transaction);
+        assert_eq!(get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=5000")).await.0, 200);
+    }
+    let id = TransactionId::of(&transfer(1, 8)).to_string();
+    let (status, text) = page(&node, &format!("/explorer/transactions/{id}")).await;
+    assert_eq!(status, 200);
+    assert!(
+        text.contains("&lt;script&gt;alert(1)&lt;/script&gt; &amp; &quot;so on&quot;") && !text.contains("<script>")
+    );
+    for (path, shown) in [
+        ("/explorer", "/explorer/blocks/2"),
+        ("/explorer?before=2", "Earlier blocks"),
+        ("/explorer/blocks/2", &id),
+        (&format!("/explorer/accounts/{}", address(2)), "<dt>Balance</dt><dd>15</dd>"),
+        ("/explorer/validators", "Validators of epoch 0"),
+        ("/explorer/parameters", CHAIN),
+    ] {
+        let started = std::time::Instant::now();
+        let (status, text) = page(&node, path).await;
+        assert!(status == 200 && text.contains(shown) && text.contains("As of block 2"), "{path}: {status} {text}");
+        assert!(started.elapsed() < Duration::from_secs(1), "{path}");
+    }
+    for (path, status) in [
+        ("/explorer/blocks/9", 404),
+        ("/explorer/blocks/x", 400),
+        ("/explorer/transactions/00", 400),
+        (&format!("/explorer/transactions/{}", "0".repeat(64)), 404),
+        ("/explorer/search?q=%3Cb%3E", 400),
+    ] {
+        let (found, text) = page(&node, path).await;
+        assert!(found == status && text.contains("Nothing to see"), "{path}: {found}");
+    }
+
+    // What is searched for leads to its page; browsers are led here, and programs are told where things are.
+    for (searched, found) in [
+        ("2".to_owned(), "blocks/2".to_owned()),
+        (id.to_uppercase(), format!("transactions/{id}")),
+        (address(2).to_string(), format!("accounts/{}", address(2))),
+    ] {
+        let (head, _) = raw(&node, &format!("GET /explorer/search?q={searched} HTTP/1.0"), b"").await;
+        assert!(head.contains(&format!("location: /explorer/{found}\r\n")), "{head}");
+    }
+    let (head, _) = raw(&node, "GET / HTTP/1.0\r\nAccept: text/html,*/*", b"").await;
+    assert!(head.contains("location: /explorer\r\n"), "{head}");
+    assert_eq!(get(&node, "/").await.1["explorer"], "/explorer");
+}

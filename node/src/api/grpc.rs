@@ -1,0 +1,398 @@
+//! gRPC: the Ledger service, health and reflection; Events and Submissions are beside.
+
+use std::future::Future;
+use std::time::Duration;
+
+use bizra_proto::v1;
+use bizra_proto::v1::events_server::EventsServer;
+use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
+use bizra_proto::v1::submissions_server::SubmissionsServer;
+use bizra_simplex::Checkpoint;
+use tokio::sync::watch;
+use tonic::server::NamedService as _;
+use tonic::transport::Server;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::grpc_events::EventsService;
+use super::grpc_submissions::{Answers, SubmissionsService, answers, one_by_one, open};
+use super::light::{LINKS_MAX, Wanted};
+use super::metrics::Call;
+use super::queries::{FinalizedBlock, QueryError};
+use super::trace::TRACEPARENT;
+use super::{Gateway, GatewayError, SHUTDOWN_GRACE};
+use crate::connections::ClientListener;
+use crate::mempool::{Address, Admission, Naming, REQUEST_TRANSACTIONS_MAX, TraceId, TransactionId};
+use crate::state::InclusionProof;
+use bizra_ledger::events::parameters_message;
+
+/// Largest message: 1,024 transactions of the longest kind.
+const MESSAGE_MAX_BYTES: usize = 1024 * 1024;
+/// Largest request for events: a position and the names of all types, with room to spare.
+const EVENTS_REQUEST_MAX_BYTES: usize = 4 * 1024;
+/// Most concurrent calls on one connection.
+const CALLS_PER_CONNECTION_MAX: u32 = 256;
+/// A silent connection is asked whether it lives, and closed if it does not answer.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The Ledger service, for any port.
+pub type LedgerEndpoint = LedgerServer<LedgerService>;
+
+/// The Ledger service of this gateway.
+pub fn ledger_endpoint(gateway: Gateway) -> LedgerEndpoint {
+    LedgerServer::new(LedgerService { gateway }).max_decoding_message_size(MESSAGE_MAX_BYTES)
+}
+
+/// Serves gRPC until `shutdown`; calls still open two seconds later are cut. `ready` drives the health service.
+pub async fn serve_grpc(
+    gateway: Gateway,
+    listener: ClientListener,
+    mut ready: watch::Receiver<bool>,
+    shutdown: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), GatewayError> {
+    let (health, health_service) = tonic_health::server::health_reporter();
+    // Tools ask by either version. Other services of the node are on other ports.
+    let reflection = || {
+        tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            .with_service_name(LedgerServer::<LedgerService>::NAME)
+            .with_service_name(EventsServer::<EventsService>::NAME)
+            .with_service_name(SubmissionsServer::<SubmissionsService>::NAME)
+            .with_service_name(tonic_health::pb::health_server::SERVICE_NAME)
+    };
+    let (reflection, reflection_alpha) = (reflection().build_v1()?, reflection().build_v1alpha()?);
+    let events = EventsServer::new(EventsService { gateway: gateway.clone() })
+        .max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
+    let submissions = SubmissionsServer::new(SubmissionsService { gateway: gateway.clone() })
+        .max_decoding_message_size(MESSAGE_MAX_BYTES);
+    let ledger = ledger_endpoint(gateway);
+    let (stop, mut stopped) = watch::channel(false);
+    let mut stopping = stop.subscribe();
+    let server = Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
+        .add_service(health_service)
+        .add_service(reflection)
+        .add_service(reflection_alpha)
+        .add_service(ledger)
+        .add_service(events)
+        .add_service(submissions)
+        .serve_with_incoming_shutdown(listener.into_stream(), async move {
+            // An error means the sender is gone: then there is nobody left to serve for either.
+            let _ = stopped.wait_for(|&stopped| stopped).await;
+        });
+    let cut = async move {
+        shutdown.await;
+        stop.send_replace(true);
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
+    };
+    let report = async move {
+        loop {
+            let serving = *ready.borrow_and_update();
+            if serving {
+                health.set_serving::<LedgerServer<LedgerService>>().await;
+            } else {
+                health.set_not_serving::<LedgerServer<LedgerService>>().await;
+            }
+            tokio::select! {
+                change = ready.changed() => if change.is_err() { break },
+                _ = stopping.changed() => break,
+            }
+        }
+        health.set_not_serving::<LedgerServer<LedgerService>>().await;
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        result = server => Ok(result?),
+        () = cut => Ok(()),
+        () = report => Ok(()),
+    }
+}
+
+/// Metadata of a question: the lowest height at which it may be answered. `minHeight` over REST.
+const MIN_HEIGHT: &str = "bizra-min-height";
+
+/// Answers from a gateway.
+pub struct LedgerService {
+    gateway: Gateway,
+}
+
+impl LedgerService {
+    /// Waits until the node is where the client has seen the chain.
+    async fn reach<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        let Some(text) = request.metadata().get(MIN_HEIGHT) else { return Ok(()) };
+        let minimum = text.to_str().ok().and_then(|text| text.parse().ok());
+        let minimum = minimum.ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} is a height")))?;
+        Ok(self.gateway.reach(minimum).await?)
+    }
+
+    fn call(&self, method: &'static str) -> Call<'_> {
+        self.gateway.metrics.call(method)
+    }
+}
+
+/// The trace id of a request that brings so many transactions.
+pub(super) fn trace_of<T>(gateway: &Gateway, request: &Request<T>, transactions: usize) -> TraceId {
+    let header = request.metadata().get(TRACEPARENT);
+    gateway.trace_id(header.map(tonic::metadata::MetadataValue::as_encoded_bytes), transactions)
+}
+
+#[tonic::async_trait]
+impl Ledger for LedgerService {
+    type SubmitStreamStream = Answers<v1::SubmitEvent>;
+
+    async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
+        let call = self.call("Submit");
+        let trace = trace_of(&self.gateway, &request, request.get_ref().transactions.len());
+        let transactions = request.into_inner().transactions;
+        if transactions.len() > REQUEST_TRANSACTIONS_MAX {
+            let message = format!("a request may carry {REQUEST_TRANSACTIONS_MAX} transactions at most");
+            return call.answer(Err(Status::invalid_argument(message)));
+        }
+        let admissions = self.gateway.pool.submit(transactions, trace).await;
+        let admissions = admissions.into_iter().map(v1::Admission::from).collect();
+        call.answer(Ok(v1::SubmitResponse { admissions }))
+    }
+
+    async fn submit_stream(
+        &self,
+        request: Request<Streaming<v1::SubmitRequest>>,
+    ) -> Result<Response<Self::SubmitStreamStream>, Status> {
+        let call = self.call("SubmitStream");
+        call.answer(Ok(answers(open(&self.gateway, request, Naming::ById), one_by_one)))
+    }
+
+    async fn get_transaction(
+        &self,
+        request: Request<v1::GetTransactionRequest>,
+    ) -> Result<Response<v1::GetTransactionResponse>, Status> {
+        let call = self.call("GetTransaction");
+        let result = async {
+            self.reach(&request).await?;
+            let request = request.into_inner();
+            let id = TransactionId(fixed(&request.transaction_id, "a transaction id")?);
+            let wait = Duration::from_millis(request.wait_milliseconds.into());
+            let found = self.gateway.transaction(id, wait).await?;
+            let transaction = found.encoded.map(Vec::from).unwrap_or_default();
+            Ok(v1::GetTransactionResponse { receipt: Some(found.receipt.into()), transaction })
+        };
+        call.answer(result.await)
+    }
+
+    async fn get_account(
+        &self,
+        request: Request<v1::GetAccountRequest>,
+    ) -> Result<Response<v1::GetAccountResponse>, Status> {
+        let call = self.call("GetAccount");
+        let result = async {
+            self.reach(&request).await?;
+            let request = request.into_inner();
+            let address = Address(fixed(&request.address, "an address")?);
+            let wanted = wanted(request.height);
+            let (account, height) = self.gateway.account(address, wanted).await?;
+            let next_nonce = if wanted.is_none() { self.gateway.next_nonce(&address, &account) } else { 0 };
+            Ok(v1::GetAccountResponse { balance: account.balance, nonce: account.nonce, height, next_nonce })
+        };
+        call.answer(result.await)
+    }
+
+    async fn get_block(&self, request: Request<v1::GetBlockRequest>) -> Result<Response<v1::GetBlockResponse>, Status> {
+        let call = self.call("GetBlock");
+        let block = async {
+            self.reach(&request).await?;
+            Ok(self.gateway.block(request.into_inner().height).await?)
+        };
+        let result = block.await.map(|FinalizedBlock { block, transactions }| v1::GetBlockResponse {
+            height: block.header.height.0,
+            hash: block.hash.0.to_vec(),
+            parent_hash: block.header.parent.0.to_vec(),
+            time_milliseconds: block.header.time_milliseconds,
+            batches: block.header.batches.iter().map(|batch| batch.0.to_vec()).collect(),
+            transactions,
+            view: block.view,
+            epoch: block.header.epoch.0,
+            checkpoint: Some(checkpoint_message(block.header.checkpoint)),
+            next_validators: block.header.boundary.map(|next| next.validators.0.to_vec()).unwrap_or_default(),
+            proposer: block.header.proposer.0.into(),
+            proposed_view: block.header.view.0,
+        });
+        call.answer(result)
+    }
+
+    async fn get_chain(&self, _: Request<v1::GetChainRequest>) -> Result<Response<v1::GetChainResponse>, Status> {
+        let call = self.call("GetChain");
+        let chain = self.gateway.chain().await.map_err(Status::from);
+        let result = chain.map(|chain| v1::GetChainResponse {
+            chain_id: chain.id,
+            genesis_hash: chain.genesis_hash.to_string(),
+            finalized_height: chain.height.0,
+            finalized_hash: chain.hash.0.to_vec(),
+            transactions: chain.transactions,
+            oldest_height: chain.oldest,
+            parameters: Some(parameters_message(chain.parameters)),
+        });
+        call.answer(result)
+    }
+
+    async fn get_proof(&self, request: Request<v1::GetProofRequest>) -> Result<Response<v1::GetProofResponse>, Status> {
+        let call = self.call("GetProof");
+        let result = async {
+            let id = TransactionId(fixed(&request.into_inner().transaction_id, "a transaction id")?);
+            Ok(self.gateway.proof(id).await?.into())
+        };
+        call.answer(result.await)
+    }
+
+    async fn get_epoch_links(
+        &self,
+        request: Request<v1::GetEpochLinksRequest>,
+    ) -> Result<Response<v1::GetEpochLinksResponse>, Status> {
+        let call = self.call("GetEpochLinks");
+        let v1::GetEpochLinksRequest { from, limit } = request.into_inner();
+        let limit = if limit == 0 { LINKS_MAX } else { limit as usize };
+        let links = self.gateway.links(from, limit).await.map_err(Status::from);
+        let links = links.map(|links| v1::GetEpochLinksResponse { links: links.into_iter().map(Vec::from).collect() });
+        call.answer(links)
+    }
+
+    async fn get_headers(
+        &self,
+        request: Request<v1::GetHeadersRequest>,
+    ) -> Result<Response<v1::GetHeadersResponse>, Status> {
+        let call = self.call("GetHeaders");
+        let wanted = match request.into_inner().wanted {
+            None => Wanted::Latest,
+            Some(v1::get_headers_request::Wanted::Height(height)) => Wanted::Height(height),
+            Some(v1::get_headers_request::Wanted::Checkpoint(height)) => Wanted::Naming(height),
+        };
+        let headers = self.gateway.headers(wanted).await.map_err(Status::from);
+        call.answer(headers.map(|headers| v1::GetHeadersResponse { headers: headers.encode().into() }))
+    }
+
+    async fn get_checkpoint(
+        &self,
+        request: Request<v1::GetCheckpointRequest>,
+    ) -> Result<Response<v1::GetCheckpointResponse>, Status> {
+        let call = self.call("GetCheckpoint");
+        let checkpoint = self.gateway.checkpoint(request.into_inner().height).await.map_err(Status::from);
+        call.answer(checkpoint.map(checkpoint_message))
+    }
+
+    async fn get_validator(
+        &self,
+        request: Request<v1::GetValidatorRequest>,
+    ) -> Result<Response<v1::GetValidatorResponse>, Status> {
+        let call = self.call("GetValidator");
+        let result = async {
+            self.reach(&request).await?;
+            let request = request.into_inner();
+            let owner = Address(fixed(&request.owner, "an address")?);
+            let ((validator, stake, turns), height) = self.gateway.validator(owner, wanted(request.height)).await?;
+            let stake_per_power = self.gateway.stake_per_power().await?;
+            let unbonding = stake.unbonding.iter();
+            let unbonding = unbonding.map(|part| v1::Unbonding { epoch: part.epoch, amount: part.amount }).collect();
+            let stakes = v1::GetValidatorResponse {
+                height,
+                reserved_stake: stake.reserved,
+                unbonding,
+                turns_led: turns.led,
+                turns_missed: turns.missed,
+                ..Default::default()
+            };
+            Ok(match validator {
+                None => stakes,
+                Some(validator) => v1::GetValidatorResponse {
+                    registered: true,
+                    power: validator.power(&stake, stake_per_power),
+                    status: validator.status.name().to_owned(),
+                    node_name: validator.name,
+                    consensus_key: validator.consensus_key.map(Vec::from).unwrap_or_default(),
+                    granted_power: validator.granted_power,
+                    queued_at: validator.queued_at,
+                    ..stakes
+                },
+            })
+        };
+        call.answer(result.await)
+    }
+
+    async fn get_validator_set(
+        &self,
+        request: Request<v1::GetValidatorSetRequest>,
+    ) -> Result<Response<v1::GetValidatorSetResponse>, Status> {
+        let call = self.call("GetValidatorSet");
+        let set = self.gateway.validator_set(request.into_inner().epoch).await.map_err(Status::from);
+        let result = set.map(|set| v1::GetValidatorSetResponse {
+            epoch: set.epoch,
+            cutoff: set.cutoff,
+            protocol_version: set.version,
+            hash: set.hash().0.to_vec(),
+            members: set.members.into_iter().map(v1::ValidatorSetMember::from).collect(),
+        });
+        call.answer(result)
+    }
+}
+
+impl From<Admission> for v1::Admission {
+    fn from(admission: Admission) -> Self {
+        let (rejection, message) = match admission.result {
+            Ok(()) => (String::new(), String::new()),
+            Err(rejection) => (rejection.reason().to_owned(), rejection.to_string()),
+        };
+        Self { transaction_id: admission.id.map(|id| id.0.to_vec()).unwrap_or_default(), rejection, message }
+    }
+}
+
+impl From<QueryError> for Status {
+    fn from(error: QueryError) -> Self {
+        let message = error.to_string();
+        match error {
+            QueryError::NotFound(_) => Self::not_found(message),
+            QueryError::Pruned { .. } | QueryError::Future { .. } => Self::out_of_range(message),
+            QueryError::Busy => Self::resource_exhausted(message),
+            QueryError::Storage(_) => Self::internal(message),
+            // Not `Unavailable`, which would have proxies put the node out for what a client asks.
+            QueryError::Behind { .. } | QueryError::HistoryAway => Self::failed_precondition(message),
+            QueryError::NoHistory => Self::unimplemented(message),
+            QueryError::Stopping => Self::unavailable(message),
+        }
+    }
+}
+
+fn checkpoint_message(checkpoint: Checkpoint) -> v1::GetCheckpointResponse {
+    v1::GetCheckpointResponse {
+        height: checkpoint.height.0,
+        state: checkpoint.state.0.to_vec(),
+        receipts: checkpoint.receipts.0.to_vec(),
+    }
+}
+
+impl From<InclusionProof> for v1::GetProofResponse {
+    fn from(proof: InclusionProof) -> Self {
+        // The proof was made here, so its hex is sound.
+        let bytes = |text: &String| hex::decode(text).unwrap_or_default();
+        Self {
+            transaction_id: bytes(&proof.transaction_id),
+            height: proof.height,
+            index: proof.index,
+            outcome: proof.outcome.into(),
+            transactions: proof.transactions,
+            transaction_path: proof.transaction_path.iter().map(bytes).collect(),
+            receipt_path: proof.receipt_path.iter().map(bytes).collect(),
+            checkpoint: proof.checkpoint,
+            block_path: proof.block_path.iter().map(bytes).collect(),
+        }
+    }
+}
+
+/// The height of a request; 0 stands for the last one.
+fn wanted(height: u64) -> Option<u64> {
+    (height > 0).then_some(height)
+}
+
+/// The 32 bytes of an id or key in a request.
+pub(crate) fn fixed(bytes: &[u8], what: &str) -> Result<[u8; 32], Status> {
+    bytes.try_into().map_err(|_| Status::invalid_argument(format!("{what} has 32 bytes, not {}", bytes.len())))
+}

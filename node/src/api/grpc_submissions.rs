@@ -1,0 +1,156 @@
+//! gRPC: streams of submissions, and the Submissions service with its short answers.
+
+use std::pin::Pin;
+
+use bizra_proto::v1;
+use bizra_proto::v1::submissions_server::Submissions;
+use futures::{Stream, StreamExt as _, stream};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::Gateway;
+use super::grpc::trace_of;
+use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter};
+use crate::state::Receipt;
+
+/// What a stream hears.
+pub(super) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+pub(super) struct SubmissionsService {
+    pub(super) gateway: Gateway,
+}
+
+#[tonic::async_trait]
+impl Submissions for SubmissionsService {
+    type SubmitStream = Answers<v1::SubmitProgress>;
+
+    async fn submit(
+        &self,
+        request: Request<Streaming<v1::SubmitRequest>>,
+    ) -> Result<Response<Self::SubmitStream>, Status> {
+        let call = self.gateway.metrics.call("Submissions.Submit");
+        call.answer(Ok(answers(open(&self.gateway, request, Naming::ByNumber), progress)))
+    }
+}
+
+/// Hands a client's requests to the pool from now on.
+pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitRequest>>, naming: Naming) -> StreamEvents {
+    let (submitter, events) = gateway.pool.stream(trace_of(gateway, &request, usize::MAX), naming);
+    let streams = gateway.metrics.streams.clone();
+    streams.inc();
+    tokio::spawn(async move {
+        forward(request.into_inner(), submitter).await;
+        streams.dec();
+    });
+    events
+}
+
+/// Ends when the client has no more, breaks off, or no longer reads.
+async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: StreamSubmitter) {
+    while let Ok(Some(request)) = requests.message().await {
+        let mut transactions = request.transactions;
+        while !transactions.is_empty() {
+            let later = transactions.split_off(transactions.len().min(REQUEST_TRANSACTIONS_MAX));
+            if submitter.submit(transactions).await.is_err() {
+                return;
+            }
+            transactions = later;
+        }
+    }
+}
+
+/// The events of a stream as messages.
+pub(super) fn answers<T: Send + 'static>(events: StreamEvents, messages: fn(StreamEvent) -> Vec<T>) -> Answers<T> {
+    let grouped = stream::unfold(Some(events), move |events| async move {
+        let mut events = events?;
+        let (group, events): (Vec<Result<T, Status>>, _) = match events.next().await? {
+            Ok(event) => (messages(event).into_iter().map(Ok).collect(), Some(events)),
+            Err(overflowed) => (vec![Err(Status::resource_exhausted(overflowed.to_string()))], None),
+        };
+        Some((stream::iter(group), events))
+    });
+    Box::pin(grouped.flatten())
+}
+
+/// One message for each transaction, with its id.
+pub(super) fn one_by_one(event: StreamEvent) -> Vec<v1::SubmitEvent> {
+    use v1::submit_event::Event;
+    let message = |event| v1::SubmitEvent { event: Some(event) };
+    match event {
+        StreamEvent::Admissions(all) => all.into_iter().map(|(_, one)| message(Event::Admission(one.into()))).collect(),
+        StreamEvent::Receipts(all) => all.into_iter().map(|(_, one)| message(Event::Receipt(one.into()))).collect(),
+    }
+}
+
+/// One message for a round of admissions, and one for each block.
+fn progress(event: StreamEvent) -> Vec<v1::SubmitProgress> {
+    match event {
+        StreamEvent::Admissions(admissions) => vec![of_round(admissions)],
+        StreamEvent::Receipts(receipts) => {
+            receipts.chunk_by(|(_, one), (_, other)| one.height == other.height).map(of_block).collect()
+        }
+    }
+}
+
+fn of_round(admissions: Vec<(u64, Admission)>) -> v1::SubmitProgress {
+    let mut message = v1::SubmitProgress::default();
+    for (number, admission) in admissions {
+        match admission.result {
+            Ok(()) => add(&mut message.admitted, number),
+            Err(why) => {
+                message.refused.push(v1::Unsuccessful {
+                    number,
+                    reason: why.reason().into(),
+                    message: why.to_string(),
+                });
+            }
+        }
+    }
+    message
+}
+
+fn of_block(receipts: &[(u64, Receipt)]) -> v1::SubmitProgress {
+    let mut message = v1::SubmitProgress::default();
+    for &(number, receipt) in receipts {
+        message.height = receipt.height;
+        match receipt.failure {
+            None => add(&mut message.applied, number),
+            Some(why) => {
+                message.failed.push(v1::Unsuccessful { number, reason: why.reason().into(), message: String::new() });
+            }
+        }
+    }
+    message
+}
+
+fn add(ranges: &mut Vec<v1::NumberRange>, number: u64) {
+    match ranges.last_mut() {
+        Some(last) if last.first + u64::from(last.count) == number => last.count += 1,
+        _ => ranges.push(v1::NumberRange { first: number, count: 1 }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mempool::{TraceId, TransactionId};
+    use crate::state::Failure;
+
+    #[test]
+    fn receipts_are_told_by_block_in_ranges_and_failures_one_by_one() {
+        let receipt = |height, failure| Receipt {
+            id: TransactionId([0; 32]),
+            height,
+            index: 0,
+            failure,
+            trace: TraceId([0; 16]),
+        };
+        let (applied, failed) = (receipt(9, None), receipt(9, Some(Failure::InsufficientBalance)));
+        let receipts = vec![(4, applied), (5, applied), (6, failed), (7, applied), (1, applied), (2, receipt(3, None))];
+        let told = progress(StreamEvent::Receipts(receipts));
+        let ranges = |message: &v1::SubmitProgress| -> (u64, Vec<_>) {
+            (message.height, message.applied.iter().map(|range| (range.first, range.count)).collect())
+        };
+        assert_eq!(told.iter().map(ranges).collect::<Vec<_>>(), [(9, vec![(4, 2), (7, 1), (1, 1)]), (3, vec![(2, 1)])]);
+        assert_eq!((told[0].failed[0].number, told[0].failed[0].reason.as_str()), (6, "InsufficientBalance"));
+    }
+}

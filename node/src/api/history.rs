@@ -1,0 +1,139 @@
+//! What an account did. Nodes keep no index of it; a read model in PostgreSQL does, and a node that was told of one asks it.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{Path, Query, State};
+use bizra_proto::v1;
+use bizra_proto::v1::history_client::HistoryClient;
+use serde::{Deserialize, Serialize};
+use tonic::transport::{Channel, Endpoint};
+use utoipa::{IntoParams, ToSchema};
+
+use super::Gateway;
+use super::http::path_bytes;
+use super::problem::Problem;
+use super::queries::QueryError;
+use crate::event_store::Position;
+use crate::mempool::Address;
+
+/// A client waits no longer than this for any answer of a node.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A way to the read model at an address, which is used once somebody asks.
+pub fn history_client(address: &str) -> Result<HistoryClient<Channel>, tonic::transport::Error> {
+    let endpoint = Endpoint::from_shared(address.to_owned())?.connect_timeout(PATIENCE).timeout(PATIENCE);
+    Ok(HistoryClient::new(endpoint.connect_lazy()))
+}
+
+impl Gateway {
+    /// Transactions of an account before a place, the newest first.
+    pub(super) async fn history(
+        &self,
+        account: &Address,
+        before: Option<Position>,
+        limit: u32,
+    ) -> Result<v1::ListTransactionsResponse, QueryError> {
+        let mut client = self.history.clone().ok_or(QueryError::NoHistory)?;
+        let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
+        let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
+        client.list_transactions(request).await.map(tonic::Response::into_inner).map_err(|status| {
+            tracing::warn!(%status, "the read model with the history of accounts does not answer");
+            QueryError::HistoryAway
+        })
+    }
+}
+
+/// Place of a transaction as clients write it.
+pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
+    let wrong = |_| Problem::bad_request("before is the place of a transaction, HEIGHT:INDEX");
+    text.map(str::parse).transpose().map_err(wrong)
+}
+
+/// `?before=HEIGHT:INDEX&limit=25`.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HistoryQuery {
+    /// Only what came before this place, `HEIGHT:INDEX`.
+    before: Option<String>,
+    /// At most 100; 25 by default.
+    #[serde(default)]
+    limit: u32,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct HistoryBody {
+    /// The last block that the answer takes into account.
+    height: u64,
+    /// The newest first.
+    transactions: Vec<AccountTransactionBody>,
+    /// What to ask for next; left out at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AccountTransactionBody {
+    id: String,
+    height: u64,
+    index: u32,
+    time_milliseconds: u64,
+    kind: String,
+    sender: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recipient: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount: Option<String>,
+    fee: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<String>,
+}
+
+impl From<v1::AccountTransaction> for AccountTransactionBody {
+    fn from(transaction: v1::AccountTransaction) -> Self {
+        let place = transaction.place.unwrap_or_default();
+        let filled = |text: String| Some(text).filter(|text| !text.is_empty());
+        Self {
+            id: hex::encode(transaction.transaction_id),
+            height: place.height,
+            index: place.index,
+            time_milliseconds: transaction.time_milliseconds,
+            kind: transaction.kind,
+            sender: hex::encode(transaction.sender),
+            recipient: filled(hex::encode(transaction.recipient)),
+            amount: transaction.amount.map(|amount| amount.to_string()),
+            fee: transaction.fee.to_string(),
+            failure: filled(transaction.failure),
+        }
+    }
+}
+
+/// Where the next page of a list ends, if there is one.
+pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
+    let last = page.transactions.last().filter(|_| page.has_more)?.place?;
+    Some(format!("{}:{}", last.height, last.index))
+}
+
+/// Transactions that an account sent, or that paid it. Of nodes that know of a read model in PostgreSQL.
+#[utoipa::path(
+    get,
+    path = "/v1/accounts/{address}/transactions",
+    params(("address" = String, Path, description = "64 hex digits"), HistoryQuery),
+    responses((status = 200, description = "Transactions, the newest first", body = HistoryBody), Problem),
+)]
+pub(super) async fn transactions(
+    State(gateway): State<Gateway>,
+    address: Result<Path<String>, PathRejection>,
+    query: Result<Query<HistoryQuery>, QueryRejection>,
+) -> Result<Json<HistoryBody>, Problem> {
+    let address = Address(path_bytes(address, "an address")?);
+    let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let page = gateway.history(&address, place(query.before.as_deref())?, query.limit).await?;
+    let before = next(&page);
+    let transactions = page.transactions.into_iter().map(Into::into).collect();
+    Ok(Json(HistoryBody { height: page.height, transactions, before }))
+}

@@ -1,0 +1,485 @@
+//! REST: what each route answers. Amounts are decimal strings, bytes are lower-case hex, errors are problem details.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::rejection::{BytesRejection, PathRejection, QueryRejection};
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use bizra_proto::parameters::Parameters;
+use bizra_proto::v1;
+use bizra_simplex::Checkpoint;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::problem::Problem;
+use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
+use super::trace::TRACEPARENT;
+use super::{BlockView, Gateway};
+use crate::hexadecimal;
+use crate::mempool::{Address, TransactionId};
+use crate::state::InclusionProof;
+
+/// Largest request body: the longest transaction in hex, and JSON around it.
+pub(super) const BODY_MAX_BYTES: usize = 4 * 1024;
+/// Most blocks in one answer.
+const BLOCKS_MAX: u64 = 100;
+const BLOCKS_DEFAULT: u64 = 20;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SubmitBody {
+    transaction: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Submitted {
+    id: String,
+}
+
+/// Submit a signed transaction. The same bytes may be submitted again at any time and are applied once. As `application/octet-stream`
+/// the body is the transaction itself.
+// Not described as a second kind of body: generators make something of that which does not run.
+#[utoipa::path(
+    post,
+    path = "/v1/transactions",
+    request_body = SubmitBody,
+    responses((status = 202, description = "Admitted: the same bytes may be sent again", body = Submitted), Problem),
+)]
+pub(super) async fn submit(
+    State(gateway): State<Gateway>,
+    headers: HeaderMap,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Response, Problem> {
+    let result = admit(&gateway, &headers, body).await;
+    let outcome = result.as_ref().map_or_else(Problem::reason, |_| "Admitted");
+    gateway.metrics.count("http", "Submit", outcome);
+    let id = result?;
+    let location = [(header::LOCATION, format!("/v1/transactions/{id}"))];
+    Ok((StatusCode::ACCEPTED, location, Json(Submitted { id: id.to_string() })).into_response())
+}
+
+async fn admit(
+    gateway: &Gateway,
+    headers: &HeaderMap,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<TransactionId, Problem> {
+    let body = body.map_err(|rejection| match rejection.status() {
+        StatusCode::PAYLOAD_TOO_LARGE => {
+            let detail = format!("a request body may have {BODY_MAX_BYTES} bytes at most");
+            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TooLarge", detail)
+        }
+        _ => Problem::bad_request(rejection.body_text()),
+    })?;
+    let content_type = headers.get(header::CONTENT_TYPE).map_or(&b""[..], |value| value.as_bytes());
+    let transaction = read_transaction(content_type, body).map_err(Problem::bad_request)?;
+    let trace = gateway.trace_id(headers.get(TRACEPARENT).map(HeaderValue::as_bytes), 1);
+    let admission = gateway.pool.submit(vec![transaction], trace).await.pop();
+    match admission.map(|admission| (admission.id, admission.result)) {
+        Some((Some(id), Ok(()))) => Ok(id),
+        Some((_, Err(rejection))) => Err(Problem::from(&rejection)),
+        Some((None, Ok(()))) | None => {
+            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "the node gave no answer"))
+        }
+    }
+}
+
+/// The encoded transaction in a request's body: as it is, or in hex within JSON. The error tells the client what to send.
+pub fn read_transaction(content_type: &[u8], body: Bytes) -> Result<Bytes, String> {
+    if content_type == b"application/octet-stream" {
+        return Ok(body);
+    }
+    let SubmitBody { transaction } = serde_json::from_slice(&body).map_err(|error| {
+        format!("send {{\"transaction\": \"<hex>\"}}, or the bytes as application/octet-stream: {error}")
+    })?;
+    hex::decode(transaction).map(Bytes::from).map_err(|error| format!("the transaction is not hex: {error}"))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct TransactionQuery {
+    #[serde(default)]
+    wait_milliseconds: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct TransactionBody {
+    id: String,
+    height: u64,
+    index: u32,
+    /// `Applied` or `Failed`.
+    status: &'static str,
+    failure: Option<&'static str>,
+    trace_id: String,
+    transaction: Option<String>,
+}
+
+/// The receipt of a final transaction.
+#[utoipa::path(
+    get,
+    path = "/v1/transactions/{id}",
+    params(("id" = String, Path, description = "64 hex digits"), TransactionQuery),
+    responses((status = 200, description = "Its receipt", body = TransactionBody), Problem),
+)]
+pub(super) async fn transaction(
+    State(gateway): State<Gateway>,
+    id: Result<Path<String>, PathRejection>,
+    query: Result<Query<TransactionQuery>, QueryRejection>,
+) -> Result<Json<TransactionBody>, Problem> {
+    let id = path_bytes(id, "a transaction id")?;
+    let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let wait = Duration::from_millis(query.wait_milliseconds).min(WAIT_MAX);
+    let found = gateway.transaction(TransactionId(id), wait).await?;
+    let receipt = found.receipt;
+    Ok(Json(TransactionBody {
+        id: receipt.id.to_string(),
+        height: receipt.height,
+        index: receipt.index,
+        status: receipt.failure.map_or("Applied", |_| "Failed"),
+        failure: receipt.failure.map(crate::state::Failure::reason),
+        trace_id: receipt.trace.to_string(),
+        transaction: found.encoded.map(hex::encode),
+    }))
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AccountBody {
+    address: String,
+    balance: String,
+    nonce: u64,
+    /// What to sign the next transaction with; left out for a height in the past.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_nonce: Option<u64>,
+    height: u64,
+}
+
+/// `?height=`: the executed height to answer for; the last one by default.
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HeightQuery {
+    height: Option<u64>,
+}
+
+fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u64>, Problem> {
+    let Query(HeightQuery { height }) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    Ok(height)
+}
+
+/// Balance and nonces of an account. One that was never paid has nothing.
+#[utoipa::path(
+    get,
+    path = "/v1/accounts/{address}",
+    params(("address" = String, Path, description = "64 hex digits"), HeightQuery),
+    responses((status = 200, description = "The account at the height that the answer names", body = AccountBody), Problem),
+)]
+pub(super) async fn account(
+    State(gateway): State<Gateway>,
+    address: Result<Path<String>, PathRejection>,
+    query: Result<Query<HeightQuery>, QueryRejection>,
+) -> Result<Json<AccountBody>, Problem> {
+    let address = Address(path_bytes(address, "an address")?);
+    let wanted = height(query)?;
+    let (account, height) = gateway.account(address, wanted).await?;
+    let next_nonce = wanted.is_none().then(|| gateway.next_nonce(&address, &account));
+    let balance = account.balance.to_string();
+    Ok(Json(AccountBody { address: address.to_string(), balance, nonce: account.nonce, next_nonce, height }))
+}
+
+/// Proves that a transaction was executed, against the receipts root of a checkpoint.
+#[utoipa::path(
+    get,
+    path = "/v1/transactions/{id}/proof",
+    params(("id" = String, Path, description = "64 hex digits")),
+    responses((status = 200, description = "What proves that a block has the transaction", body = InclusionProof), Problem),
+)]
+pub(super) async fn proof(
+    State(gateway): State<Gateway>,
+    id: Result<Path<String>, PathRejection>,
+) -> Result<Json<InclusionProof>, Problem> {
+    let id = TransactionId(path_bytes(id, "a transaction id")?);
+    Ok(Json(gateway.proof(id).await?))
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ValidatorBody {
+    owner: String,
+    registered: bool,
+    node_name: Option<String>,
+    status: Option<&'static str>,
+    consensus_key: Option<String>,
+    granted_power: Option<String>,
+    queued_at: Option<u64>,
+    reserved_stake: String,
+    unbonding: Vec<UnbondingBody>,
+    turns_led: u64,
+    turns_missed: u64,
+    height: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct UnbondingBody {
+    epoch: u64,
+    amount: String,
+}
+
+/// What an account has at stake, and its validator.
+#[utoipa::path(
+    get,
+    path = "/v1/validators/{owner}",
+    params(("owner" = String, Path, description = "Address of the owner, 64 hex digits"), HeightQuery),
+    responses((status = 200, description = "The validator", body = ValidatorBody), Problem),
+)]
+pub(super) async fn validator(
+    State(gateway): State<Gateway>,
+    owner: Result<Path<String>, PathRejection>,
+    query: Result<Query<HeightQuery>, QueryRejection>,
+) -> Result<Json<ValidatorBody>, Problem> {
+    let owner = Address(path_bytes(owner, "an address")?);
+    let ((validator, stake, turns), height) = gateway.validator(owner, height(query)?).await?;
+    let unbonding = stake.unbonding.iter();
+    Ok(Json(ValidatorBody {
+        owner: owner.to_string(),
+        registered: validator.is_some(),
+        status: validator.as_ref().map(|validator| validator.status.name()),
+        consensus_key: validator.as_ref().and_then(|validator| validator.consensus_key).map(hex::encode),
+        granted_power: validator.as_ref().map(|validator| validator.granted_power.to_string()),
+        queued_at: validator.as_ref().map(|validator| validator.queued_at),
+        node_name: validator.map(|validator| validator.name),
+        reserved_stake: stake.reserved.to_string(),
+        unbonding: unbonding.map(|part| UnbondingBody { epoch: part.epoch, amount: part.amount.to_string() }).collect(),
+        turns_led: turns.led,
+        turns_missed: turns.missed,
+        height,
+    }))
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ValidatorSetBody {
+    epoch: u64,
+    cutoff: u64,
+    protocol_version: u32,
+    hash: String,
+    members: Vec<MemberBody>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct MemberBody {
+    pub(crate) owner: String,
+    pub(crate) node_name: String,
+    pub(crate) consensus_key: String,
+    pub(crate) power: String,
+    // In 1/1024.
+    pub(crate) reputation: u32,
+    // In the epoch before its cut-off.
+    pub(crate) turns_led: u64,
+    pub(crate) turns_missed: u64,
+}
+
+impl From<v1::ValidatorSetMember> for MemberBody {
+    fn from(member: v1::ValidatorSetMember) -> Self {
+        Self {
+            owner: hex::encode(member.owner),
+            node_name: member.node_name,
+            consensus_key: hex::encode(member.consensus_key),
+            power: member.power.to_string(),
+            reputation: member.reputation,
+            turns_led: member.turns_led,
+            turns_missed: member.turns_missed,
+        }
+    }
+}
+
+/// A number in a path, or `latest`.
+pub(super) fn number_or_latest(path: Result<Path<String>, PathRejection>, what: &str) -> Result<Option<u64>, Problem> {
+    let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    if text == "latest" {
+        return Ok(None);
+    }
+    text.parse().map(Some).map_err(|_| Problem::bad_request(format!("{what} is a number or `latest`")))
+}
+
+/// Who validates in an epoch.
+#[utoipa::path(
+    get,
+    path = "/v1/validator-sets/{epoch}",
+    params(("epoch" = String, Path, description = "An epoch, or `latest`")),
+    responses((status = 200, description = "Members of the epoch, with their power", body = ValidatorSetBody), Problem),
+)]
+pub(super) async fn validator_set(
+    State(gateway): State<Gateway>,
+    epoch: Result<Path<String>, PathRejection>,
+) -> Result<Json<ValidatorSetBody>, Problem> {
+    let set = gateway.validator_set(number_or_latest(epoch, "an epoch")?).await?;
+    let hash = set.hash().to_string();
+    let members = set.members.into_iter().map(|member| v1::ValidatorSetMember::from(member).into()).collect();
+    let (epoch, cutoff, protocol_version) = (set.epoch, set.cutoff, set.version);
+    Ok(Json(ValidatorSetBody { epoch, cutoff, protocol_version, hash, members }))
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct CheckpointBody {
+    height: u64,
+    state: String,
+    receipts: String,
+}
+
+impl From<Checkpoint> for CheckpointBody {
+    fn from(checkpoint: Checkpoint) -> Self {
+        Self {
+            height: checkpoint.height.0,
+            state: checkpoint.state.to_string(),
+            receipts: checkpoint.receipts.to_string(),
+        }
+    }
+}
+
+/// The commitment to the state at a height divisible by 16.
+#[utoipa::path(
+    get,
+    path = "/v1/checkpoints/{height}",
+    params(("height" = String, Path, description = "A height, or `latest`")),
+    responses((status = 200, description = "What the ledger came to: roots of state and receipts", body = CheckpointBody), Problem),
+)]
+pub(super) async fn checkpoint(
+    State(gateway): State<Gateway>,
+    height: Result<Path<String>, PathRejection>,
+) -> Result<Json<CheckpointBody>, Problem> {
+    Ok(Json(gateway.checkpoint(number_or_latest(height, "a height")?).await?.into()))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub(super) struct BlocksQuery {
+    from: Option<u64>,
+    limit: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct BlockBody {
+    height: u64,
+    hash: String,
+    parent_hash: String,
+    time_milliseconds: u64,
+    batches: Vec<String>,
+    transactions: u32,
+    view: u64,
+    epoch: u64,
+    checkpoint: CheckpointBody,
+    next_validators: Option<String>,
+    /// Index among the epoch's validators.
+    proposer: u16,
+    proposed_view: u64,
+}
+
+impl From<FinalizedBlock> for BlockBody {
+    fn from(FinalizedBlock { block: BlockView { header, hash, view }, transactions }: FinalizedBlock) -> Self {
+        Self {
+            height: header.height.0,
+            hash: hash.to_string(),
+            parent_hash: header.parent.to_string(),
+            time_milliseconds: header.time_milliseconds,
+            batches: header.batches.iter().map(ToString::to_string).collect(),
+            transactions,
+            view,
+            epoch: header.epoch.0,
+            checkpoint: header.checkpoint.into(),
+            next_validators: header.boundary.map(|next| next.validators.to_string()),
+            proposer: header.proposer.0,
+            proposed_view: header.view.0,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct BlocksBody {
+    blocks: Vec<BlockBody>,
+}
+
+/// Consecutive final blocks; without `from` the last ones.
+#[utoipa::path(get, path = "/v1/blocks", params(BlocksQuery), responses((status = 200, description = "Finalised blocks", body = BlocksBody), Problem))]
+pub(super) async fn blocks(
+    State(gateway): State<Gateway>,
+    query: Result<Query<BlocksQuery>, QueryRejection>,
+) -> Result<Json<BlocksBody>, Problem> {
+    let Query(query) = query.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    let limit = query.limit.unwrap_or(BLOCKS_DEFAULT);
+    if !(1..=BLOCKS_MAX).contains(&limit) {
+        return Err(Problem::bad_request(format!("limit must be 1 to {BLOCKS_MAX}")));
+    }
+    let blocks = gateway.blocks(query.from, limit).await?.into_iter().map(BlockBody::from).collect();
+    Ok(Json(BlocksBody { blocks }))
+}
+
+/// A final block.
+#[utoipa::path(
+    get,
+    path = "/v1/blocks/{height}",
+    params(("height" = String, Path, description = "A height, or `latest`")),
+    responses((status = 200, description = "The block", body = BlockBody), Problem),
+)]
+pub(super) async fn block(
+    State(gateway): State<Gateway>,
+    height: Result<Path<String>, PathRejection>,
+) -> Result<Json<BlockBody>, Problem> {
+    let block = match number_or_latest(height, "a height")? {
+        Some(height) => gateway.block(height).await?,
+        None => gateway.blocks(None, 1).await?.pop().ok_or(QueryError::NotFound("no block is finalised yet"))?,
+    };
+    Ok(Json(block.into()))
+}
+
+/// Parameters of the ledger, as `bizra-proto` writes them.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+#[allow(dead_code, reason = "describes a type of a crate without this library")]
+struct ParametersBody {
+    epoch_blocks: u64,
+    unbonding_epochs: u32,
+    stake_per_power: u64,
+    slash_per_mille: u16,
+    protocol_version: u32,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ChainBody {
+    chain_id: String,
+    genesis_hash: String,
+    finalized_height: u64,
+    finalized_hash: String,
+    transactions: u64,
+    oldest_height: u64,
+    #[schema(value_type = ParametersBody)]
+    parameters: Parameters,
+}
+
+/// The chain, and how far this node is.
+#[utoipa::path(get, path = "/v1/chain", responses((status = 200, description = "Where the chain is", body = ChainBody), Problem))]
+pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBody>, Problem> {
+    let chain = gateway.chain().await?;
+    Ok(Json(ChainBody {
+        chain_id: chain.id,
+        genesis_hash: chain.genesis_hash.to_string(),
+        finalized_height: chain.height.0,
+        finalized_hash: chain.hash.to_string(),
+        transactions: chain.transactions,
+        oldest_height: chain.oldest,
+        parameters: chain.parameters,
+    }))
+}
+
+pub(super) fn path_bytes(path: Result<Path<String>, PathRejection>, what: &str) -> Result<[u8; 32], Problem> {
+    let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
+    hexadecimal::parse(&text).ok_or_else(|| Problem::bad_request(format!("{what} has 64 hex digits")))
+}

@@ -1,0 +1,113 @@
+//! Errors of the REST interface, as RFC 9457 problem details.
+
+use std::collections::BTreeMap;
+
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use utoipa::openapi::{ContentBuilder, Ref, RefOr, Response as Described, ResponseBuilder};
+use utoipa::{IntoResponses, ToSchema};
+
+use super::queries::QueryError;
+use crate::mempool::{DecodeError, Rejection};
+
+const CONTENT_TYPE: &str = "application/problem+json";
+
+/// An `application/problem+json` answer.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct Problem {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    /// Stable CamelCase reason.
+    title: &'static str,
+    status: u16,
+    /// A sentence for the reader.
+    detail: String,
+    /// Whether the same request may succeed in a moment.
+    retry: bool,
+}
+
+impl Problem {
+    pub(super) fn new(status: StatusCode, reason: &'static str, detail: impl Into<String>) -> Self {
+        let retry = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+        Self { kind: "about:blank", title: reason, status: status.as_u16(), detail: detail.into(), retry }
+    }
+
+    pub(super) fn bad_request(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "BadRequest", detail)
+    }
+
+    /// Stable reason, for metrics.
+    pub(super) fn reason(&self) -> &'static str {
+        self.title
+    }
+}
+
+impl IntoResponses for Problem {
+    fn responses() -> BTreeMap<String, RefOr<Described>> {
+        let content = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).build();
+        let described =
+            |what| RefOr::T(ResponseBuilder::new().description(what).content(CONTENT_TYPE, content.clone()).build());
+        [("4XX", "The request cannot be answered."), ("5XX", "The node cannot answer now.")]
+            .map(|(status, what)| (status.to_owned(), described(what)))
+            .into()
+    }
+}
+
+impl From<&Rejection> for Problem {
+    fn from(rejection: &Rejection) -> Self {
+        let status = match rejection {
+            Rejection::Malformed(DecodeError::TooLarge(_) | DecodeError::MemoTooLong(_)) => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
+            Rejection::Malformed(_)
+            | Rejection::WrongChain { .. }
+            | Rejection::InvalidProof
+            | Rejection::InvalidSignature
+            | Rejection::Expired { .. }
+            | Rejection::ExpiryTooFar { .. } => StatusCode::BAD_REQUEST,
+            Rejection::NonceTooLow { .. }
+            | Rejection::NonceTaken { .. }
+            | Rejection::Repeated { .. }
+            | Rejection::NonceTooHigh { .. }
+            | Rejection::InsufficientBalance { .. } => StatusCode::CONFLICT,
+            Rejection::Busy => StatusCode::TOO_MANY_REQUESTS,
+            Rejection::TimedOut | Rejection::NotAValidator | Rejection::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self { retry: rejection.is_passing(), ..Self::new(status, rejection.reason(), rejection.to_string()) }
+    }
+}
+
+impl From<QueryError> for Problem {
+    fn from(error: QueryError) -> Self {
+        let retry = matches!(error, QueryError::Future { .. } | QueryError::Behind { .. } | QueryError::HistoryAway);
+        let (status, reason) = match error {
+            QueryError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
+            QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
+            QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
+            // Not 503, for which proxies would put the node out: any client can ask for any height.
+            QueryError::Behind { .. } => (StatusCode::PRECONDITION_FAILED, "Behind"),
+            // Nor here: the node is well.
+            QueryError::HistoryAway => (StatusCode::FAILED_DEPENDENCY, "HistoryAway"),
+            QueryError::NoHistory => (StatusCode::NOT_FOUND, "NoHistory"),
+            QueryError::Busy => (StatusCode::TOO_MANY_REQUESTS, "Busy"),
+            QueryError::Storage(_) => (StatusCode::INTERNAL_SERVER_ERROR, "StorageFailed"),
+            QueryError::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable"),
+        };
+        let problem = Self::new(status, reason, error.to_string());
+        Self { retry: retry || problem.retry, ..problem }
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let mut response = (status, axum::Json(&self)).into_response();
+        let content_type = HeaderValue::from_static(CONTENT_TYPE);
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+        if self.retry {
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
+    }
+}

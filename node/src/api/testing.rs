@@ -1,0 +1,195 @@
+//! A node for tests: the real ledger, pool and servers, with an order of one's own instead of consensus.
+
+#![allow(clippy::unwrap_used)]
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use bizra_driver::batch::Batch;
+use bizra_proto::ceremony::{Genesis, GenesisAccount};
+use bizra_proto::parameters::Parameters;
+use bizra_simplex::block::Block;
+use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
+use tokio::sync::{mpsc, watch};
+
+use super::*;
+use crate::connections::{ClientListener, ConnectionMetrics};
+use crate::event_store;
+use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics};
+use crate::state::{BlockOutcome, Ledger, LedgerMetrics};
+use crate::storage::Database;
+use tokio::net::TcpListener;
+
+/// Name of the chain of the node.
+pub(crate) const CHAIN: &str = "demo-1";
+
+#[derive(Default)]
+struct Blocks {
+    blocks: Mutex<Vec<BlockView>>,
+    batches: Mutex<HashMap<Digest, Batch>>,
+}
+
+impl BlockReader for Blocks {
+    fn block(&self, Height(height): Height) -> Result<Option<BlockView>, StorageError> {
+        Ok(self.blocks.lock().unwrap().get(height as usize).cloned())
+    }
+
+    fn finalized(&self) -> (Height, Digest) {
+        self.blocks.lock().unwrap().last().map(|block| (block.header.height, block.hash)).unwrap_or_default()
+    }
+
+    fn batch(&self, digest: &Digest) -> Result<Option<Batch>, StorageError> {
+        Ok(self.batches.lock().unwrap().get(digest).cloned())
+    }
+
+    // Nobody votes here, so nothing is certified.
+    fn epoch_links(&self, _: Epoch, _: usize) -> Result<Vec<Bytes>, StorageError> {
+        Ok(Vec::new())
+    }
+
+    fn finalised_headers(&self, _: Height) -> Result<Option<Headers>, StorageError> {
+        Ok(None)
+    }
+
+    fn header_naming(&self, _: Height, _: Height) -> Result<Option<Height>, StorageError> {
+        Ok(None)
+    }
+}
+
+/// A running node and its addresses.
+pub(crate) struct OneNode {
+    pub(crate) grpc: String,
+    /// The Ledger service alone, as released versions serve it.
+    pub(crate) ledger_only: String,
+    pub(crate) http: SocketAddr,
+    pub(crate) registry: crate::monitoring::Registry,
+    stop: watch::Sender<bool>,
+    stopping: Arc<AtomicBool>,
+    ordering: Option<JoinHandle<()>>,
+    _ready: watch::Sender<bool>,
+    _folder: tempfile::TempDir,
+}
+
+impl OneNode {
+    pub(crate) async fn start(accounts: Vec<GenesisAccount>) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::open(folder.path()).unwrap();
+        let validators = Vec::new();
+        let genesis = Genesis {
+            version: 1,
+            chain_id: CHAIN.to_owned(),
+            time_milliseconds: 0,
+            validators,
+            accounts,
+            parameters: Parameters::default(),
+        };
+        let registry = crate::monitoring::Registry::new();
+        let ledger =
+            Ledger::open(database.clone(), &genesis, Digest([6; 32]), LedgerMetrics::new(&registry).unwrap()).unwrap();
+        let (sender, batches) = mpsc::channel(16);
+        let chain = ChainId::new(CHAIN).unwrap();
+        let reader = LedgerReader::new(database.clone());
+        let metrics = TransactionMetrics::new(&registry).unwrap();
+        let pool = TransactionPool::start(
+            (chain, Arc::new(|_| Digest::default())),
+            reader.clone(),
+            Outlets { consensus: sender, relay: mpsc::unbounded_channel().0 },
+            watch::channel(Role::Orders).1,
+            metrics,
+        )
+        .unwrap();
+        let blocks = Arc::new(Blocks::default());
+        let metrics = GatewayMetrics::new(&registry).unwrap();
+        let (writer, events) = event_store::open(database.clone(), blocks.clone()).unwrap();
+        let gateway = Gateway::new(chain, Digest([6; 32]), pool.clone(), reader, blocks.clone(), events, metrics);
+        let stopping = Arc::new(AtomicBool::new(false));
+        let stopping_too = Arc::clone(&stopping);
+        let executed = move |outcome: &BlockOutcome| {
+            pool.on_finalized(outcome);
+            writer.applied(outcome.height);
+        };
+        let ordering = std::thread::spawn(move || order(&database, ledger, &executed, &blocks, batches, &stopping_too));
+
+        let (stop, stopped) = watch::channel(false);
+        let shutdown = |mut stopped: watch::Receiver<bool>| async move {
+            let _ = stopped.wait_for(|&stopped| stopped).await;
+        };
+        let http = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let grpc = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (http_address, grpc_address) = (http.local_addr().unwrap(), grpc.local_addr().unwrap());
+        let connections = ConnectionMetrics::new(&registry).unwrap();
+        let clients = |listener, port| ClientListener::new(listener, port, connections.clone());
+        let (grpc, http) = (clients(grpc, "grpc"), clients(http, "http"));
+        let origins = vec!["https://wallet.example".to_owned()];
+        tokio::spawn(serve_http(gateway.clone(), http, origins, shutdown(stopped.clone())));
+        let ledger_only = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ledger_address = ledger_only.local_addr().unwrap();
+        let server = tonic::transport::Server::builder().add_service(ledger_endpoint(gateway.clone()));
+        let incoming = clients(ledger_only, "grpc").into_stream();
+        tokio::spawn(server.serve_with_incoming_shutdown(incoming, shutdown(stopped.clone())));
+        let (ready, readiness) = watch::channel(true);
+        tokio::spawn(serve_grpc(gateway, grpc, readiness, shutdown(stopped)));
+        Self {
+            grpc: format!("http://{grpc_address}"),
+            ledger_only: format!("http://{ledger_address}"),
+            http: http_address,
+            registry,
+            stop,
+            stopping,
+            ordering: Some(ordering),
+            _ready: ready,
+            _folder: folder,
+        }
+    }
+}
+
+impl Drop for OneNode {
+    fn drop(&mut self) {
+        self.stop.send_replace(true);
+        // A database that is still open in a thread when the process ends crashes its clean-up.
+        self.stopping.store(true, Ordering::Relaxed);
+        self.ordering.take().unwrap().join().unwrap();
+    }
+}
+
+fn order(
+    database: &Database,
+    mut ledger: Ledger,
+    executed: &impl Fn(&BlockOutcome),
+    blocks: &Blocks,
+    mut batches: mpsc::Receiver<PackedBatch>,
+    stopping: &AtomicBool,
+) {
+    let mut parent = Digest([6; 32]);
+    let view = |block: &Block| BlockView { header: block.clone(), hash: block.digest(), view: block.height.0 + 1 };
+    blocks.blocks.lock().unwrap().push(view(&Block::genesis(parent, 0)));
+    let mut sequence = 0;
+    while !stopping.load(Ordering::Relaxed) {
+        let Ok(PackedBatch { payload }) = batches.try_recv() else {
+            std::thread::sleep(Duration::from_millis(1));
+            continue;
+        };
+        sequence += 1;
+        let height = ledger.executed().next();
+        let (epoch, origin) = (Epoch(0), ValidatorIndex(0));
+        let batch = Batch { epoch, origin, sequence, payload, signature: Signature([0; 64]) };
+        let digest = batch.digest(Digest([6; 32]));
+        let genesis = Block::genesis(parent, sequence);
+        let block = Block { height, batches: vec![digest], ..genesis };
+        let mut writes = database.writes();
+        let outcome = ledger.execute(&block, std::slice::from_ref(&batch), &mut writes).unwrap();
+        event_store::append(&mut writes, &outcome).unwrap();
+        parent = outcome.hash;
+        blocks.batches.lock().unwrap().insert(digest, batch);
+        // As in a node, whoever finds a receipt finds its block.
+        let mut finalized = blocks.blocks.lock().unwrap();
+        writes.commit_unsynced().unwrap();
+        finalized.push(view(&block));
+        drop(finalized);
+        executed(&outcome);
+    }
+}

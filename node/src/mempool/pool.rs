@@ -1,0 +1,287 @@
+//! The handle through which the gateway submits and waits, and through which the node reports finality.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, mpsc as thread_mpsc};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+
+use super::admission::{Admission, Rejection, VoteDomains};
+use super::answers::Reply;
+use super::batcher::{Batcher, PackedBatch};
+use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UnreadTotal, event_channel};
+use super::metrics::TransactionMetrics;
+use super::pending::{self, FinalityWaiter, Notices, PendingSet};
+use super::relaying::{Answer, Outgoing, Role};
+use crate::state::{BlockOutcome, LedgerReader, Skip};
+use crate::storage::StorageError;
+use bizra_ledger::Payload;
+use bizra_transaction::{Address, ChainId, TraceId, Transaction, TransactionId};
+
+/// Most transactions one request may carry.
+pub const REQUEST_TRANSACTIONS_MAX: usize = 1_024;
+
+/// Most transactions waiting for admission, at most 708 bytes each. What does not fit is `Busy`, or holds its stream.
+const QUEUED_TRANSACTIONS_MAX: usize = 16_384;
+
+/// The pool has stopped, or nobody reads the stream's events any more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the node is stopping, or the stream is closed")]
+pub struct PoolClosed;
+
+/// Transactions submitted together.
+pub(super) struct Request {
+    pub(super) transactions: Vec<Bytes>,
+    pub(super) trace: TraceId,
+    pub(super) reply: Reply,
+    /// Room in the queue, given back when the request was answered.
+    pub(super) _room: OwnedSemaphorePermit,
+}
+
+/// What the admission thread works on.
+pub(super) enum Input {
+    Request(Request),
+    /// Of validators, for transactions that were handed to them.
+    Answers(Vec<Answer>),
+}
+
+/// What the handle and the admission thread share.
+pub(super) struct Shared {
+    pub(super) chain: ChainId,
+    pub(super) domains: VoteDomains,
+    pub(super) ledger: LedgerReader,
+    pub(super) metrics: TransactionMetrics,
+    pub(super) pending: Arc<Mutex<PendingSet>>,
+    pub(super) finalized_height: watch::Sender<u64>,
+    pub(super) role: watch::Receiver<Role>,
+    /// Leads to validators.
+    pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
+}
+
+/// Where admitted transactions go.
+pub struct Outlets {
+    /// Leads to consensus.
+    pub consensus: mpsc::Sender<PackedBatch>,
+    /// Leads to other validators. Never holds more than may be pending.
+    pub relay: mpsc::UnboundedSender<Vec<Outgoing>>,
+}
+
+/// Admits transactions and tells when they are final. Cheap to clone; the admission thread ends with the last clone.
+#[derive(Clone)]
+pub struct TransactionPool {
+    shared: Arc<Shared>,
+    admission: Arc<AdmissionThread>,
+    room: Arc<Semaphore>,
+    next_stream: Arc<AtomicU64>,
+    unread: UnreadTotal,
+}
+
+/// The running admission thread. The last handle waits for it: it reads the database, and a process that ends while a
+/// thread still closes RocksDB crashes in its clean-up.
+struct AdmissionThread {
+    inputs: Option<thread_mpsc::Sender<Input>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl AdmissionThread {
+    fn start(batcher: Batcher) -> std::io::Result<Self> {
+        let (inputs, receiver) = thread_mpsc::channel();
+        let thread = std::thread::Builder::new().name("admission".to_owned()).spawn(move || batcher.run(&receiver))?;
+        Ok(Self { inputs: Some(inputs), thread: Some(thread) })
+    }
+
+    fn send(&self, input: Input) -> Result<(), PoolClosed> {
+        self.inputs.as_ref().ok_or(PoolClosed)?.send(input).map_err(|_| PoolClosed)
+    }
+}
+
+impl Drop for AdmissionThread {
+    fn drop(&mut self) {
+        // Without senders the thread ends after its round, some 20 ms at most.
+        drop(self.inputs.take());
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the admission thread panicked");
+        }
+    }
+}
+
+impl TransactionPool {
+    /// Starts the admission thread. When consensus has no room, submissions are `Busy`. While the node's `role` is to relay, what
+    /// passes its checks is admitted when [`Self::on_answers`] says so.
+    pub fn start(
+        (chain, domains): (ChainId, VoteDomains),
+        ledger: LedgerReader,
+        Outlets { consensus, relay }: Outlets,
+        role: watch::Receiver<Role>,
+        metrics: TransactionMetrics,
+    ) -> Result<Self, StorageError> {
+        let finalized_height = watch::Sender::new(ledger.totals()?.height);
+        let pending = Arc::new(Mutex::new(PendingSet::default()));
+        let shared = Arc::new(Shared { chain, domains, ledger, metrics, pending, finalized_height, role, relay });
+        let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
+            .map_err(|error| StorageError::Failed(format!("the admission thread cannot start: {error}")))?;
+        let admission = Arc::new(thread);
+        let room = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
+        Ok(Self { shared, admission, room, next_stream: Arc::default(), unread: UnreadTotal::default() })
+    }
+
+    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions; the answers are in their order. `Busy` when the
+    /// queue is full.
+    pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
+        if *self.shared.role.borrow() == Role::Refuses {
+            return self.refuse(&transactions, &Rejection::Unavailable);
+        }
+        let Ok(room) = self.room.clone().try_acquire_many_owned(transactions.len() as u32) else {
+            return self.refuse(&transactions, &Rejection::Busy);
+        };
+        let (sender, receiver) = oneshot::channel();
+        let copies = transactions.clone();
+        let request = Request { transactions, trace, reply: Reply::Once(sender), _room: room };
+        if self.admission.send(Input::Request(request)).is_ok()
+            && let Ok(answers) = receiver.await
+        {
+            return answers;
+        }
+        self.refuse(&copies, &Rejection::Unavailable)
+    }
+
+    fn refuse(&self, transactions: &[Bytes], rejection: &Rejection) -> Vec<Admission> {
+        self.shared.metrics.rejected.with_label_values(&[rejection.reason()]).inc_by(transactions.len() as u64);
+        transactions.iter().map(|bytes| Admission::refuse(bytes, rejection.clone())).collect()
+    }
+
+    /// Opens a stream of submissions, under one trace id.
+    pub fn stream(&self, trace: TraceId, naming: Naming) -> (StreamSubmitter, StreamEvents) {
+        let stream = self.next_stream.fetch_add(1, Ordering::Relaxed);
+        let (sink, events) = event_channel(stream, naming, self.unread.clone());
+        (StreamSubmitter { pool: self.clone(), sink, trace, roles: &[Role::Orders, Role::Relays] }, events)
+    }
+
+    /// Opens a stream of what another node relays. It is not handed on once more.
+    pub fn relayed_stream(&self) -> (StreamSubmitter, StreamEvents) {
+        let (submitter, events) = self.stream(TraceId::default(), Naming::ById);
+        (StreamSubmitter { roles: &[Role::Orders], ..submitter }, events)
+    }
+
+    /// What validators say of the transactions that were handed to them. `Ok` stands for whatever the ledger says if they are
+    /// not pending any more.
+    pub fn on_answers(&self, answers: Vec<Answer>) -> Result<(), PoolClosed> {
+        self.admission.send(Input::Answers(answers))
+    }
+
+    /// Those of the ids that are final, or given up.
+    pub fn not_pending(&self, mut ids: Vec<TransactionId>) -> Vec<TransactionId> {
+        let pending = pending::lock(&self.shared.pending);
+        ids.retain(|id| !pending.contains(id));
+        ids
+    }
+
+    /// The first nonce from the account's on for which nothing is pending here.
+    pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
+        pending::lock(&self.shared.pending).senders().next(sender, account_nonce)
+    }
+
+    /// Consensus may not order this payload any more, because the node's key has left the validators: others have to.
+    pub fn on_returned(&self, payload: &[u8]) {
+        let Ok(payload) = Payload::parse(payload) else { return };
+        let outgoing = payload.entries().filter_map(|entry| {
+            let Transaction { sender, terms, .. } = Transaction::decode(entry.transaction).ok()?;
+            let (bytes, trace) = (Bytes::copy_from_slice(entry.transaction), entry.trace);
+            Some(Outgoing { id: TransactionId::of(&bytes), sender, nonce: terms.nonce, trace, bytes })
+        });
+        // Nobody listens when the node stops.
+        let _ = self.shared.relay.send(outgoing.collect());
+    }
+
+    /// Waits until the effects of the block at this height can be read.
+    pub async fn reach(&self, height: u64) {
+        let mut reached = self.shared.finalized_height.subscribe();
+        // Never fails: `self` holds the sender.
+        let _ = reached.wait_for(|reached| *reached >= height).await;
+    }
+
+    /// Waits for a transaction to be finalised, wherever it was submitted. Register first, then look for a receipt.
+    /// `None` if too many wait already.
+    pub fn wait_for(&self, id: TransactionId) -> Option<FinalityWaiter> {
+        FinalityWaiter::register(&self.shared.pending, id)
+    }
+
+    /// Reports a durable block whose effects can be read. Call it for every block, in height order.
+    pub fn on_finalized(&self, outcome: &BlockOutcome) {
+        let shared = &self.shared;
+        shared.finalized_height.send_replace(outcome.height.0);
+        let mut notices = Notices::default();
+        // A copy became final before; whoever submitted it here wants that receipt.
+        let copies = outcome.skipped.iter().filter(|skipped| matches!(skipped.reason, Skip::Known | Skip::Used));
+        let earlier: Vec<_> = copies.filter_map(|skipped| self.receipt_of_copy(&skipped.id)).collect();
+        let mut pending = pending::lock(&shared.pending);
+        let now = Instant::now();
+        for receipt in outcome.receipts.iter().chain(&earlier) {
+            let nonce_used = receipt.failure.is_none() || outcome.charges_failures;
+            if let Some(took) = pending.resolve(receipt, nonce_used, now, &mut notices) {
+                shared.metrics.finality_seconds.observe(took.as_secs_f64());
+            }
+        }
+        outcome.skipped.iter().for_each(|skipped| pending.skip(skipped));
+        shared.metrics.set_pending(pending.len());
+        drop(pending);
+        for (sink, receipts) in notices.into_values() {
+            sink.send(StreamEvent::Receipts(receipts));
+        }
+    }
+
+    fn receipt_of_copy(&self, id: &TransactionId) -> Option<crate::state::Receipt> {
+        match self.shared.ledger.transaction(id) {
+            Ok(record) => record.map(|record| record.receipt),
+            Err(error) => {
+                tracing::error!(%error, transaction = %id, "the receipt of an earlier copy cannot be read");
+                None
+            }
+        }
+    }
+}
+
+/// Submits on behalf of one stream.
+pub struct StreamSubmitter {
+    pool: TransactionPool,
+    /// That of the next transaction.
+    sink: EventSink,
+    trace: TraceId,
+    /// In which roles of the node it may submit.
+    roles: &'static [Role],
+}
+
+impl StreamSubmitter {
+    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions; waits while the queue is full, which holds the
+    /// client's stream. The answers arrive as events, before any receipt of these transactions.
+    pub async fn submit(&mut self, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
+        self.submit_under(self.trace, transactions).await
+    }
+
+    /// As [`Self::submit`], under a trace id of their own.
+    pub async fn submit_under(&mut self, trace: TraceId, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
+        if self.sink.is_closed() {
+            return Err(PoolClosed);
+        }
+        let next = self.sink.after(transactions.len());
+        let sink = std::mem::replace(&mut self.sink, next);
+        let role = *self.pool.shared.role.borrow();
+        if !self.roles.contains(&role) {
+            let why = if role == Role::Refuses { Rejection::Unavailable } else { Rejection::NotAValidator };
+            sink.send(StreamEvent::Admissions((sink.number..).zip(self.pool.refuse(&transactions, &why)).collect()));
+            return Ok(());
+        }
+        let count = transactions.len().min(QUEUED_TRANSACTIONS_MAX) as u32;
+        let room = self.pool.room.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
+        let reply = Reply::Stream(sink);
+        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _room: room }))
+    }
+}
+
+#[cfg(test)]
+#[path = "pool_tests.rs"]
+mod tests;

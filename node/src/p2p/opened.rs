@@ -1,0 +1,74 @@
+//! Services on a port that is there before they are.
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::{Service, http};
+use tonic::server::NamedService;
+
+use super::listener::Caller;
+use super::peer::Directory;
+
+/// A service that opens once. Until then its callers hear that the node is starting.
+pub(crate) struct OpenedLater<S> {
+    service: Arc<OnceLock<S>>,
+    /// Whose certificates are let in; everybody's who reaches the port without it.
+    guests: Option<Arc<Directory>>,
+}
+
+impl<S> OpenedLater<S> {
+    pub(crate) fn new(guests: Option<Arc<Directory>>) -> Self {
+        Self { service: Arc::default(), guests }
+    }
+
+    /// Opens it. There is one in a node, so later ones are dropped.
+    pub(crate) fn open(&self, service: S) {
+        let _ = self.service.set(service);
+    }
+
+    fn admits(&self, request: &http::Request<Body>) -> bool {
+        self.guests.as_ref().is_none_or(|directory| {
+            let caller = request.extensions().get::<Caller>();
+            caller.is_some_and(|caller| directory.table().iter().any(|peer| caller.names.contains(&peer.name)))
+        })
+    }
+}
+
+impl<S> Clone for OpenedLater<S> {
+    fn clone(&self) -> Self {
+        Self { service: Arc::clone(&self.service), guests: self.guests.clone() }
+    }
+}
+
+impl<S: NamedService> NamedService for OpenedLater<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<http::Request<Body>> for OpenedLater<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible> + Clone,
+    S::Future: Send + 'static,
+{
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let refuse = |status: Status| Box::pin(async { Ok(status.into_http()) }) as Self::Future;
+        if !self.admits(&request) {
+            return refuse(Status::permission_denied("the certificate names no configured peer of this node"));
+        }
+        match self.service.get() {
+            None => refuse(Status::unavailable("the node is starting")),
+            Some(service) => Box::pin(service.clone().call(request)),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! What failed under versions 1 and 2 of the protocol, by height.
+//!
+//! Such a transaction did not use its nonce, so that only its receipt keeps it from being executed later. From version 3 on
+//! these are the only receipts that execution still needs, and the only ones in a snapshot. They are listed here, to be found
+//! without a look at every transaction there ever was.
+
+use bizra_ledger::RECEIPT_BLOCKS;
+
+use super::record::{TransactionRecord, corrupt, numbered};
+use crate::mempool::TransactionId;
+use crate::storage::{Database, Family, Fields, StorageError, View, Writes};
+
+/// First letter of the keys of the list in the `Ledger` family.
+pub(super) const FAILED: u8 = b'f';
+/// First letter of the keys that tell of a cut-off in an epoch whose failures are charged.
+pub(super) const CHARGED: u8 = b'v';
+/// Key of the height up to which the list is whole. Nodes that did not know it write blocks without.
+const INDEXED_KEY: &[u8] = b"indexed";
+
+/// Entries written at once.
+const ENTRIES_PER_WRITE: u32 = 10_000;
+
+fn failed_key(height: u64, id: &TransactionId) -> Vec<u8> {
+    [&numbered(FAILED, height)[..], &id.0].concat()
+}
+
+/// The id of a transaction and its stored record.
+pub(super) type StoredReceipt = ([u8; 32], Vec<u8>);
+
+/// Lists a failed transaction.
+pub(super) fn note(writes: &mut Writes<'_>, record: &TransactionRecord) -> Result<(), StorageError> {
+    writes.put(Family::Ledger, &failed_key(record.receipt.height, &record.receipt.id), &record.encode())
+}
+
+/// Notes that the list is whole up to an executed block.
+pub(super) fn note_indexed(writes: &mut Writes<'_>, height: u64) -> Result<(), StorageError> {
+    writes.put(Family::Ledger, INDEXED_KEY, &height.to_be_bytes())
+}
+
+/// Notes that rules which charge failures hold at a cut-off.
+pub(super) fn note_cutoff(writes: &mut Writes<'_>, cutoff: u64) -> Result<(), StorageError> {
+    writes.put(Family::Ledger, &numbered(CHARGED, cutoff), &[])
+}
+
+/// True if failures are charged in the epoch of this cut-off.
+pub(super) fn are_charged(view: &View<'_>, cutoff: u64) -> Result<bool, StorageError> {
+    Ok(view.get(Family::Ledger, &numbered(CHARGED, cutoff))?.is_some())
+}
+
+/// Makes the list from all receipts, unless it is whole: once for a database of an older version, or from a snapshot. Goes on
+/// wherever it was cut off.
+pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageError> {
+    let indexed = database.get(Family::Ledger, INDEXED_KEY)?;
+    if indexed.as_deref() == Some(&executed.to_be_bytes()) {
+        return Ok(());
+    }
+    let mut writes = database.writes();
+    let mut waiting = 0;
+    for item in database.scan(Family::Transactions, &[])? {
+        let (id, value) = item?;
+        let id = TransactionId((*id).try_into().map_err(|_| corrupt("the id of a transaction"))?);
+        let record = TransactionRecord::decode(id, &value)?;
+        if record.receipt.failure.is_none() {
+            continue;
+        }
+        note(&mut writes, &record)?;
+        waiting += 1;
+        if waiting == ENTRIES_PER_WRITE {
+            waiting = 0;
+            std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
+        }
+    }
+    note_indexed(&mut writes, executed)?;
+    writes.commit_synced()
+}
+
+/// True if a listed receipt still keeps its transaction out above this height.
+pub(super) fn remain(database: &Database, height: u64) -> Result<bool, StorageError> {
+    let from = numbered(FAILED, height.saturating_sub(RECEIPT_BLOCKS));
+    let first = database.scan(Family::Ledger, &from)?.next().transpose()?;
+    Ok(first.is_some_and(|(key, _)| key.first() == Some(&FAILED)))
+}
+
+/// The listed receipts that matter to a block above a cut-off: by id, ascending.
+pub(super) fn listed(view: &View<'_>, cutoff: u64) -> Result<Vec<StoredReceipt>, StorageError> {
+    let mut found = Vec::new();
+    let from = numbered(FAILED, (cutoff + 1).saturating_sub(RECEIPT_BLOCKS));
+    for item in view.scan(Family::Ledger, &from)? {
+        let (key, value) = item?;
+        let mut fields = Fields(&key);
+        if fields.take() != Some([FAILED]) {
+            break;
+        }
+        let (height, id) = fields.u64().zip(fields.take()).ok_or_else(|| corrupt("a failed transaction"))?;
+        if height > cutoff {
+            break;
+        }
+        found.push((id, value.into_vec()));
+    }
+    found.sort_by_key(|(id, _)| *id);
+    Ok(found)
+}
+
+/// Forgets what no snapshot of a retained height needs.
+pub(super) fn prune(writes: &mut Writes<'_>, before: u64, oldest: u64) -> Result<(), StorageError> {
+    writes.delete_range(Family::Ledger, &numbered(CHARGED, before), &numbered(CHARGED, oldest))?;
+    let useless = oldest.saturating_sub(RECEIPT_BLOCKS + 1);
+    writes.delete_range(Family::Ledger, &numbered(FAILED, 0), &numbered(FAILED, useless))
+}
+
+/// True if the list is kept: not in a database that no version with the list has opened.
+pub(super) fn is_indexed(database: &Database) -> Result<bool, StorageError> {
+    Ok(database.get(Family::Ledger, INDEXED_KEY)?.is_some())
+}
+
+/// True for what [`index`] writes.
+pub(super) fn is_listed(family: Family, key: &[u8]) -> bool {
+    family == Family::Ledger && (key == INDEXED_KEY || key.first() == Some(&FAILED))
+}

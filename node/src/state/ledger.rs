@@ -1,0 +1,359 @@
+//! Executes finalised blocks, in height order, exactly once: the executed height is written with the block's effects.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bizra_driver::batch::Batch;
+use bizra_ledger::{
+    BlockAccounts, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, Receipt, Skipped, Sums, Surroundings,
+};
+use bizra_proto::ceremony::Genesis;
+use bizra_proto::parameters::Parameters;
+use bizra_simplex::block::{Block, CHECKPOINT_INTERVAL};
+use bizra_simplex::types::{Digest, Height};
+use bizra_simplex::{Checkpoint, Rules};
+
+use crate::mempool::{ChainId, TransactionId};
+use crate::storage::{Database, Family, StorageError, Writes};
+use bizra_ledger::{RECENT_BLOCKS, Registry, Report, ValidatorSetRecord};
+
+use super::accounts::{self, AccountCache, Unwritten};
+use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
+use super::history::{Change, encode_log, log_key};
+use super::metrics::LedgerMetrics;
+use super::record::{STATE_KEY, State, TransactionRecord, superseded_key, totals_key};
+use super::restart::LedgerRestart;
+use super::sealing::Unsealed;
+use super::state_entries::StateEntries;
+use super::{failures, genesis, sealing};
+
+/// The ledger could not be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum LedgerError {
+    /// Reading or writing failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The genesis is not one that `Genesis::check` accepts.
+    #[error("the genesis cannot become a ledger: {0}")]
+    Genesis(String),
+    /// The database belongs to another chain.
+    #[error("the database holds the ledger of chain {found} with supply {found_supply}, not of {wanted} with {supply}")]
+    AnotherChain {
+        /// Chain of the database.
+        found: ChainId,
+        /// Supply of the database.
+        found_supply: u64,
+        /// Chain of the genesis.
+        wanted: ChainId,
+        /// Supply of the genesis.
+        supply: u64,
+    },
+}
+
+/// Most checkpoints remembered in memory: more than one turn executes.
+const CHECKPOINTS_REMEMBERED: usize = 64;
+
+/// The ledger's state and the only writer of its families.
+pub struct Ledger {
+    pub(super) database: Database,
+    metrics: LedgerMetrics,
+    genesis_hash: Digest,
+    pub(super) cache: AccountCache,
+    pub(super) unwritten: Unwritten,
+    pub(super) entries: StateEntries,
+    pub(super) state: State,
+    pub(super) registry: Registry,
+    /// The restarts of the chain, in their order.
+    pub(super) restarts: Arc<Vec<LedgerRestart>>,
+    /// The commitment, totals and recent blocks left out.
+    pub(super) unsealed: Unsealed,
+    /// What changed since the last checkpoint.
+    pub(super) changes: Vec<Change>,
+    /// Something failed under an older version of the protocol, lately enough that its receipt keeps it out. Looked for at the start
+    /// alone: later the database may lack the last blocks.
+    old_failures: bool,
+    /// Leaves of the blocks since.
+    pub(super) leaves: Vec<Digest>,
+    /// Digests of the last blocks, the executed one last.
+    pub(super) recent: VecDeque<Digest>,
+    checkpoints: BTreeMap<u64, Checkpoint>,
+}
+
+/// What the block being executed reads beside validators and sums.
+struct BlockState<'a> {
+    entries: &'a mut StateEntries,
+    database: &'a Database,
+    unwritten: &'a Unwritten,
+    cache: &'a AccountCache,
+    old_failures: bool,
+    /// Stored receipts of the block's transactions, in its order; none where nobody needs them.
+    receipts: Vec<Option<Vec<u8>>>,
+}
+
+impl bizra_ledger::State for BlockState<'_> {
+    type Entries = StateEntries;
+
+    fn entries(&mut self) -> &mut StateEntries {
+        self.entries
+    }
+
+    fn load(&mut self, accounts: &mut BlockAccounts) -> Result<(), StorageError> {
+        accounts::load(accounts, self.unwritten, self.cache, self.database)
+    }
+
+    fn are_known(&mut self, ids: &[TransactionId], height: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
+        if !rules.charges_failures || self.old_failures {
+            self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
+        }
+        // Whatever else has a receipt has used its nonce.
+        let stands = |place: usize| {
+            let receipt = self.receipts.get(place).and_then(Option::as_ref);
+            receipt.is_some_and(|receipt| stands(receipt, height))
+        };
+        Ok((0..).zip(ids).map(|(place, id)| self.unwritten.has_executed(id) || stands(place)).collect())
+    }
+}
+
+impl Ledger {
+    /// Opens the ledger; on a fresh database writes the genesis state, durably, before it returns. The genesis hash is the
+    /// chain's identity, as in votes.
+    pub fn open(
+        database: Database,
+        genesis: &Genesis,
+        genesis_hash: Digest,
+        metrics: LedgerMetrics,
+    ) -> Result<Self, LedgerError> {
+        let (state, registry) = match database.get(Family::Ledger, STATE_KEY)? {
+            Some(bytes) => {
+                let state = genesis::existing_state(&bytes, genesis)?;
+                (state, Registry::load(&genesis.parameters, super::state_entries::stored(&database)?)?)
+            }
+            None => genesis::write(&database, genesis, genesis_hash)?,
+        };
+        metrics.executed_height.set(state.executed.cast_signed());
+        failures::index(&database, state.executed)?;
+        let sealing::Recovered { unsealed, changes, leaves, recent } = sealing::recover(&database, state.executed)?;
+        Ok(Self {
+            old_failures: failures::remain(&database, state.executed)?,
+            entries: StateEntries::new(database.clone()),
+            database,
+            metrics,
+            genesis_hash,
+            cache: AccountCache::default(),
+            unwritten: Unwritten::default(),
+            state,
+            registry,
+            restarts: Arc::default(),
+            unsealed,
+            changes,
+            leaves,
+            recent,
+            checkpoints: BTreeMap::new(),
+        })
+    }
+
+    /// Height of the last executed block; 0 after the genesis.
+    pub fn executed(&self) -> Height {
+        Height(self.state.executed)
+    }
+
+    /// The commitment at a checkpoint height that was executed, in an uncommitted turn too; `None` at other heights, above
+    /// the executed one, and where it was pruned. That of the genesis is zero: the genesis file names its state.
+    pub fn checkpoint(&self, height: u64) -> Result<Option<Checkpoint>, StorageError> {
+        if let Some(checkpoint) = self.checkpoints.get(&height) {
+            return Ok(Some(*checkpoint));
+        }
+        let value = self.database.get(Family::Ledger, &checkpoint_key(height))?;
+        value.map(|bytes| decode_checkpoint(height, &bytes)).transpose()
+    }
+
+    /// The set that the state at a cut-off height named for the next epoch; the genesis' set at 0. `None` at other
+    /// heights, above the executed one, and before the unbonding period.
+    pub fn validators_at_cutoff(&self, height: u64) -> Option<Arc<ValidatorSetRecord>> {
+        self.registry.set_at_cutoff(height).cloned()
+    }
+
+    /// The set of an epoch, if its cut-off is executed and it is within the unbonding period.
+    pub fn validators_of_epoch(&self, epoch: u64) -> Option<Arc<ValidatorSetRecord>> {
+        self.registry.set(epoch).cloned()
+    }
+
+    /// Power of the set computed last whose keys have signalled this version of the protocol or a higher one (P1).
+    pub fn power_signalling(&self, version: u32) -> u64 {
+        self.registry.power_signalling(version)
+    }
+
+    /// True if a block of this epoch must not report this consensus key any more (V7).
+    pub fn is_reported(&self, key: [u8; 32], epoch: u64) -> Result<bool, StorageError> {
+        bizra_ledger::is_reported(&self.entries, key, epoch)
+    }
+
+    /// The first cut-off height that is not executed yet.
+    pub fn next_cutoff(&self) -> u64 {
+        self.state.next_cutoff
+    }
+
+    /// The parameters in force after the executed block.
+    pub fn parameters(&self) -> &Parameters {
+        self.registry.parameters()
+    }
+
+    /// Executes the block after the last executed one. `batches` are the verified bodies of `block.batches`, in that
+    /// order. All effects go into `writes`, which may hold those of earlier blocks too; the caller commits them, and
+    /// after any error or failed commit stops: the ledger in memory may be ahead of the one on disk.
+    pub fn execute(
+        &mut self,
+        block: &Block,
+        batches: &[Batch],
+        writes: &mut Writes<'_>,
+    ) -> Result<BlockOutcome, StorageError> {
+        let _timer = self.metrics.execution_seconds.start_timer();
+        let height = block.height.0;
+        if Some(self.executed()) != block.height.previous() || batches.len() != block.batches.len() {
+            return Err(StorageError::Corrupt(format!(
+                "block {height} with {} of {} batches cannot follow executed block {}",
+                batches.len(),
+                block.batches.len(),
+                self.state.executed,
+            )));
+        }
+
+        self.forget_written()?;
+        let restarted = self.begin_restarted(block)?;
+        let transactions = Ordered::of(batches.iter().map(|batch| &batch.payload[..]))?;
+        let mut state = self.state;
+        let mut sums = Sums { fees: state.fees, money: state.money, next_cutoff: state.next_cutoff };
+        let (restarts, genesis_hash) = (Arc::clone(&self.restarts), self.genesis_hash);
+        let surroundings = Surroundings {
+            recent: &self.recent,
+            domain: &|epoch| Self::domain(&restarts, genesis_hash, epoch),
+            verify: &bizra_transaction::verify,
+        };
+        let mut beneath = BlockState {
+            entries: &mut self.entries,
+            database: &self.database,
+            unwritten: &self.unwritten,
+            cache: &self.cache,
+            old_failures: self.old_failures,
+            receipts: Vec::new(),
+        };
+        let executed =
+            bizra_ledger::execute(block, &transactions, &mut sums, &mut self.registry, &mut beneath, &surroundings)?;
+        let known = beneath.receipts;
+        let Executed { accounts, charges_failures, skipped_views, receipts: placed, skipped, mut effects, reports } =
+            executed;
+        effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
+        for Report { owner, failure, .. } in &reports {
+            tracing::warn!(height, %owner, ?failure, "a block reports a validator that contradicted itself");
+        }
+        let mut receipts = Vec::with_capacity(placed.len());
+        for (receipt, place) in placed {
+            if let Some(Some(known)) = known.get(place) {
+                // A snapshot at a cut-off below may have to hold it still.
+                writes.put(Family::Ledger, &superseded_key(height, &receipt.id), known)?;
+            }
+            let Some(Ordered { batch, offset, bytes, .. }) = transactions.get(place).copied() else { continue };
+            let record = TransactionRecord { receipt, batch, offset, length: bytes.len() as u16 };
+            writes.put(Family::Transactions, &receipt.id.0, &record.encode())?;
+            if !charges_failures {
+                self.unwritten.add_executed(receipt.id);
+                if receipt.failure.is_some() {
+                    failures::note(writes, &record)?;
+                    self.old_failures = true;
+                }
+            }
+            receipts.push(receipt);
+        }
+        if height == state.next_cutoff && charges_failures {
+            failures::note_cutoff(writes, height)?;
+        }
+        state.executed = height;
+        state.transactions = state.transactions.saturating_add(receipts.len() as u64);
+        (state.fees, state.money, state.next_cutoff) = (sums.fees, sums.money, sums.next_cutoff);
+
+        let first_change = self.changes.len();
+        accounts::write(&accounts, writes, height, &mut self.changes)?;
+        self.entries.write(writes, height, &mut self.changes)?;
+        let log = self.changes.get(first_change..).unwrap_or_default();
+        self.unsealed.note(log);
+        accounts::remember(&accounts, &mut self.unwritten, &mut self.cache);
+        let hash = block.digest();
+        let summary = BlockSummary::of(hash, &receipts);
+        self.leaves.push(BlockSummary::leaf(height, summary.transactions_root, summary.receipts_root));
+        self.recent.push_back(hash);
+        if self.recent.len() > RECENT_BLOCKS as usize {
+            self.recent.pop_front();
+        }
+        writes.put(Family::Ledger, STATE_KEY, &state.encode())?;
+        failures::note_indexed(writes, height)?;
+        writes.put(Family::Ledger, &summary_key(height), &summary.encode())?;
+        if self.registry.set_at_cutoff(height).is_some() {
+            writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
+        }
+        self.state = state;
+        // What ends an epoch does not wait. Light clients' link to the next is written with it, and a start needs the validators of the last
+        // finalised block: those that a restart names are known only once this one is executed.
+        if block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
+            writes.include_deferred();
+        }
+        if height.is_multiple_of(CHECKPOINT_INTERVAL) {
+            let checkpoint = self.seal(writes)?;
+            self.checkpoints.insert(height, checkpoint);
+            if self.checkpoints.len() > CHECKPOINTS_REMEMBERED {
+                self.checkpoints.pop_first();
+            }
+        } else {
+            writes.put(Family::Ledger, &log_key(height), &encode_log(log))?;
+        }
+
+        let skipped = skipped.into_iter().filter_map(|(place, id, reason)| {
+            let Ordered { batch, offset, trace, bytes } = *transactions.get(place)?;
+            let (start, payload) = (offset as usize, &batches.get(usize::from(batch))?.payload);
+            let bytes = payload.slice(start..start + bytes.len());
+            Some(Skipped { position: place as u32, id, reason, trace, bytes })
+        });
+        let skipped: Vec<Skipped> = skipped.collect();
+        self.observe(&receipts, skipped.len());
+        Ok(BlockOutcome {
+            height: block.height,
+            hash,
+            parent: block.parent,
+            time_milliseconds: block.time_milliseconds,
+            batches: block.batches.clone(),
+            receipts: Arc::new(receipts),
+            skipped,
+            charges_failures,
+            skipped_views,
+            effects,
+            reports,
+        })
+    }
+
+    /// Forgets the unwritten effects once they are committed.
+    fn forget_written(&mut self) -> Result<(), StorageError> {
+        let written = self.database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
+        if written == Some(self.state) {
+            self.unwritten.clear();
+            self.entries.clear();
+        }
+        Ok(())
+    }
+
+    fn observe(&self, receipts: &[Receipt], skipped: usize) {
+        self.metrics.executed_height.set(self.state.executed.cast_signed());
+        self.metrics.skipped.inc_by(skipped as u64);
+        let failed = receipts.iter().filter(|receipt| receipt.failure.is_some());
+        let failures = failed.map(|receipt| self.metrics.count_receipt(receipt.failure, 1)).count();
+        self.metrics.count_receipt(None, (receipts.len() - failures) as u64);
+    }
+}
+
+/// True if an earlier receipt keeps a transaction from being executed again at this height. One that is not earlier is of a turn that a power
+/// cut has taken back, and may have left here if the disk does not keep what it has synced.
+fn stands(record: &[u8], height: u64) -> bool {
+    TransactionRecord::height(record).is_ok_and(|executed| executed < height && height - executed <= RECEIPT_BLOCKS)
+}
+
+#[cfg(test)]
+#[path = "ledger_tests.rs"]
+mod tests;

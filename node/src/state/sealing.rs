@@ -1,0 +1,212 @@
+//! Sealing a checkpoint: net changes since the one before become history and join the commitment (H1, H2).
+
+use std::collections::{BTreeMap, VecDeque};
+
+use ahash::HashSet;
+use bizra_simplex::Checkpoint;
+use bizra_simplex::block::CHECKPOINT_INTERVAL;
+use bizra_simplex::types::{Digest, Height};
+
+use super::accounts;
+use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
+use super::history::{Change, Value, log_key, read_log, write_history};
+use super::ledger::Ledger;
+use super::record::{LATTICE_KEY, STATE_KEY, State};
+use super::state_entries;
+use crate::mempool::Address;
+use crate::storage::{Database, Family, StorageError, Writes};
+use bizra_ledger::{Account, BlockAccounts, LATTICE_BYTES, LtHash, merkle};
+use bizra_ledger::{Domain, Entries as _, EntryKey, RECENT_BLOCKS};
+
+/// The sum over all entries, on its way from one checkpoint to the next.
+///
+/// Votes wait while a checkpoint is sealed. So an entry's old value leaves with the block that first changes it, and only the new one,
+/// which may change again, waits for the checkpoint.
+pub(super) struct Unsealed {
+    /// Over all entries but the changed ones.
+    lattice: LtHash,
+    changed: HashSet<EntryKey>,
+}
+
+impl Unsealed {
+    /// Notes changes since the checkpoint, in the order of their heights.
+    pub(super) fn note(&mut self, changes: &[Change]) {
+        for Change { key, old, .. } in changes {
+            if self.changed.insert(*key) {
+                old.bytes().into_iter().for_each(|bytes| self.lattice.remove(key, bytes));
+            }
+        }
+    }
+}
+
+/// What a start needs of the blocks since the last checkpoint.
+pub(super) struct Recovered {
+    pub(super) unsealed: Unsealed,
+    pub(super) changes: Vec<Change>,
+    pub(super) leaves: Vec<Digest>,
+    pub(super) recent: VecDeque<Digest>,
+}
+
+/// The lanes, and the totals at their checkpoint.
+pub(super) fn encode_lattice(lattice: &LtHash, state: &State) -> Vec<u8> {
+    [lattice.encode(), state.encode()].concat()
+}
+
+fn read_lattice(database: &Database) -> Result<(LtHash, State), StorageError> {
+    let bytes = database.get(Family::Ledger, LATTICE_KEY)?.unwrap_or_default();
+    let (lanes, state) = bytes
+        .split_at_checked(LATTICE_BYTES)
+        .ok_or_else(|| StorageError::Corrupt("the state commitment is missing".to_owned()))?;
+    Ok((LtHash::decode(lanes)?, State::decode(state)?))
+}
+
+/// What headers name: entries, totals and the digests of the last blocks. The two latter change with every block, so they
+/// join only here.
+pub(super) fn commitment<'d>(lattice: &LtHash, state: &State, recent: impl IntoIterator<Item = &'d Digest>) -> Digest {
+    let mut sum = lattice.clone();
+    sum.add(&EntryKey::single(Domain::Totals), &state.encode());
+    let recent: Vec<u8> = recent.into_iter().flat_map(|digest| digest.0).collect();
+    sum.add(&EntryKey::single(Domain::RecentBlocks), &recent);
+    sum.digest()
+}
+
+fn summary(database: &Database, height: u64) -> Result<BlockSummary, StorageError> {
+    let bytes = database.get(Family::Ledger, &summary_key(height))?;
+    let bytes = bytes.ok_or_else(|| StorageError::Corrupt(format!("the summary of block {height} is missing")))?;
+    BlockSummary::decode(&bytes)
+}
+
+/// Digests of the last blocks up to a height, that one last.
+pub(super) fn recent_blocks(database: &Database, height: u64) -> Result<VecDeque<Digest>, StorageError> {
+    let first = (height + 1).saturating_sub(RECENT_BLOCKS);
+    (first..=height).map(|height| Ok(summary(database, height)?.hash)).collect()
+}
+
+/// Reads what the ledger holds in memory.
+pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, StorageError> {
+    let (lattice, State { executed: checkpoint, .. }) = read_lattice(database)?;
+    if checkpoint != executed - executed % CHECKPOINT_INTERVAL {
+        return Err(StorageError::Corrupt(format!("the state commitment is of height {checkpoint}, not of the last")));
+    }
+    let (mut changes, mut leaves) = (Vec::new(), Vec::new());
+    for height in checkpoint + 1..=executed {
+        changes.append(&mut read_log(database, height)?);
+        let BlockSummary { transactions_root, receipts_root, .. } = summary(database, height)?;
+        leaves.push(BlockSummary::leaf(height, transactions_root, receipts_root));
+    }
+    let mut unsealed = Unsealed { lattice, changed: HashSet::default() };
+    unsealed.note(&changes);
+    Ok(Recovered { unsealed, changes, leaves, recent: recent_blocks(database, executed)? })
+}
+
+impl Ledger {
+    /// Commitment to the state after the executed block, also between checkpoints.
+    pub fn state_commitment(&self) -> Result<Digest, StorageError> {
+        Ok(commitment(&self.lattice()?, &self.state, &self.recent))
+    }
+
+    /// The sum over all entries after the executed block.
+    fn lattice(&self) -> Result<LtHash, StorageError> {
+        let mut accounts = BlockAccounts::default();
+        let slot_of = |key: &EntryKey| key.account().map(|address| accounts.mention(address));
+        let slots: Vec<_> = self.unsealed.changed.iter().map(slot_of).collect();
+        accounts::load(&mut accounts, &self.unwritten, &self.cache, &self.database)?;
+        let mut lattice = self.unsealed.lattice.clone();
+        for (key, slot) in self.unsealed.changed.iter().zip(slots) {
+            let now = match slot {
+                Some(slot) => Value::account(accounts.get(slot)),
+                None => Value::entry(self.entries.get(key)?),
+            };
+            now.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
+        }
+        Ok(lattice)
+    }
+
+    /// Seals the executed height, which is a checkpoint's.
+    pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
+        writes.include_deferred();
+        let height = self.state.executed;
+        write_history(writes, height, &mut self.changes)?;
+        self.changes.clear();
+        for logged in height.saturating_sub(CHECKPOINT_INTERVAL) + 1..height {
+            writes.delete(Family::Ledger, &log_key(logged))?;
+        }
+        let receipts = merkle::root(&std::mem::take(&mut self.leaves));
+        let lattice = self.lattice()?;
+        let state = commitment(&lattice, &self.state, &self.recent);
+        let checkpoint = Checkpoint { height: Height(height), state, receipts };
+        writes.put(Family::Ledger, &checkpoint_key(height), &encode_checkpoint(&checkpoint))?;
+        writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &self.state))?;
+        self.unsealed.lattice = lattice;
+        self.unsealed.changed.clear();
+        Ok(checkpoint)
+    }
+}
+
+/// The stored commitment is not that of the stored state.
+#[derive(Debug, thiserror::Error)]
+pub enum CommitmentError {
+    /// Reading failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// They differ.
+    #[error("the state at checkpoint {height} has commitment {found}, but {stored} was stored")]
+    Differs {
+        /// The checkpoint.
+        height: u64,
+        /// What the entries lead to.
+        found: Digest,
+        /// What the checkpoint says.
+        stored: Digest,
+    },
+}
+
+/// Sums up all stored entries but those of `except`.
+pub(super) fn sum_entries(database: &Database, except: &BTreeMap<EntryKey, Value>) -> Result<LtHash, StorageError> {
+    let mut lattice = LtHash::default();
+    for item in database.scan(Family::Accounts, &[])? {
+        let (address, value) = item?;
+        let address = Address((*address).try_into().map_err(|_| super::record::corrupt("the address of an account"))?);
+        let key = EntryKey::of(Domain::Account, address);
+        if !except.contains_key(&key) {
+            lattice.add(&key, &Account::decode(&value)?.encode());
+        }
+    }
+    for item in state_entries::stored(database)? {
+        let (key, value) = item?;
+        if !except.contains_key(&key) {
+            lattice.add(&key, &value);
+        }
+    }
+    Ok(lattice)
+}
+
+/// Computes the commitment at the last checkpoint from all entries and compares it with the stored one. Reads the whole
+/// state: for a database no node is running on, or that was just imported.
+pub fn verify_commitment(database: &Database) -> Result<Checkpoint, CommitmentError> {
+    let (stored_lattice, totals) = read_lattice(database)?;
+    let checkpoint = totals.executed;
+    let executed = database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
+    let executed = executed.map_or(checkpoint, |state| state.executed);
+    // The first change after the checkpoint tells what was there at the checkpoint.
+    let mut before = BTreeMap::new();
+    for height in checkpoint + 1..=executed {
+        for Change { key, old, .. } in read_log(database, height)? {
+            before.entry(key).or_insert(old);
+        }
+    }
+    let mut lattice = sum_entries(database, &before)?;
+    for (key, old) in &before {
+        old.bytes().into_iter().for_each(|bytes| lattice.add(key, bytes));
+    }
+    let found = commitment(&lattice, &totals, &recent_blocks(database, checkpoint)?);
+    let value = database.get(Family::Ledger, &checkpoint_key(checkpoint))?;
+    let value = value.ok_or_else(|| StorageError::Corrupt(format!("checkpoint {checkpoint} is missing")))?;
+    let stored = decode_checkpoint(checkpoint, &value)?;
+    // The genesis has no commitment in any header.
+    if (found == stored.state || checkpoint == 0) && lattice == stored_lattice {
+        Ok(stored)
+    } else {
+        Err(CommitmentError::Differs { height: checkpoint, found, stored: stored.state })
+    }
+}
