@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use bizra_driver::PublicKey;
 use bizra_driver::batch::Batch;
 use bizra_driver::light::Link;
+use bizra_ledger::PayloadBuilder;
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::{Block, Boundary, CHECKPOINT_INTERVAL};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{Certificate, Contradiction, Protocol, Record, SignedVote, Version, Vote, VoteKind};
+use bizra_transaction::{Address, ChainId, Equivocation, KeyProof, Operation, Terms, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
@@ -20,7 +22,6 @@ use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
 use crate::configuration::genesis::Member;
 use crate::event_store;
-use crate::mempool::{Address, ChainId, Equivocation, KeyProof, Operation, PayloadBuilder, Terms, TraceId, Transfer};
 use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::Database;
 
@@ -87,7 +88,7 @@ pub(crate) fn genesis_block() -> Block {
 }
 
 pub(crate) fn open_ledger(database: &Database) -> Ledger {
-    let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+    let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
     Ledger::open(database.clone(), &genesis().genesis, GENESIS_HASH, metrics).unwrap()
 }
 

@@ -10,13 +10,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::serve::Listener;
+use bizra_monitoring::Registry;
 use prometheus::{IntCounterVec, Opts};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::Connected;
-
-use crate::monitoring::Registry;
 
 /// Connections of clients to one port, in all and from one address. Each may hold some hundred kilobytes of an unfinished request.
 const CLIENTS_MAX: usize = 1_024;

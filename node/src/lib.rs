@@ -26,6 +26,7 @@ pub mod recovery;
 pub mod relay;
 pub mod replay;
 pub mod retention;
+mod shutdown;
 pub mod snapshot;
 pub mod state;
 pub mod storage;

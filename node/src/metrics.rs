@@ -1,10 +1,12 @@
 //! The metrics of all contexts, for who wants to know them without a running node.
 
+use bizra_monitoring::Registry;
+
 use crate::api::GatewayMetrics;
 use crate::connections::ConnectionMetrics;
 use crate::consensus::ConsensusMetrics;
 use crate::mempool::TransactionMetrics;
-use crate::monitoring::{self, Registry};
+use crate::monitoring;
 use crate::p2p;
 use crate::state::LedgerMetrics;
 

@@ -12,6 +12,7 @@ use bizra_proto::v1::NodeStatus;
 use bizra_proto::v1::history_client::HistoryClient;
 use bizra_simplex::types::Height;
 use bizra_simplex::{Block, Protocol};
+use bizra_transaction::ChainId;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -27,13 +28,14 @@ use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
 use crate::event_store;
 use crate::identity::SignerFolder;
-use crate::mempool::{ChainId, Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
+use crate::mempool::{Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
 use crate::p2p::{Network, NetworkConfig, NetworkError, TlsMaterial};
 use crate::recovery::{PinnedRestarts, RecoveryError};
 use crate::relay::{RelaySetup, relay, relay_endpoint};
 use crate::retention::Pruner;
+use crate::shutdown::stopped;
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
 use crate::storage::{Database, StorageError};
@@ -98,7 +100,7 @@ impl Node {
             ..NodeStatus::default()
         });
 
-        let registry = crate::monitoring::Registry::of_process().map_err(|error| metrics_error(&error))?;
+        let registry = bizra_monitoring::Registry::of_process().map_err(|error| metrics_error(&error))?;
         let metrics = ConsensusMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
         let ledger_metrics = LedgerMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
         let transaction_metrics = TransactionMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
@@ -303,12 +305,6 @@ impl Node {
     }
 }
 
-/// Resolves when the node is told to stop.
-pub(crate) async fn stopped(mut stopping: watch::Receiver<bool>) {
-    // An error means the sender is gone, and the node with it.
-    let _ = stopping.wait_for(|stop| *stop).await;
-}
-
 /// What follows from the node's picture of itself, as a channel.
 fn follow<T: Copy + PartialEq + Send + Sync + 'static>(
     status: StatusHandle,
@@ -411,7 +407,7 @@ impl From<LedgerError> for Termination {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::mempool::OPAQUE_CHAIN;
+    use bizra_transaction::OPAQUE_CHAIN;
 
     #[test]
     fn a_volume_is_full_a_little_before_its_last_byte() {

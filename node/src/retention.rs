@@ -112,17 +112,18 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use bizra_driver::batch::Batch;
+    use bizra_ledger::PayloadBuilder;
     use bizra_proto::ceremony::Genesis;
     use bizra_proto::parameters::Parameters;
     use bizra_simplex::block::Boundary;
     use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
     use bizra_simplex::{Block, Certificate, Version, Vote, VoteKind};
+    use bizra_transaction::{Address, ChainId, TraceId, Transfer};
     use bytes::Bytes;
     use ed25519_zebra::SigningKey;
 
     use super::*;
     use crate::event_store;
-    use crate::mempool::{Address, ChainId, PayloadBuilder, TraceId, Transfer};
     use crate::state::{Ledger, LedgerMetrics};
 
     const BLOCKS: u64 = 700;
@@ -153,7 +154,7 @@ mod tests {
         let chain_id = "demo-1".to_owned();
         let (validators, accounts) = (Vec::new(), Vec::new());
         let genesis = Genesis { version: 1, chain_id, time_milliseconds: 0, validators, accounts, parameters };
-        let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
         let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();
         let mut chain = vec![genesis_block];
         for height in 1..=BLOCKS {
@@ -200,7 +201,7 @@ mod tests {
             assert_eq!(event_store::stored_record(&database, height).unwrap().is_some(), height >= 160);
         }
         // What is left is enough to start from, and to go on.
-        let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
         drop(ledger);
         let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();
         crate::state::verify_commitment(&database).unwrap();

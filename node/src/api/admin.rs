@@ -12,14 +12,15 @@ use bizra_proto::v1::{
     GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState,
 };
 use bizra_simplex::types::Digest;
+use bizra_transaction::{Address, KeyProof};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
 use super::{LedgerEndpoint, fixed};
 use crate::identity::ConsensusKey;
-use crate::mempool::{Address, KeyProof};
 use crate::monitoring::StatusHandle;
 use crate::p2p::opened::OpenedLater;
 use crate::p2p::tls::{Audience, TlsMaterial};
@@ -72,7 +73,7 @@ impl AdminEndpoint {
 
     /// From now on operators may ask for the ledger, too, and submit transactions.
     pub fn open_ledger(&self, ledger: LedgerEndpoint) {
-        self.ledger.open(ledger);
+        self.ledger.open(Routes::new(ledger));
     }
 
     /// Where it listens.

@@ -3,11 +3,13 @@
 use std::future::Future;
 use std::time::Duration;
 
+use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
 use bizra_proto::v1::events_server::EventsServer;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
 use bizra_proto::v1::submissions_server::SubmissionsServer;
 use bizra_simplex::Checkpoint;
+use bizra_transaction::{Address, TraceId, TransactionId};
 use tokio::sync::watch;
 use tonic::server::NamedService as _;
 use tonic::transport::Server;
@@ -21,9 +23,8 @@ use super::queries::{FinalizedBlock, QueryError};
 use super::trace::TRACEPARENT;
 use super::{Gateway, GatewayError, SHUTDOWN_GRACE};
 use crate::connections::ClientListener;
-use crate::mempool::{Address, Admission, Naming, REQUEST_TRANSACTIONS_MAX, TraceId, TransactionId};
+use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
 use crate::state::InclusionProof;
-use bizra_ledger::events::parameters_message;
 
 /// Largest message: 1,024 transactions of the longest kind.
 const MESSAGE_MAX_BYTES: usize = 1024 * 1024;

@@ -131,8 +131,9 @@ fn add(ranges: &mut Vec<v1::NumberRange>, number: u64) {
 
 #[cfg(test)]
 mod tests {
+    use bizra_transaction::{TraceId, TransactionId};
+
     use super::*;
-    use crate::mempool::{TraceId, TransactionId};
     use crate::state::Failure;
 
     #[test]

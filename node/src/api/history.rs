@@ -7,6 +7,7 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use bizra_proto::v1;
 use bizra_proto::v1::history_client::HistoryClient;
+use bizra_transaction::Address;
 use serde::{Deserialize, Serialize};
 use tonic::transport::{Channel, Endpoint};
 use utoipa::{IntoParams, ToSchema};
@@ -16,7 +17,6 @@ use super::http::path_bytes;
 use super::problem::Problem;
 use super::queries::QueryError;
 use crate::event_store::Position;
-use crate::mempool::Address;
 
 /// A client waits no longer than this for any answer of a node.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -10,16 +10,17 @@ use axum::response::{IntoResponse, Response};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::Checkpoint;
+use bizra_transaction::{Address, TransactionId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::Gateway;
 use super::problem::Problem;
 use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
 use super::trace::TRACEPARENT;
-use super::{BlockView, Gateway};
+use crate::block_store::BlockView;
 use crate::hexadecimal;
-use crate::mempool::{Address, TransactionId};
 use crate::state::InclusionProof;
 
 /// Largest request body: the longest transaction in hex, and JSON around it.

@@ -1,9 +1,8 @@
 //! Metrics of the edge.
 
+use bizra_monitoring::Registry;
 use prometheus::{HistogramOpts, HistogramTimer, HistogramVec, IntCounterVec, IntGauge, Opts};
 use tonic::{Code, Response, Status};
-
-use crate::monitoring::Registry;
 
 /// From a read out of memory to a client that waits for finality, with the aims for P95 and P99 among them.
 const REQUEST_SECONDS: [f64; 10] = [0.001, 0.005, 0.025, 0.05, 0.1, 0.2, 0.5, 1.0, 3.0, 30.0];

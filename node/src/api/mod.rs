@@ -32,20 +32,17 @@ pub(crate) use http::MemberBody;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bizra_driver::Batch;
-use bizra_driver::light::Headers;
 use bizra_proto::v1::history_client::HistoryClient;
-use bizra_simplex::Block;
-use bizra_simplex::types::{Digest, Epoch, Height};
-use bytes::Bytes;
+use bizra_simplex::types::Digest;
+use bizra_transaction::ChainId;
 use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
+use crate::block_store::BlockReader;
 use crate::event_store::EventLog;
-use crate::mempool::{ChainId, TransactionPool};
+use crate::mempool::TransactionPool;
 use crate::monitoring::Traces;
 use crate::state::LedgerReader;
-use crate::storage::StorageError;
 
 pub use events::event_json;
 pub(crate) use grpc::fixed;
@@ -60,33 +57,6 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Most reads of the database under way, each on a thread of its own; the others wait their turn.
 const READS_AT_ONCE_MAX: usize = 16;
-
-/// A finalised block.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlockView {
-    /// The block itself.
-    pub header: Block,
-    /// Its digest.
-    pub hash: Digest,
-    /// View of the certificate that finalised it or a descendant of it.
-    pub view: u64,
-}
-
-/// Finalised blocks, read from any thread. Implemented by the owner of the blocks.
-pub trait BlockReader: Send + Sync {
-    /// The finalised block at a height; `None` above the last finalised one, or where blocks were pruned.
-    fn block(&self, height: Height) -> Result<Option<BlockView>, StorageError>;
-    /// Height and digest of the last finalised block.
-    fn finalized(&self) -> (Height, Digest);
-    /// An ordered batch; `None` if it was pruned.
-    fn batch(&self, digest: &Digest) -> Result<Option<Batch>, StorageError>;
-    /// Up to `limit` links from one epoch to the next, encoded, of consecutive epochs from `from` on.
-    fn epoch_links(&self, from: Epoch, limit: usize) -> Result<Vec<Bytes>, StorageError>;
-    /// The headers from a height up to the first with a finalization; `None` if they are not all there.
-    fn finalised_headers(&self, from: Height) -> Result<Option<Headers>, StorageError>;
-    /// Height of the first header that names a checkpoint; `oldest` is the oldest height kept.
-    fn header_naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError>;
-}
 
 /// The gateway could not be opened or stopped unexpectedly.
 #[derive(Debug, thiserror::Error)]

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bizra_transaction::DecodeError;
 use serde::Serialize;
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, Response as Described, ResponseBuilder};
 use utoipa::{IntoResponses, ToSchema};
 
 use super::queries::QueryError;
-use crate::mempool::{DecodeError, Rejection};
+use crate::mempool::Rejection;
 
 const CONTENT_TYPE: &str = "application/problem+json";
 

@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
+use bizra_ledger::{Payload, Stake, Validator, ValidatorSetRecord};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::{Digest, Height};
 use bizra_simplex::{Checkpoint, Turns};
+use bizra_transaction::{Address, TransactionId};
 use bytes::Bytes;
 
-use super::{BlockView, Gateway};
-use crate::mempool::{Address, Payload, TransactionId};
+use super::Gateway;
+use crate::block_store::BlockView;
 use crate::state::{Account, AtHeight, InclusionProof, Receipt, checkpoint_of};
 use crate::storage::StorageError;
-use bizra_ledger::{Stake, Validator, ValidatorSetRecord};
 
 /// Longest wait for a height that a client has seen elsewhere; less than the deadline of a request.
 const BEHIND_MAX: Duration = Duration::from_secs(2);

@@ -14,6 +14,7 @@ use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::Block;
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
+use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
@@ -22,7 +23,6 @@ use crate::event_store;
 use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics};
 use crate::state::{BlockOutcome, Ledger, LedgerMetrics};
 use crate::storage::Database;
-use tokio::net::TcpListener;
 
 /// Name of the chain of the node.
 pub(crate) const CHAIN: &str = "demo-1";
@@ -66,7 +66,7 @@ pub(crate) struct OneNode {
     /// The Ledger service alone, as released versions serve it.
     pub(crate) ledger_only: String,
     pub(crate) http: SocketAddr,
-    pub(crate) registry: crate::monitoring::Registry,
+    pub(crate) registry: bizra_monitoring::Registry,
     stop: watch::Sender<bool>,
     stopping: Arc<AtomicBool>,
     ordering: Option<JoinHandle<()>>,
@@ -87,7 +87,7 @@ impl OneNode {
             accounts,
             parameters: Parameters::default(),
         };
-        let registry = crate::monitoring::Registry::new();
+        let registry = bizra_monitoring::Registry::new();
         let ledger =
             Ledger::open(database.clone(), &genesis, Digest([6; 32]), LedgerMetrics::new(&registry).unwrap()).unwrap();
         let (sender, batches) = mpsc::channel(16);

@@ -4,6 +4,7 @@ use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submit_event::Event;
+use bizra_transaction::{Address, TransactionId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -11,7 +12,6 @@ use tokio::net::TcpStream;
 
 use super::testing::{CHAIN, OneNode};
 use super::*;
-use crate::mempool::{Address, TransactionId, Transfer};
 
 fn key(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])

@@ -1,9 +1,9 @@
 //! The W3C `traceparent` header.
 
 use bizra_proto::ceremony::decode_hex;
+use bizra_transaction::TraceId;
 
 use super::Gateway;
-use crate::mempool::TraceId;
 use crate::monitoring::TraceParent;
 
 /// Name of the header, in HTTP and in gRPC metadata.

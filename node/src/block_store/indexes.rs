@@ -5,15 +5,16 @@ use bizra_driver::light::Link;
 use bizra_driver::{PublicKey, Restarts};
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Record, SignedVote};
+use bizra_transaction::ChainId;
 use ed25519_zebra::{Signature, VerificationKey};
 
+use super::BlockReader as _;
 use super::keys;
 use super::store::BlockStore;
 use super::verify::{Keys, Sets, VerifyError};
-use crate::api::BlockReader as _;
 use crate::configuration::LoadedGenesis;
 use crate::light::{genesis_epoch, verify_signatures};
-use crate::mempool::{ChainId, PayloadVerifier};
+use crate::mempool::PayloadVerifier;
 use crate::storage::{Family, StorageError};
 
 /// How many entries were checked.

@@ -4,9 +4,9 @@ use bizra_driver::light::{HEADERS_MAX, Headers, Link};
 use bizra_simplex::types::{Epoch, Height};
 use bytes::Bytes;
 
+use super::BlockReader as _;
 use super::BlockStore;
 use super::keys;
-use crate::api::BlockReader as _;
 use crate::storage::{Family, StorageError, Writes};
 
 impl BlockStore {
@@ -67,8 +67,7 @@ impl BlockStore {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use bizra_driver::Member;
-    use bizra_driver::PublicKey;
+    use bizra_driver::{Member, PublicKey};
     use bizra_simplex::types::{Digest, Power, View};
     use bizra_simplex::{Block, Certificate, Checkpoint, Reputation, Vote, VoteKind};
 

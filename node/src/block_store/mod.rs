@@ -9,9 +9,11 @@ mod golden_tests;
 mod indexes;
 mod keys;
 mod light;
+mod reader;
 mod store;
 mod verify;
 
 pub use indexes::{IndexReport, verify_indexes};
+pub use reader::{BlockReader, BlockView};
 pub use store::{BlockStore, StoredBlock};
 pub use verify::{ChainCheck, ChainReport, Sets, VerifyError};

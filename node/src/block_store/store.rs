@@ -12,7 +12,7 @@ use bizra_simplex::{Anchor, Block, Certificate, Contradiction, Record, SignedVot
 use bytes::Bytes;
 
 use super::keys;
-use crate::api::{BlockReader, BlockView};
+use super::{BlockReader, BlockView};
 use crate::storage::{Database, Entry, Family, StorageError, Writes};
 
 /// Version byte of every stored value.

@@ -6,15 +6,16 @@ use std::sync::Arc;
 
 use bizra_driver::Restarts;
 use bizra_driver::batch::Batch;
+use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Protocol, ValidatorSet, Version, VoteKind};
+use bizra_transaction::ChainId;
 use ed25519_zebra::{Signature, VerificationKey};
 
 use super::store::{BlockStore, StoredBlock};
 use crate::configuration::LoadedGenesis;
-use crate::mempool::{ChainId, PayloadVerifier};
+use crate::mempool::PayloadVerifier;
 use crate::storage::StorageError;
-use bizra_ledger::ValidatorSetRecord;
 
 /// Payloads checked at one time; their signatures are verified together.
 const PAYLOADS_AT_ONCE: usize = 16;

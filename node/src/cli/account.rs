@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use bizra_transaction::Address;
 use clap::Args;
 use serde::Serialize;
 
@@ -10,7 +11,6 @@ use super::output::OutputArgs;
 use super::owner_key;
 use super::termination::CliError;
 use crate::hexadecimal;
-use crate::mempool::Address;
 
 /// Show the balance and nonce of an account.
 #[derive(Args, Clone, Debug)]

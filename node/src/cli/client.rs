@@ -1,8 +1,7 @@
 //! The connection of commands to a node's gRPC port, or to a gateway's, by the address that people give.
 
-use bizra_proto::port;
-use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_proto::{port, v1};
 use clap::Args;
 use tonic::transport::Uri;
 

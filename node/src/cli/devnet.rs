@@ -14,11 +14,11 @@ use std::time::Duration;
 
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::Protocol;
+use bizra_transaction::OPAQUE_CHAIN;
 use clap::Args;
 
 use super::signals::StopSignals;
 use super::termination::CliError;
-use crate::mempool::OPAQUE_CHAIN;
 use children::{Load, Nodes};
 use layout::Layout;
 

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::ceremony::decode_hex;
 use bizra_proto::text;
+use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use zeroize::Zeroizing;
 
 use super::output::progress;
 use super::termination::CliError;
-use crate::mempool::Address;
 
 /// Longest file that may be a key, in whatever form it was saved.
 const FILE_MAX_BYTES: u64 = 1024;

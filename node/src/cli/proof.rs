@@ -7,6 +7,7 @@ use bizra_proto::v1;
 use bizra_proto::v1::get_headers_request::Wanted;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_simplex::types::Digest;
+use bizra_transaction::TransactionId;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -18,7 +19,6 @@ use super::termination::CliError;
 use super::transaction::transaction_id;
 use crate::hexadecimal;
 use crate::light::{Remote, inclusion_proof};
-use crate::mempool::TransactionId;
 use crate::state::{Failure, InclusionProof};
 
 const CHECKPOINT_PATIENCE: Duration = Duration::from_mins(1);

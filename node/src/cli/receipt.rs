@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_transaction::TransactionId;
 use serde::Serialize;
 
 use super::client::refused;
 use super::output::OutputArgs;
 use super::termination::CliError;
 use crate::light::Remote;
-use crate::mempool::TransactionId;
 
 /// Longest wait the node grants in one call.
 const WAIT_MILLISECONDS: u32 = 20_000;

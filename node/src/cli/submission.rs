@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_transaction::{ChainId, DecodeError, Terms, TransactionId};
 use bytes::Bytes;
 use clap::Args;
 use ed25519_zebra::SigningKey;
@@ -18,7 +19,7 @@ use super::owner_key::{self, OwnerKey};
 use super::receipt::{Receipt, fetch};
 use super::termination::CliError;
 use crate::light::Remote;
-use crate::mempool::{ChainId, DecodeError, Rejection, Terms, TransactionId};
+use crate::mempool::Rejection;
 use crate::state::Failure;
 
 /// How long a transaction is waited for if nobody says. Finality takes some 50 ms, and seconds while a leader is away.
@@ -165,12 +166,12 @@ mod tests {
     use std::path::Path;
 
     use bizra_proto::ceremony::GenesisAccount;
+    use bizra_transaction::{Address, Transfer};
     use futures::future::join_all;
 
     use super::*;
     use crate::api::testing::OneNode;
     use crate::cli::CommandLine;
-    use crate::mempool::{Address, Transfer};
 
     /// A node, and the key file of an account that has 100 there.
     async fn node_and_key(folder: &Path) -> (OneNode, PathBuf) {

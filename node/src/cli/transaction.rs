@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bizra_transaction::{ChainId, DecodeError, Terms, TransactionId, Transfer};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use ed25519_zebra::SigningKey;
@@ -16,7 +17,6 @@ use super::receipt::fetch;
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use crate::hexadecimal;
-use crate::mempool::{ChainId, DecodeError, Terms, TransactionId, Transfer};
 
 /// Send a transaction, or look at one.
 #[derive(Args, Clone, Debug)]

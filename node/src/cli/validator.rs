@@ -6,6 +6,7 @@ use bizra_proto::ceremony::decode_hex;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::types::{Digest, Signature};
+use bizra_transaction::{KeyProof, Operation};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,6 @@ use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use crate::api::MemberBody;
 use crate::identity::SignerFolder;
-use crate::mempool::{KeyProof, Operation};
 
 /// Manage the stake of an account.
 #[derive(Subcommand, Clone, Debug)]

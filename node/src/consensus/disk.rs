@@ -5,6 +5,7 @@ use std::sync::{Arc, mpsc};
 use bizra_driver::light::Link;
 use bizra_driver::signing_record::BlockWrite;
 use bizra_driver::{Batch, Change, Disk, DiskError, Member, PublicKey, Recovered};
+use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
@@ -15,7 +16,6 @@ use crate::event_store;
 use crate::snapshot::{SnapshotMaker, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, RestartError};
 use crate::storage::{Database, StorageError, Writes};
-use bizra_ledger::ValidatorSetRecord;
 
 /// Bodies that are written together go into a segment from this size on. Below it the sync and the last page cost more than the second copy.
 const SEGMENT_BYTES_MIN: usize = 8 << 10;
@@ -290,11 +290,11 @@ mod tests {
 
     use std::path::Path;
 
+    use bizra_monitoring::Registry;
     use bizra_simplex::types::{Signature, ValidatorIndex};
 
     use super::*;
     use crate::chain_testing::{genesis_block, open_ledger};
-    use crate::monitoring::Registry;
 
     fn open(folder: &Path) -> NodeDisk {
         let database = Database::open(&folder.join("database")).unwrap();

@@ -1,8 +1,8 @@
 //! Metrics of consensus.
 
+use bizra_monitoring::Registry;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge};
 
-use crate::monitoring::Registry;
 use crate::snapshot::SnapshotMetrics;
 
 /// What the driver thread counts.

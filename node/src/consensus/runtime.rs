@@ -15,6 +15,7 @@ use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress, SyncState};
 use bizra_simplex::types::{Digest, Epoch, Millis};
 use bizra_simplex::{Protocol, Timing, Version};
+use bizra_transaction::ChainId;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{mpsc, oneshot};
 
@@ -26,7 +27,7 @@ use super::verifier::Verifier;
 use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
-use crate::mempool::{ChainId, PackedBatch};
+use crate::mempool::PackedBatch;
 use crate::monitoring::StatusHandle;
 use crate::p2p::{NetworkEvent, NetworkHandle, PeerId};
 use crate::snapshot::{DatabaseFolders, Progress, SnapshotMaker, SnapshotService, SnapshotSetup, SnapshotStore};

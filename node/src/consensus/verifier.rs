@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use bizra_driver::{Batch, Input};
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
+use bizra_transaction::ChainId;
 
-use crate::mempool::{ChainId, PayloadVerifier};
+use crate::mempool::PayloadVerifier;
 
 /// Payload bytes checked in one go; enough for the largest batches, small enough to answer soon.
 const BYTES_AT_ONCE: usize = 1 << 20;

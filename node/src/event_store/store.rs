@@ -11,8 +11,8 @@ use tokio::sync::{Semaphore, watch};
 
 use super::subscription::{Events, Start, Subscription, SubscriptionRequest};
 use super::whole::WholeBlocks;
-use crate::api::{BlockReader, BlockView};
 use crate::background::Background;
+use crate::block_store::{BlockReader, BlockView};
 use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::{Database, Family, StorageError, Writes};
 

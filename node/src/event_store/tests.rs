@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bizra_ledger::events::{Assembler, PartError};
+use bizra_ledger::{Conduct, Member};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_proto::v1::block_part::Part;
 use bizra_simplex::types::{Digest, Height};
+use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -15,10 +17,8 @@ use super::*;
 use crate::block_store::BlockStore;
 use crate::chain_testing::{GENESIS_HASH, TestChain, address, contradiction, genesis_block, open_ledger, public};
 use crate::golden::assert_golden;
-use crate::mempool::{Address, TraceId, TransactionId};
 use crate::state::{BlockOutcome, Effect, Failure, Moment, Receipt, Skip, Skipped, prune_ledger};
 use crate::storage::Database;
-use bizra_ledger::{Conduct, Member};
 
 fn log(chain: &TestChain) -> (EventWriter, EventLog) {
     open(chain.database.clone(), Arc::new(chain.blocks.clone())).unwrap()

@@ -7,13 +7,13 @@ use bizra_driver::light::{Headers, LightError, Link, TrustedEpoch, VerifiedHeade
 use bizra_proto::v1;
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Epoch, Height};
+use bizra_transaction::TransactionId;
 
 use super::source::{Fault, Source, inclusion_proof};
 use super::trust::{Trust, genesis_epoch};
 use super::{chain_rules, verify_signatures};
 use crate::configuration::LoadedGenesis;
 use crate::identity::EXACT_GENESIS;
-use crate::mempool::TransactionId;
 use crate::state::{Failure, InclusionProof, ProofError};
 
 /// A node may move on to the next epoch while it is asked; more often than this within one walk it is playing.

@@ -4,9 +4,8 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use bizra_proto::port;
-use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_proto::{port, v1};
 
 use super::client::{LightClientError, Stop};
 use super::remote::{Credentials, Remote, endpoint};

@@ -5,6 +5,9 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use bizra_ledger::RECEIPT_BLOCKS;
+use bizra_simplex::types::{Digest, Epoch};
+use bizra_transaction::{Action, Address, ChainId, DecodeError, Operation, Transaction, TransactionId};
 use bytes::Bytes;
 
 use super::metrics::TransactionMetrics;
@@ -12,9 +15,6 @@ use super::pending::{self, PendingSet};
 use super::signatures::{Item, SignatureChecker};
 use crate::state::{Account, LedgerReader};
 use crate::storage::StorageError;
-use bizra_ledger::RECEIPT_BLOCKS;
-use bizra_simplex::types::{Digest, Epoch};
-use bizra_transaction::{Action, Address, ChainId, DecodeError, Operation, Transaction, TransactionId};
 
 /// Why a transaction was not accepted, or was given up afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use ahash::HashMap;
+use bizra_transaction::TransactionId;
 use tokio::sync::oneshot;
 
 use super::admission::{Admission, Rejection};
 use super::events::{EventSink, StreamEvent};
 use super::metrics::TransactionMetrics;
 use crate::state::LedgerReader;
-use bizra_transaction::TransactionId;
 
 /// Where the answers to a request go.
 pub(super) enum Reply {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use bizra_ledger::PayloadBuilder;
+use bizra_transaction::{TraceId, TransactionId};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
@@ -15,8 +17,6 @@ use super::pool::{Input, Request, Shared};
 use super::relaying::{Answer, Role};
 use super::sequencer::{Round, Sequencer, Submission};
 use super::signatures::{SIGNATURES_AT_ONCE_MAX, SignatureChecker};
-use bizra_ledger::PayloadBuilder;
-use bizra_transaction::{TraceId, TransactionId};
 
 /// How long submissions are collected after the first. A batch leaves this long after it, plus the time of its checks.
 const COLLECT_TIME: Duration = Duration::from_millis(10);

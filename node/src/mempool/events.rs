@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use bizra_transaction::TransactionId;
 use tokio::sync::mpsc;
 
 use super::admission::{Admission, Rejection};
 use crate::state::Receipt;
-use bizra_transaction::TransactionId;
 
 /// Most events kept for a stream that does not read, about 64 bytes each. Beyond, the stream is closed: the receipts
 /// stay readable by id, and a client that never reads cannot fill the node's memory.

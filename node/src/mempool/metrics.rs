@@ -1,8 +1,7 @@
 //! Metrics of admission.
 
+use bizra_monitoring::Registry;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts};
-
-use crate::monitoring::Registry;
 
 /// What admission counts.
 #[derive(Clone)]

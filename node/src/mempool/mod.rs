@@ -22,11 +22,6 @@ mod verify;
 
 pub use admission::{Admission, Rejection, VoteDomains};
 pub use batcher::PackedBatch;
-pub use bizra_ledger::{Entry, LayoutError, PAYLOAD_TRANSACTIONS_MAX, Payload, PayloadBuilder};
-pub use bizra_transaction::{
-    Action, Address, ChainId, DecodeError, Equivocation, KeyProof, MEMO_MAX_BYTES, OPAQUE_CHAIN, Operation,
-    TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES, Terms, TraceId, Transaction, TransactionId, Transfer,
-};
 pub use events::{Naming, Overflowed, StreamEvent, StreamEvents};
 pub use metrics::TransactionMetrics;
 pub use pending::FinalityWaiter;

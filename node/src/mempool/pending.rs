@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ahash::HashMap;
+use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
@@ -15,7 +16,6 @@ use super::backlog::Backlog;
 use super::events::{EventSink, Naming};
 use super::senders::Senders;
 use crate::state::{Receipt, Skip, Skipped};
-use bizra_transaction::{Address, TraceId, TransactionId};
 
 /// Most requests waiting for a receipt at a time. Bounds memory against clients that only wait.
 const WAITERS_MAX: usize = 65_536;

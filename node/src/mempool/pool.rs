@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, mpsc as thread_mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
+use bizra_ledger::Payload;
+use bizra_transaction::{Address, ChainId, TraceId, Transaction, TransactionId};
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
@@ -17,8 +19,6 @@ use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::relaying::{Answer, Outgoing, Role};
 use crate::state::{BlockOutcome, LedgerReader, Skip};
 use crate::storage::StorageError;
-use bizra_ledger::Payload;
-use bizra_transaction::{Address, ChainId, TraceId, Transaction, TransactionId};
 
 /// Most transactions one request may carry.
 pub const REQUEST_TRANSACTIONS_MAX: usize = 1_024;

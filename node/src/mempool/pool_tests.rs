@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use bizra_ledger::Payload;
 use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, View};
 use bizra_simplex::{Vote, VoteKind};
+use bizra_transaction::{Equivocation, KeyProof, Operation, Terms, Transaction, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::*;
-use crate::mempool::{Equivocation, KeyProof, Operation, Payload, PayloadVerifier, Terms, Transaction, Transfer};
+use crate::mempool::PayloadVerifier;
 use crate::state::{Ledger, LedgerMetrics, Receipt, Skip, Skipped};
 use crate::storage::{Database, Family, RECEIPT_BYTES};
 
@@ -54,7 +56,7 @@ fn world(room: usize) -> World {
         accounts: vec![GenesisAccount { address: address(1).to_string(), balance: "100".to_owned() }],
         parameters: Parameters::default(),
     };
-    let registry = crate::monitoring::Registry::new();
+    let registry = bizra_monitoring::Registry::new();
     drop(Ledger::open(database.clone(), &genesis, Digest::default(), LedgerMetrics::new(&registry).unwrap()).unwrap());
     let (sender, batches) = mpsc::channel(room);
     let metrics = TransactionMetrics::new(&registry).unwrap();

@@ -11,6 +11,7 @@
 use std::collections::hash_map::Entry;
 
 use ahash::{HashMap, HashMapExt as _};
+use bizra_transaction::Transaction;
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar;
@@ -19,7 +20,6 @@ use ed25519_zebra::{Signature, VerificationKey};
 use sha2::{Digest as _, Sha512};
 
 use crate::generations::Generations;
-use bizra_transaction::Transaction;
 
 /// Most signatures checked in one equation; so many come together only behind a backlog. Larger sets gain little.
 pub(super) const SIGNATURES_AT_ONCE_MAX: usize = 4_096;

@@ -1,12 +1,11 @@
 #![allow(clippy::unwrap_used)]
+use bizra_transaction::{Address, ChainId, Transfer};
 use bytes::Bytes;
 use curve25519_dalek::constants::EIGHT_TORSION;
 use ed25519_zebra::SigningKey;
 use proptest::prelude::*;
 
 use super::*;
-use bizra_transaction::Transfer;
-use bizra_transaction::{Address, ChainId};
 
 fn transaction(seed: u8, nonce: u64) -> Bytes {
     let (chain, recipient) = (ChainId::new("demo-1").unwrap(), Address([1; 32]));

@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use super::signatures::{Item, SIGNATURES_AT_ONCE_MAX, SignatureChecker};
 use bizra_ledger::{LayoutError, Payload};
-use bizra_transaction::ChainId;
-use bizra_transaction::{DecodeError, Transaction};
+use bizra_transaction::{ChainId, DecodeError, Transaction};
 use bytes::Bytes;
+
+use super::signatures::{Item, SIGNATURES_AT_ONCE_MAX, SignatureChecker};
 
 /// Why a payload is invalid. Its origin signed it, so its origin is accountable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -141,10 +141,10 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use ed25519_zebra::SigningKey;
 
-    use super::*;
     use bizra_ledger::PayloadBuilder;
-    use bizra_transaction::Transfer;
-    use bizra_transaction::{Address, TraceId};
+    use bizra_transaction::{Address, TraceId, Transfer};
+
+    use super::*;
 
     fn chain() -> ChainId {
         ChainId::new("demo-1").unwrap()

@@ -8,7 +8,8 @@ mod stalls;
 pub mod status;
 mod traces;
 
-pub use bizra_monitoring::Registry;
+use bizra_monitoring::Registry;
+
 pub use http::{MonitoringEndpoint, MonitoringError};
 pub use status::StatusHandle;
 pub use traces::{TraceParent, Traces};

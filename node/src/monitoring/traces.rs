@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bizra_ledger::{BlockOutcome, Failure, Receipt};
+use bizra_transaction::TraceId;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value::Value};
@@ -21,7 +22,6 @@ use tonic::transport::Channel;
 
 use super::{MonitoringError, Registry};
 use crate::light::endpoint;
-use crate::mempool::TraceId;
 
 /// Blocks that wait for their spans at most.
 const BLOCKS_MAX: usize = 256;
@@ -300,12 +300,12 @@ fn number(key: &str, value: u64) -> KeyValue {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
     use bizra_simplex::types::{Digest, Height};
+    use bizra_transaction::TransactionId;
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
     use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
     use tokio_stream::wrappers::TcpListenerStream;
 
     use super::*;
-    use crate::mempool::TransactionId;
 
     /// Hands on what it is sent.
     struct Collector(mpsc::UnboundedSender<ExportTraceServiceRequest>);

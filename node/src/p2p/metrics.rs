@@ -1,9 +1,9 @@
 //! What the network counts. Labels are lanes and reasons, never names: their number does not grow with the network.
 
+use bizra_monitoring::Registry;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
 
 use super::queue::Lane;
-use crate::monitoring::Registry;
 
 /// Counters of one lane.
 #[derive(Debug)]

@@ -40,16 +40,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::monitoring::Registry;
+use bizra_monitoring::Registry;
 use bizra_proto::exit::{ExitReason, Termination};
+use bizra_proto::v1::relay_server::{Relay, RelayServer};
 use bizra_simplex::types::Digest;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 use tokio::task::JoinSet;
+use tonic::service::Routes;
 
 use crate::configuration::{Configuration, PeerConfiguration, SigningConfiguration};
 use crate::identity::ConsensusKey;
-use crate::relay::RelayEndpoint;
 use opened::OpenedLater;
 
 pub use connector::Connector;
@@ -175,12 +176,15 @@ pub fn read_hello(frame: &[u8]) -> Option<Bytes> {
     hello::Hello::decode(frame).ok().map(|hello| hello.encode())
 }
 
+/// Supplies the gRPC name of the relay service, whose implementation this module does not know.
+type RelayName = RelayServer<()>;
+
 /// The running network of a node.
 pub struct Network {
     handle: NetworkHandle,
     local_address: SocketAddr,
     connector: Connector,
-    relay: OpenedLater<RelayEndpoint>,
+    relay: OpenedLater<RelayName>,
     wanted: watch::Sender<Vec<PeerConfiguration>>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
@@ -240,8 +244,8 @@ impl Network {
     }
 
     /// From now on peers may hand this node the transactions of their clients.
-    pub fn open_relay(&self, relay: RelayEndpoint) {
-        self.relay.open(relay);
+    pub fn open_relay(&self, relay: RelayServer<impl Relay>) {
+        self.relay.open(Routes::new(relay));
     }
 
     /// Connects to peers for other services than frames.

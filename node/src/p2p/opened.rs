@@ -1,6 +1,7 @@
 //! Services on a port that is there before they are.
 
 use std::convert::Infallible;
+use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
@@ -9,24 +10,26 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
+use tonic::service::Routes;
 
 use super::listener::Caller;
 use super::peer::Directory;
 
-/// A service that opens once. Until then its callers hear that the node is starting.
+/// A service with the gRPC name of `S` that opens once. Until then, its callers are told that the node is starting.
 pub(crate) struct OpenedLater<S> {
-    service: Arc<OnceLock<S>>,
+    service: Arc<OnceLock<Routes>>,
+    name: PhantomData<fn() -> S>,
     /// Whose certificates are let in; everybody's who reaches the port without it.
     guests: Option<Arc<Directory>>,
 }
 
 impl<S> OpenedLater<S> {
     pub(crate) fn new(guests: Option<Arc<Directory>>) -> Self {
-        Self { service: Arc::default(), guests }
+        Self { service: Arc::default(), name: PhantomData, guests }
     }
 
     /// Opens it. There is one in a node, so later ones are dropped.
-    pub(crate) fn open(&self, service: S) {
+    pub(crate) fn open(&self, service: Routes) {
         let _ = self.service.set(service);
     }
 
@@ -40,7 +43,7 @@ impl<S> OpenedLater<S> {
 
 impl<S> Clone for OpenedLater<S> {
     fn clone(&self) -> Self {
-        Self { service: Arc::clone(&self.service), guests: self.guests.clone() }
+        Self { service: Arc::clone(&self.service), name: PhantomData, guests: self.guests.clone() }
     }
 }
 
@@ -48,11 +51,7 @@ impl<S: NamedService> NamedService for OpenedLater<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<http::Request<Body>> for OpenedLater<S>
-where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible> + Clone,
-    S::Future: Send + 'static,
-{
+impl<S> Service<http::Request<Body>> for OpenedLater<S> {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;

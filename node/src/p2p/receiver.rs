@@ -19,7 +19,6 @@ use super::peer::{Directory, Peer};
 use super::throttle::Throttle;
 use super::{FRAME_MAX_BYTES, Inbound, NetworkEvent, Own};
 use crate::identity::connection::{Proof, Role, Statement};
-use crate::relay::RelayEndpoint;
 
 /// The protobuf wrapping of the longest frame: a tag and a length.
 const FRAME_WRAPPING_BYTES: usize = 16;
@@ -260,7 +259,7 @@ impl PeerService for Receiver {
 /// Serves accepted connections until `stopped` turns true.
 pub(super) async fn serve(
     receiver: Receiver,
-    relay: OpenedLater<RelayEndpoint>,
+    relay: OpenedLater<super::RelayName>,
     connections: impl Stream<Item = std::io::Result<Connection>>,
     mut stopped: watch::Receiver<bool>,
 ) {

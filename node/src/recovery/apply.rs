@@ -4,6 +4,7 @@
 //! is not done here: it belongs to the first block after the restart, see [`crate::state::LedgerRestart`].
 
 use bizra_driver::signing_record::SigningRecord;
+use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::ValidatorSet;
 use bizra_simplex::types::{Epoch, Power, View};
 
@@ -12,7 +13,6 @@ use super::document::{CheckedRestart, RestartDocument};
 use super::survey::{Volume, highest_finalize};
 use crate::configuration::Configuration;
 use crate::consensus::{ConsensusError, NodeKeys, binding, open_record};
-use bizra_ledger::ValidatorSetRecord;
 
 /// What was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

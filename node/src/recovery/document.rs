@@ -8,18 +8,18 @@ use std::collections::BTreeSet;
 
 use bizra_driver::codec::{Reader, Write as _};
 use bizra_driver::{RESTART_EPOCHS, Restart};
+use bizra_ledger::{Conduct, Member};
 use bizra_proto::ceremony::{CeremonyError, Genesis, GenesisValidator, decode_hex, is_node_name};
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Block, Certificate, VoteKind};
+use bizra_transaction::Address;
 use ed25519_zebra::{Signature, SigningKey, VerificationKey, VerificationKeyBytes};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::configuration::LoadedGenesis;
 use crate::identity::EXACT_GENESIS;
-use crate::mempool::Address;
 use crate::state::LedgerRestart;
-use bizra_ledger::{Conduct, Member};
 
 const DOCUMENT_DOMAIN: &[u8] = b"bizra/v1/restart\0";
 const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/restart-owner\0";

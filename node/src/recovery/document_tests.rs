@@ -1,9 +1,10 @@
 #![allow(clippy::unwrap_used)]
 
+use bizra_ledger::ValidatorSetRecord;
+
 use super::super::fixture::{block, document, genesis, key, public, validator};
 use super::*;
 use crate::golden::assert_golden;
-use bizra_ledger::ValidatorSetRecord;
 
 type Change = Box<dyn Fn(&mut RestartDocument)>;
 

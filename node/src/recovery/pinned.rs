@@ -8,7 +8,7 @@ use bizra_simplex::types::{Digest, Epoch};
 
 use super::RecoveryError;
 use super::document::{CheckedRestart, RestartDocument};
-use crate::api::BlockReader as _;
+use crate::block_store::BlockReader as _;
 use crate::block_store::BlockStore;
 use crate::configuration::LoadedGenesis;
 use crate::identity::SignerFolder;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bizra_driver::Batch;
 use bizra_driver::signing_record::SigningRecord;
+use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::types::{Digest, Epoch, Height, View};
 use bizra_simplex::{Anchor, Block, Certificate, Record, Vote, VoteKind};
 
@@ -18,7 +19,6 @@ use crate::identity::{IdentityError, SignerFolder};
 use crate::snapshot::DatabaseFolders;
 use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::{Database, StorageError};
-use bizra_ledger::ValidatorSetRecord;
 
 /// A stopped node, opened.
 pub(super) struct Volume {
@@ -86,7 +86,7 @@ impl Volume {
     pub(super) fn survey(&self, stop_at: Option<Digest>) -> Result<Option<Survey>, RecoveryError> {
         let Some((database, blocks)) = self.blocks()? else { return Ok(None) };
         let (finalized, Some(certificate)) = blocks.anchor()? else { return Ok(None) };
-        let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new())
+        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
             .map_err(|error| StorageError::Failed(format!("metrics cannot be made: {error}")))?;
         let ledger = Ledger::open(database.clone(), &self.genesis.genesis, self.genesis.hash, metrics)?;
         let mut ledger = ledger.with_restarts(self.pinned.ledger());

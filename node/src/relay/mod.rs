@@ -12,11 +12,12 @@ use std::time::{Duration, Instant};
 
 use bizra_proto::v1::relay_client::RelayClient;
 use bizra_proto::v1::{RelayRequest, RelayResponse, RelayedAdmission, RelayedTransaction};
+use bizra_transaction::TransactionId;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use crate::mempool::{Answer, Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionId, TransactionPool};
+use crate::mempool::{Answer, Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionPool};
 use crate::p2p::{Connector, NetworkHandle, PeerId, Throttle};
 use crate::state::LedgerReader;
 use runs::{Key, Runs};

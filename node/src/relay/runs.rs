@@ -218,10 +218,10 @@ fn first(validators: &[Key], sender: &Address, turns: u32) -> Option<Key> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use bizra_transaction::TraceId;
     use bytes::Bytes;
 
     use super::*;
-    use crate::mempool::TraceId;
 
     const SENDER: Address = Address([9; 32]);
 

@@ -4,12 +4,13 @@ use std::pin::Pin;
 
 use bizra_proto::v1::relay_server::{Relay, RelayServer};
 use bizra_proto::v1::{RelayRequest, RelayResponse, RelayedAdmission, RelayedTransaction};
+use bizra_transaction::TraceId;
 use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TraceId, TransactionPool};
-use crate::node::stopped;
+use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool};
+use crate::shutdown::stopped;
 
 /// The service for other nodes, for the port that they reach.
 pub type RelayEndpoint = RelayServer<RelayService>;

@@ -6,11 +6,12 @@
 //! every block its summary and the record of its events, at every checkpoint the commitment (with what headers name and
 //! what is stored), and in the end every entry of the ledger: accounts, state, history, receipts, logs.
 
+use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::Block;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Epoch, Height};
 
-use crate::api::BlockReader as _;
+use crate::block_store::BlockReader as _;
 use crate::block_store::{BlockStore, ChainCheck, ChainReport, IndexReport, VerifyError, verify_indexes};
 use crate::configuration::LoadedGenesis;
 use crate::event_store::{self, Event, EventData, EventError, EventLog, OfTransaction};
@@ -20,7 +21,6 @@ use crate::state::{
     rebuild, rebuildable,
 };
 use crate::storage::{Database, StorageError};
-use bizra_ledger::ValidatorSetRecord;
 
 /// Blocks replayed in one write.
 const BLOCKS_PER_WRITE: u64 = 16;
@@ -123,7 +123,7 @@ pub fn replay(
     if base > 0 {
         rebuild(source, target, base, since(&events, base, executed)?, &restarts.ledger())?;
     }
-    let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new())
+    let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
         .map_err(|error| StorageError::Failed(format!("metrics cannot be made: {error}")))?;
     let mut ledger =
         Ledger::open(target.clone(), &genesis.genesis, genesis.hash, metrics)?.with_restarts(restarts.ledger());

@@ -9,12 +9,12 @@ use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Power, ValidatorIndex, View};
 use bizra_simplex::{Boundary, Reputation, Version, Vote, VoteKind};
+use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::super::store::SnapshotStore;
 use super::*;
-use crate::api::BlockReader as _;
-use crate::mempool::Address;
+use crate::block_store::BlockReader as _;
 use crate::state::{Ledger, LedgerMetrics, LedgerReader};
 
 const HASH: Digest = Digest([5; 32]);
@@ -76,7 +76,7 @@ struct Holder {
 }
 
 fn open_ledger(database: &Database) -> Ledger {
-    let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+    let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
     Ledger::open(database.clone(), &genesis(), HASH, metrics).unwrap()
 }
 

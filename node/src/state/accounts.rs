@@ -1,13 +1,11 @@
 //! Accounts in memory: a bounded cache over the database, and between it and the accounts of the block being executed.
 
 use ahash::{HashMap, HashSet};
-use bizra_ledger::{Account, BlockAccounts, Touched};
-
-use crate::mempool::{Address, TransactionId};
-use crate::storage::{Database, Family, StorageError, Writes};
-use bizra_ledger::{Domain, EntryKey};
+use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, Touched};
+use bizra_transaction::{Address, TransactionId};
 
 use super::history::{Change, Value};
+use crate::storage::{Database, Family, StorageError, Writes};
 
 /// Most accounts kept in memory, about 64 bytes each. Bounds what an attacker who touches many accounts can pin.
 const CACHED_ACCOUNTS_MAX: usize = 262_144;

@@ -1,11 +1,10 @@
 //! Conservation of money (H4), checked on a real database: balances, stakes,
 //! fee pool and what was slashed add up to the supply.
 
-use crate::storage::{Database, Family, StorageError};
+use bizra_ledger::{Account, Domain, Stake};
 
 use super::reader::{LedgerReader, Totals};
-use bizra_ledger::Account;
-use bizra_ledger::{Domain, Stake};
+use crate::storage::{Database, Family, StorageError};
 
 /// The sums that were compared, base units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 //! without a look at every transaction there ever was.
 
 use bizra_ledger::RECEIPT_BLOCKS;
+use bizra_transaction::TransactionId;
 
 use super::record::{TransactionRecord, corrupt, numbered};
-use crate::mempool::TransactionId;
 use crate::storage::{Database, Family, Fields, StorageError, View, Writes};
 
 /// First letter of the keys of the list in the `Ledger` family.

@@ -1,8 +1,10 @@
 //! The ledger at height 0.
 
+use bizra_ledger::{Account, Conduct, Domain, EntryKey, Member, Money, Registry};
 use bizra_proto::ceremony::{Genesis, decode_hex};
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Checkpoint};
+use bizra_transaction::{Address, ChainId};
 
 use super::checkpoint::{BlockSummary, checkpoint_key, encode_checkpoint, summary_key};
 use super::history::Value;
@@ -10,10 +12,7 @@ use super::ledger::LedgerError;
 use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::sealing;
 use super::state_entries::StateEntries;
-use crate::mempool::{Address, ChainId};
 use crate::storage::{Database, Family};
-use bizra_ledger::Account;
-use bizra_ledger::{Conduct, Domain, EntryKey, Member, Money, Registry};
 
 fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerError> {
     let invalid = |what: String| LedgerError::Genesis(what);

@@ -4,13 +4,12 @@
 //! history, under entry and checkpoint: the value an entry had before each height at which it changed. So what lies at
 //! or below the oldest retained height is of no use to any later height, and compaction drops it by its key alone.
 
+use bizra_ledger::{Account, EntryKey};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 
 use super::checkpoint::checkpoint_of;
 use super::record::{corrupt, numbered};
 use crate::storage::{Database, Family, Fields, Run, StorageError, Writes};
-use bizra_ledger::Account;
-use bizra_ledger::EntryKey;
 
 const VERSION: u8 = 1;
 /// Length that stands for "there was no such entry".

@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use bizra_driver::batch::Batch;
 use bizra_ledger::{
-    BlockAccounts, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, Receipt, Skipped, Sums, Surroundings,
+    BlockAccounts, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt, Registry, Report,
+    Skipped, Sums, Surroundings, ValidatorSetRecord,
 };
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::{Block, CHECKPOINT_INTERVAL};
 use bizra_simplex::types::{Digest, Height};
 use bizra_simplex::{Checkpoint, Rules};
-
-use crate::mempool::{ChainId, TransactionId};
-use crate::storage::{Database, Family, StorageError, Writes};
-use bizra_ledger::{RECENT_BLOCKS, Registry, Report, ValidatorSetRecord};
+use bizra_transaction::{ChainId, TransactionId};
 
 use super::accounts::{self, AccountCache, Unwritten};
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
@@ -26,6 +24,7 @@ use super::restart::LedgerRestart;
 use super::sealing::Unsealed;
 use super::state_entries::StateEntries;
 use super::{failures, genesis, sealing};
+use crate::storage::{Database, Family, StorageError, Writes};
 
 /// The ledger could not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -1,12 +1,13 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+use bizra_ledger::PayloadBuilder;
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_simplex::types::{Epoch, Signature, ValidatorIndex};
+use bizra_transaction::{Address, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::*;
-use crate::mempool::{Address, PayloadBuilder, TraceId, Transfer};
 use crate::state::{AtHeight, Failure, LedgerReader, Skip, verify_conservation};
 
 const CHAIN: &str = "demo-1";
@@ -53,7 +54,7 @@ fn block(height: u64, batches: &[Batch]) -> Block {
 }
 
 fn metrics() -> LedgerMetrics {
-    LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap()
+    LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap()
 }
 
 struct World {

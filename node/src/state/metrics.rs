@@ -1,9 +1,8 @@
 //! Metrics of the ledger.
 
 use bizra_ledger::Failure;
+use bizra_monitoring::Registry;
 use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts};
-
-use crate::monitoring::Registry;
 
 /// Label of an applied transaction.
 const APPLIED: &str = "Applied";

@@ -1,15 +1,15 @@
 //! Proofs that a transaction was executed, and with which outcome, against the receipts root of a header alone.
 
+use bizra_ledger::{Failure, Receipt, merkle};
 use bizra_proto::ceremony::decode_hex;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
+use bizra_transaction::{TraceId, TransactionId};
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::{BlockSummary, checkpoint_of, covered};
 use super::reader::LedgerReader;
-use crate::mempool::{TraceId, TransactionId};
 use crate::storage::StorageError;
-use bizra_ledger::{Failure, Receipt, merkle};
 
 /// Longest path in a block: it holds fewer than 2^32 transactions.
 const PATH_MAX: usize = 32;

@@ -1,19 +1,17 @@
 //! Reads of the ledger as of the last committed block. Cheap to clone; safe from any thread.
 
+use bizra_ledger::{Account, Domain, EntryKey, Money, Receipt, Stake, Validator, ValidatorSetRecord};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::{Checkpoint, Turns};
-
-use crate::mempool::{Address, TransactionId};
-use crate::storage::{Database, Family, StorageError};
-use bizra_ledger::{Domain, EntryKey, Money, Stake, Validator, ValidatorSetRecord};
+use bizra_transaction::{Address, TransactionId};
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::failures;
 use super::history;
 use super::pruning::oldest_retained;
 use super::record::{STATE_KEY, State, TransactionRecord};
-use bizra_ledger::{Account, Receipt};
+use crate::storage::{Database, Family, StorageError};
 
 /// How often a read is repeated when a checkpoint is sealed while it runs: several times a second at most.
 const READ_ATTEMPTS: u32 = 16;

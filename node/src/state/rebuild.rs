@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use bizra_ledger::{Domain, EntryKey, LtHash, Money, RECENT_BLOCKS, Stake};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
+use bizra_transaction::Address;
 
 use super::checkpoint::{checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
 use super::failures;
@@ -15,10 +17,7 @@ use super::record::{LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord
 use super::restart::LedgerRestart;
 use super::sealing::{CommitmentError, commitment, encode_lattice};
 use super::state_entries;
-use crate::mempool::Address;
 use crate::storage::{Database, Entry, Family, StorageError};
-use bizra_ledger::LtHash;
-use bizra_ledger::{Domain, EntryKey, Money, RECENT_BLOCKS, Stake};
 
 /// Entries written to the other database at once.
 const ENTRIES_PER_WRITE: usize = 10_000;

@@ -1,10 +1,9 @@
 //! Stored forms of the state's column families. Fixed widths, big-endian; what does not decode is corruption.
 
-use crate::mempool::{ChainId, TraceId, TransactionId};
-use crate::storage::{Fields, RECEIPT_BYTES, StorageError};
-use bizra_ledger::Money;
+use bizra_ledger::{Failure, Money, Receipt};
+use bizra_transaction::{ChainId, TraceId, TransactionId};
 
-use bizra_ledger::{Failure, Receipt};
+use crate::storage::{Fields, RECEIPT_BYTES, StorageError};
 
 /// Key of [`State`] in the `Ledger` family.
 pub(super) const STATE_KEY: &[u8] = b"state";

@@ -5,14 +5,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bizra_ledger::{Effect, Member, ValidatorSetRecord};
 use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Epoch};
+use bizra_transaction::Address;
 
 use super::ledger::Ledger;
-use crate::mempool::Address;
 use crate::storage::StorageError;
-use bizra_ledger::Effect;
-use bizra_ledger::{Member, ValidatorSetRecord};
 
 /// What a document of a restart says to the ledger. Its signatures are valid; what they weigh the ledger knows.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,9 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ahash::HashSet;
+use bizra_ledger::{
+    Account, BlockAccounts, Domain, Entries as _, EntryKey, LATTICE_BYTES, LtHash, RECENT_BLOCKS, merkle,
+};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height};
+use bizra_transaction::Address;
 
 use super::accounts;
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, encode_checkpoint, summary_key};
@@ -13,10 +17,7 @@ use super::history::{Change, Value, log_key, read_log, write_history};
 use super::ledger::Ledger;
 use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::state_entries;
-use crate::mempool::Address;
 use crate::storage::{Database, Family, StorageError, Writes};
-use bizra_ledger::{Account, BlockAccounts, LATTICE_BYTES, LtHash, merkle};
-use bizra_ledger::{Domain, Entries as _, EntryKey, RECENT_BLOCKS};
 
 /// The sum over all entries, on its way from one checkpoint to the next.
 ///

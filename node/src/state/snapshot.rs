@@ -8,9 +8,11 @@
 
 use std::collections::BTreeMap;
 
+use bizra_ledger::{Account, Domain, EntryKey, RECEIPT_BLOCKS, RECENT_BLOCKS};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
+use bizra_transaction::TransactionId;
 
 use super::checkpoint::{BlockSummary, checkpoint_key, decode_checkpoint, summary_key};
 use super::failures::{self, StoredReceipt};
@@ -20,10 +22,7 @@ use super::record::{
     LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt, superseded_key, totals_key,
 };
 use super::sealing::{commitment, encode_lattice, recent_blocks, sum_entries};
-use crate::mempool::TransactionId;
 use crate::storage::{Database, Family, Fields, StorageError, View, Writes, history_key, merge};
-use bizra_ledger::{Account, RECEIPT_BLOCKS};
-use bizra_ledger::{Domain, EntryKey, RECENT_BLOCKS};
 
 /// What an item is about. The number is its place in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use bizra_ledger::{Entries, EntryKey};
+
 use super::history::{Change, Value};
 use crate::storage::{Database, Family, StorageError, Writes};
-use bizra_ledger::{Entries, EntryKey};
 
 /// The value of an entry, if there is one.
 type Stored = Option<Vec<u8>>;

@@ -4,10 +4,12 @@
 
 use bizra_driver::batch::Batch;
 use bizra_ledger::events::BlockRecord;
+use bizra_ledger::{Domain, EntryKey, PayloadBuilder, Stake, ValidatorStatus};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::Block;
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{Vote, VoteKind};
+use bizra_transaction::{Address, ChainId, Equivocation, KeyProof, Operation, Terms, TraceId, TransactionId, Transfer};
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -20,11 +22,7 @@ use super::{
 };
 use crate::chain_testing::{GENESIS_HASH, address, genesis, genesis_block, key, open_ledger, public};
 use crate::golden::assert_golden;
-use crate::mempool::{
-    Address, ChainId, Equivocation, KeyProof, Operation, PayloadBuilder, Terms, TraceId, TransactionId, Transfer,
-};
 use crate::storage::{Database, Family};
-use bizra_ledger::{Domain, EntryKey, Stake, ValidatorStatus};
 
 mod deferred;
 mod protocol;
@@ -51,7 +49,7 @@ fn newest_world() -> World {
     let mut staked = genesis().genesis;
     staked.validators.iter_mut().for_each(|validator| validator.stake = Some("100000".to_owned()));
     staked.parameters.protocol_version = 3;
-    let metrics = || LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+    let metrics = || LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
     world_of(|database| Ledger::open(database.clone(), &staked, GENESIS_HASH, metrics()).unwrap())
 }
 
@@ -179,7 +177,7 @@ fn a_stake_of_the_genesis_is_a_part_of_the_supply_and_can_be_taken_back() {
         ("101".to_owned(), Some("100999".to_owned()));
     let folder = tempfile::tempdir().unwrap();
     world.database = Database::open(folder.path()).unwrap();
-    let metrics = LedgerMetrics::new(&crate::monitoring::Registry::new()).unwrap();
+    let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
     world.ledger = Ledger::open(world.database.clone(), &staked.genesis, GENESIS_HASH, metrics).unwrap();
     let supply = world.reader().totals().unwrap();
     assert_eq!((supply.supply, supply.staked), (9_000_000 + 100_999, 100_999));

@@ -4,16 +4,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bizra_monitoring::Registry;
 use bizra_node::api::admin::{AdminEndpoint, look_at};
 use bizra_node::identity::ConsensusKey;
-use bizra_node::mempool::{Address, KeyProof};
-use bizra_node::monitoring::Registry;
 use bizra_node::monitoring::StatusHandle;
 use bizra_node::p2p::{FRAME_MAX_BYTES, Network, NetworkConfig, NetworkError, NetworkEvent, PeerId};
 use bizra_proto::v1::admin_client::AdminClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::{GetChainRequest, GetStatusRequest, NodeStatus, ProveKeyRequest, SigningState, SyncState};
 use bizra_simplex::types::{Digest, Signature};
+use bizra_transaction::{Address, KeyProof};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 use tonic::Code;

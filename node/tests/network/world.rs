@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bizra_hostile::raw::{self, Raw};
+use bizra_monitoring::Registry;
 use bizra_node::configuration::PeerConfiguration;
 use bizra_node::identity::connection::{Exporter, Proof, Role, Statement};
 use bizra_node::identity::{Authority, CertificateFiles, ConsensusKey, TlsKey};
-use bizra_node::monitoring::Registry;
 use bizra_node::p2p::{Inbound, Network, NetworkConfig, NetworkEvent, PeerId, TlsMaterial};
 use bizra_proto::v1::Frame;
 use bizra_simplex::types::Digest;

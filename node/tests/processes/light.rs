@@ -3,20 +3,21 @@
 
 use std::time::Duration;
 
-use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
-use crate::common::process::{self, Process};
 use bizra_driver::light::{Headers, Link};
 use bizra_node::identity::SignerFolder;
 use bizra_node::light::{Fault, LightClient, LightClientError, Source, Trust, shortest_unbonding};
-use bizra_node::mempool::TransactionId;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::ledger_server::{Ledger, LedgerServer};
+use bizra_transaction::TransactionId;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Channel, Server};
 use tonic::{Request, Response, Status, Streaming};
+
+use crate::common::devnet::Devnet;
+use crate::common::patience::wait;
+use crate::common::process::{self, Process};
 
 fn light(devnet: &Devnet, more: &[&str]) -> Result<serde_json::Value, String> {
     let genesis = devnet.path("genesis.json");

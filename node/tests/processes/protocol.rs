@@ -1,8 +1,5 @@
 //! A network whose rules change while it runs, and a validator that contradicts itself in it: real nodes, real disks.
 
-use crate::common::devnet::Devnet;
-use crate::common::patience::{PATIENCE, wait};
-use crate::common::process::Process;
 use bizra_driver::PublicKey;
 use bizra_node::block_store::BlockStore;
 use bizra_node::consensus::Ended;
@@ -15,6 +12,10 @@ use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Protocol, SignedVote, Vote, VoteKind};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+
+use crate::common::devnet::Devnet;
+use crate::common::patience::{PATIENCE, wait};
+use crate::common::process::Process;
 
 /// Transfers at the first three validators until the load is dropped: blocks come as fast as they may.
 fn start_load(devnet: &Devnet) -> Process {

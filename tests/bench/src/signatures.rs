@@ -1,6 +1,8 @@
 //! What a signature check costs by itself: the floor under what a transaction can cost a validator.
 
-use bizra_node::mempool::{Address, ChainId, PayloadBuilder, PayloadVerifier, TraceId, Transfer};
+use bizra_ledger::PayloadBuilder;
+use bizra_node::mempool::PayloadVerifier;
+use bizra_transaction::{Address, ChainId, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::batch::Verifier;
 use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes};

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bizra_edge::Client;
-use bizra_node::mempool::{Address, ChainId, Transfer};
+use bizra_transaction::{Address, ChainId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use http::Method;
 use serde_json::{Value, json};

@@ -7,10 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_node::mempool::{Address, ChainId, TransactionId, Transfer};
 use bizra_proto::v1::{
     GetAccountRequest, GetChainRequest, GetTransactionRequest, SubmitRequest, ledger_client::LedgerClient,
 };
+use bizra_transaction::{Address, ChainId, TransactionId, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

@@ -10,11 +10,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bizra_node::cli::load::genesis_accounts;
-use bizra_node::mempool::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
 use bizra_proto::ceremony::GenesisAccount;
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submit_event::Event;
+use bizra_transaction::{Address, ChainId, MEMO_MAX_BYTES, TransactionId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use sha2::{Digest as _, Sha256};

@@ -206,7 +206,7 @@ pub(crate) fn listen(layout: &Layout, runtime: &Handle) -> Result<(Network, mpsc
     let network = runtime.block_on(async {
         let tls = TlsMaterial::load(configuration.tls.files(), tls_key, &configuration.node_name);
         let tls = tls.map_err(|error| setup(&error))?;
-        let network = Network::start(config, tls, &bizra_node::monitoring::Registry::new(), sender).await;
+        let network = Network::start(config, tls, &bizra_monitoring::Registry::new(), sender).await;
         network.map_err(|error| setup(&error))
     })?;
     Ok((network, events))

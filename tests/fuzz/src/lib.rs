@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, FILE_BLOCKS, RecordError, SigningRecord};
 use bizra_driver::wire::PeerMessage;
+use bizra_ledger::Payload;
 use bizra_node::api::read_transaction;
 use bizra_node::configuration::{Configuration, LoadedGenesis};
 use bizra_node::event_store::{BlockRecord, EventFilter, Position};
 use bizra_node::identity::Authority;
 use bizra_node::identity::certificates::dns_names;
-use bizra_node::mempool::{ChainId, Payload, PayloadVerifier, Transaction};
+use bizra_node::mempool::PayloadVerifier;
 use bizra_node::p2p::read_hello;
 use bizra_node::snapshot::chunk::{Chunker, decode_chunk};
 use bizra_proto::ceremony::{KeyReport, verify_possession};
@@ -23,6 +24,7 @@ use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, ValidatorIndex,
 use bizra_simplex::{
     Anchor, Block, Config, Effect, Event, Protocol, Safety, State, Timing, ValidatorSet, Verdict, Vote, VoteKind,
 };
+use bizra_transaction::{ChainId, Transaction};
 use bytes::Bytes;
 use prost::Message as _;
 use rustls::pki_types::CertificateDer;

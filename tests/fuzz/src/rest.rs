@@ -9,13 +9,14 @@ use axum::http::{Method, Request, StatusCode, Uri};
 use bizra_node::api::{Gateway, GatewayMetrics, router};
 use bizra_node::block_store::BlockStore;
 use bizra_node::event_store;
-use bizra_node::mempool::{ChainId, Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool};
+use bizra_node::mempool::{Outlets, PackedBatch, Role, TransactionMetrics, TransactionPool};
 use bizra_node::state::{Ledger, LedgerMetrics, LedgerReader};
 use bizra_node::storage::Database;
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
+use bizra_transaction::ChainId;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tower_service::Service as _;
@@ -64,7 +65,7 @@ fn edge() -> Result<Edge, Box<dyn std::error::Error>> {
         parameters: Parameters::default(),
     };
     let hash = Digest([6; 32]);
-    let registry = bizra_node::monitoring::Registry::new();
+    let registry = bizra_monitoring::Registry::new();
     let blocks = BlockStore::open(database.clone(), Block::genesis(hash, 0))?;
     Ledger::open(database.clone(), &genesis, hash, LedgerMetrics::new(&registry)?)?;
     let reader = LedgerReader::new(database.clone());

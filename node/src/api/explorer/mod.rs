@@ -14,19 +14,20 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
 use bizra_simplex::Turns;
 use bizra_simplex::types::{Epoch, Height, ValidatorIndex};
+use bizra_transaction::{Address, TransactionId};
 use maud::Markup;
 use serde::Deserialize;
 
+use super::Gateway;
 use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, QueryError};
-use super::{BlockView, Gateway};
+use crate::block_store::BlockView;
 use crate::event_store::{EventData, OfTransaction};
 use crate::hexadecimal;
-use crate::mempool::{Address, TransactionId};
 use crate::state::{Account, Receipt};
 use crate::storage::StorageError;
-use bizra_ledger::{Member, Stake, Validator, ValidatorSetRecord};
 
 /// Blocks on the first page, and on each before it.
 const BLOCKS_PER_PAGE: u64 = 20;

@@ -2,18 +2,18 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bizra_ledger::Member;
 use bizra_proto::v1;
 use bizra_simplex::Turns;
 use bizra_simplex::types::Epoch;
+use bizra_transaction::{Action, Transaction};
 use maud::{DOCTYPE, Markup, html};
 
 use super::{Head, Holder, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter};
 use crate::api::history::next;
 use crate::api::queries::{Chain, FinalizedBlock};
 use crate::event_store::EventData;
-use crate::mempool::{Action, Transaction};
 use crate::state::{Failure, Receipt};
-use bizra_ledger::Member;
 
 /// Digits of an id that are shown where there is no room for all.
 const SHORT: usize = 12;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use bizra_transaction::{ChainId, TransactionId, Transfer};
 use ed25519_zebra::SigningKey;
 
 use crate::api::testing::{CHAIN, OneNode};
 use crate::api::tests::{address, get, node, post, raw};
-use crate::mempool::{ChainId, TransactionId, Transfer};
 
 async fn page(node: &OneNode, path: &str) -> (u16, String) {
     let (head, body) = raw(node, &format!("GET {path} HTTP/1.0\r\nAccept: text/html"), b"").await;

@@ -4,12 +4,13 @@ use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submissions_client::SubmissionsClient;
 use bizra_proto::v1::submit_event::Event;
+use bizra_transaction::TransactionId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
 use crate::light::Remote;
-use crate::mempool::{Naming, TransactionId};
+use crate::mempool::Naming;
 
 /// Messages under way before sending waits; what waits stays on its schedule and shows in the figures.
 const MESSAGES_UNDER_WAY_MAX: usize = 64;

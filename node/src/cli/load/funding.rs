@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::{GetAccountResponse, GetChainResponse};
+use bizra_transaction::Transfer;
 use ed25519_zebra::SigningKey;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::mpsc;
@@ -16,7 +17,6 @@ use crate::cli::owner_key::OwnerKey;
 use crate::cli::termination::CliError;
 use crate::cli::{client, owner_key};
 use crate::light::Remote;
-use crate::mempool::Transfer;
 
 /// Account reads in flight at a time.
 const READS_AT_ONCE: usize = 64;

@@ -26,6 +26,7 @@ use crate::light::Remote;
 use accounts::AccountsArgs;
 pub use accounts::genesis_accounts;
 use bizra_proto::v1::ledger_client::LedgerClient;
+
 use plan::{End, Plan, Scheduled, Section};
 use report::Report;
 pub use report::{Latency, Minute, Summary};

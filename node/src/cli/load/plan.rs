@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bizra_proto::v1::GetChainResponse;
+use bizra_transaction::{ChainId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::SigningKey;
 
 use crate::cli::owner_key;
 use crate::cli::termination::CliError;
-use crate::mempool::{ChainId, Transfer};
 
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
@@ -174,8 +174,9 @@ pub(super) fn chain_id(chain: &GetChainResponse) -> Result<ChainId, CliError> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::super::accounts;
+    use bizra_transaction::Transaction;
+
     use super::*;
-    use crate::mempool::Transaction;
 
     #[test]
     fn transfers_have_256_bytes_and_each_account_keeps_its_stream_and_nonces() {

@@ -1,9 +1,9 @@
 //! What the ledger makes of what blocks say of their makers and of contradictions.
 
+use bizra_ledger::Report;
 use bizra_simplex::{Contradiction, SignedVote, Version};
 
 use super::*;
-use bizra_ledger::Report;
 
 impl World {
     /// Executes a block of the epoch of a height, made by a validator that goes by this version.

@@ -1,9 +1,9 @@
 //! What the ledger makes of turns to lead (T2).
 
+use bizra_ledger::{Conduct, ValidatorSetRecord};
 use bizra_simplex::{Reputation, Turns};
 
 use super::*;
-use bizra_ledger::{Conduct, ValidatorSetRecord};
 
 impl World {
     /// Executes a block that the leader of this view has made.

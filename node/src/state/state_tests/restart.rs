@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bizra_ledger::{Conduct, Member};
+
 use super::super::{LedgerRestart, RestartError};
 use super::*;
 use crate::storage::StorageError;
-use bizra_ledger::{Conduct, Member};
 
 const EPOCH: u64 = 4;
 
