@@ -18,7 +18,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends clang cmake lib
 WORKDIR /source
 COPY . .
 ARG TARGETARCH
-RUN node/image/build.sh /programs $TARGETARCH
+RUN image/build.sh /programs $TARGETARCH
 
 FROM scratch AS binaries-prebuilt
 COPY prebuilt /programs

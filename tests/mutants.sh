@@ -12,7 +12,7 @@ out=target/mutants
 filter=${1:-}
 
 if [[ $("$tool" mutants --version 2>/dev/null) != "cargo-mutants 27.1.0" ]]; then
-    tests/step.sh install-cargo-mutants env CARGO_TARGET_DIR="$cache/target-tools" CARGO_PROFILE_RELEASE_OPT_LEVEL=0 \
+    scripts/step.sh install-cargo-mutants env CARGO_TARGET_DIR="$cache/target-tools" CARGO_PROFILE_RELEASE_OPT_LEVEL=0 \
         CARGO_PROFILE_RELEASE_LTO=off cargo install cargo-mutants --version 27.1.0 --locked --force --root "$cache/tools" || exit 1
     rm -rf "$cache/target-tools"
 fi
@@ -24,7 +24,7 @@ tried() {
     shift 2
     # The tree is copied and built anew, in a folder that is gone afterwards. A mutant that allocates without end dies before
     # the machine does; one that loops has a minute, where the tests take seconds.
-    tests/step.sh "mutants-$name" env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 bash -c '
+    scripts/step.sh "mutants-$name" env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 bash -c '
         ulimit -v 8388608
         "$@"
         status=$?

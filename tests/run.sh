@@ -23,7 +23,7 @@ trap stop INT TERM HUP
 # foreground hears no signal. `starter` may name a program that starts it.
 run() {
     local status
-    "${starter:-env}" tests/step.sh "$@" &
+    "${starter:-env}" scripts/step.sh "$@" &
     wait "$!"
     status=$?
     echo "$status" >"$results/$1"
@@ -75,11 +75,11 @@ build_rust() {
     run build cargo build --release --locked --workspace --bins
     run build-tests cargo test --release --locked --workspace --no-run
     run build-planted cargo build --release --locked --workspace --features bizra-simulator/planted --bin bizra-planted
-    run lint tests/lint.sh
+    run lint scripts/lint.sh
 }
 # Takes what the other leaves, which has the longer way.
 build_cluster() {
-    run build-cluster nice -n 5 tests/e2e/cluster/build.sh
+    run build-cluster nice -n 5 tools/cluster/build.sh
     run build-edge nice -n 5 tests/edge/build.sh
 }
 
@@ -99,8 +99,8 @@ all_others() {
     run faults-node "$bin/bizra-faults" run --node "$bin/bizra-node" --kills 16 --cuts 5 --flips 24
     # All of them: a change of the engine can blunt an attack, and only the bug that is then missed tells.
     run planted "$bin/bizra-planted" --seeds 400
-    run cluster-unit tests/go-unit.sh tests/e2e/cluster ./cmd/cluster ./csi/... ./internal/...
-    run peer-unit tests/go-unit.sh tests/peer ./internal/...
+    run cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/...
+    run peer-unit tests/go-unit.sh bench/cometbft ./internal/...
 }
 # The simulator needs processors and nothing else: it takes what all others leave.
 simulation() {
@@ -108,21 +108,21 @@ simulation() {
         --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
 }
 
-tests/check.sh test || exit 1
-tests/setup.sh tests/e2e/cluster/packages.txt || exit 1
+scripts/check.sh test || exit 1
+scripts/setup.sh tools/cluster/packages.txt || exit 1
 rm -rf "$results"
 mkdir -p "$results"
 both build_cluster build_rust
 # What does not compile is no reason to wait for the rest.
 [[ $(<"$results/build") -eq 0 && $(<"$results/build-tests") -eq 0 ]] || { sum; exit 1; }
-BIZRA_CLUSTER_BIN=$(tests/e2e/cluster/build.sh) || exit 1
+BIZRA_CLUSTER_BIN=$(tools/cluster/build.sh) || exit 1
 BIZRA_EDGE_BIN=$(tests/edge/build.sh) || exit 1
 BIZRA_POSTGRES=$(tests/projections/build.sh) || exit 1
 BIZRA_KAFKA=$(tests/projections/java.sh kafka) || exit 1
 BIZRA_CASSANDRA=$(tests/projections/java.sh cassandra) || exit 1
 BIZRA_PROMETHEUS=$(tests/monitoring/prometheus.sh) || exit 1
 BIZRA_MONGODB=$(tests/projections/mongodb.sh)
-BIZRA_OLDEST=$(tests/e2e/cluster/oldest.sh)
+BIZRA_OLDEST=$(tools/cluster/oldest.sh)
 export BIZRA_CASSANDRA BIZRA_CLUSTER_BIN BIZRA_EDGE_BIN BIZRA_KAFKA BIZRA_MONGODB BIZRA_POSTGRES BIZRA_PROMETHEUS BIZRA_NODE_BINARY=$bin/bizra-node
 both end_to_end all_others simulation
 sum

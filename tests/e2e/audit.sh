@@ -10,18 +10,18 @@ if [[ ${CLUSTER:-embedded} != embedded && -z $log ]]; then
     exit 2
 fi
 ran_before=yes
-if ! "$here/cluster.sh" status >/dev/null 2>&1; then
+if ! "$root/scripts/cluster.sh" status >/dev/null 2>&1; then
     ran_before=no
     # So that the tests leave it running, and its log and roles can be read.
-    "$here/cluster.sh" up
+    "$root/scripts/cluster.sh" up
 fi
 finish() {
-    [[ $ran_before == yes ]] || "$here/cluster.sh" down
+    [[ $ran_before == yes ]] || "$root/scripts/cluster.sh" down
 }
 trap finish EXIT
 "$here/test.sh" "$@"
-"$root/tests/step.sh" build-audit cargo build --release --locked --workspace --bin bizra-audit-rbac
-KUBECONFIG=$("$here/cluster.sh" kubeconfig)
+"$root/scripts/step.sh" build-audit cargo build --release --locked --workspace --bin bizra-audit-rbac
+KUBECONFIG=$("$root/scripts/cluster.sh" kubeconfig)
 export KUBECONFIG
 "${CARGO_TARGET_DIR:-$root/target}/release/bizra-audit-rbac" "${log:-$(dirname "$KUBECONFIG")/logs/audit.log}" \
     "$root/target/audit/rbac.json"

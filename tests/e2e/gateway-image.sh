@@ -33,4 +33,4 @@ if [[ ! -f $archive ]]; then
     mv "$archive.new" "$archive"
     find "$cache/image" -maxdepth 1 -name 'edge-*.tar' ! -path "$archive" -delete
 fi
-"$root/tests/as-root.sh" "${BIZRA_CLUSTER_BIN:-$("$here/cluster/build.sh")}/cluster" load-image "$archive"
+"$root/scripts/as-root.sh" "${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}/cluster" load-image "$archive"

@@ -30,20 +30,20 @@ else
 fi
 
 ran_before=yes
-if ! "$here/cluster.sh" status >/dev/null 2>&1; then
+if ! "$root/scripts/cluster.sh" status >/dev/null 2>&1; then
     ran_before=no
 fi
 logs=
 finish() {
     [[ -z $logs ]] || kill "$logs" 2>/dev/null || true
     if [[ $ran_before == no ]]; then
-        "$here/cluster.sh" down
+        "$root/scripts/cluster.sh" down
     fi
 }
 trap finish EXIT
-"$here/install.sh"
+"$root/scripts/install.sh"
 if [[ $cluster == embedded ]]; then
-    BIZRA_CLUSTER_BIN=${BIZRA_CLUSTER_BIN:-$("$here/cluster/build.sh")}
+    BIZRA_CLUSTER_BIN=${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}
     # Tests use the cluster's own program, which knows nothing of the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
@@ -52,11 +52,11 @@ if [[ $cluster == embedded ]]; then
     BIZRA_KAFKA=${BIZRA_KAFKA:-$("$root/tests/projections/java.sh" kafka)}
     export BIZRA_POSTGRES BIZRA_KAFKA
 fi
-KUBECONFIG=$("$here/cluster.sh" kubeconfig)
+KUBECONFIG=$("$root/scripts/cluster.sh" kubeconfig)
 export KUBECONFIG
 export BIZRA_NODE_BINARY=${CARGO_TARGET_DIR:-$root/target}/release/bizra-node
 if [[ $what == repeat ]]; then
-    "$root/tests/step.sh" build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
+    "$root/scripts/step.sh" build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
     "${CARGO_TARGET_DIR:-$root/target}/release/bizra-e2e-repeat" "$@"
     exit
 fi
@@ -73,7 +73,7 @@ status=0
 if [[ -n ${BIZRA_LOGS:-} ]]; then
     BIZRA_OPENSEARCH=$("$root/tests/projections/java.sh" opensearch)
     export BIZRA_OPENSEARCH
-    "$root/tests/step.sh" build-logs cargo build --release --locked --workspace --bin bizra-e2e-logs
+    "$root/scripts/step.sh" build-logs cargo build --release --locked --workspace --bin bizra-e2e-logs
     "${CARGO_TARGET_DIR:-$root/target}/release/bizra-e2e-logs" "$BIZRA_CLUSTER_DIR" &
     logs=$!
 fi

@@ -5,9 +5,9 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
 
-"$here/../packages.sh" "$here/packages.txt"
-. "$here/../go-settings.sh"
-. "$here/../cached.sh"
+"$here/../../scripts/packages.sh" "$here/packages.txt"
+. "$here/../../scripts/go-settings.sh"
+. "$here/../../scripts/cached.sh"
 fetch() {
     python3 -m pip install --no-deps --require-hashes --requirement "$1" --target "$2" >"$log" 2>&1 ||
         { tail -n 20 "$log" >&2; echo "build.sh: pip could not fetch what is in $1; the whole output is in $log" >&2; exit 1; }

@@ -5,8 +5,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
 
-. "$here/../go-settings.sh"
-. "$here/../cached.sh"
+. "$here/../../scripts/go-settings.sh"
+. "$here/../../scripts/cached.sh"
 build() {
     local controller=github.com/fluxcd/source-controller module
     echo "building Flux's source controller (seven minutes)" >&2

@@ -8,7 +8,7 @@ seconds=${SECONDS_EACH:-60}
 only=${TARGET:-}
 out=$root/target/fuzz
 mkdir -p "$out" "$root/target/log"
-RUSTC_WORKSPACE_WRAPPER="$root/tests/fuzz/rustc.sh" tests/step.sh build-fuzz \
+RUSTC_WORKSPACE_WRAPPER="$root/tests/fuzz/rustc.sh" scripts/step.sh build-fuzz \
     cargo build --release --locked --package bizra-fuzz --features libfuzzer
 binary=$CARGO_TARGET_DIR/release/bizra-fuzz
 failed=0

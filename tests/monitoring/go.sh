@@ -6,8 +6,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=$1
 cd "$here/$name"
 
-. "$here/../go-settings.sh"
-. "$here/../cached.sh"
+. "$here/../../scripts/go-settings.sh"
+. "$here/../../scripts/cached.sh"
 build() {
     echo "building $name (some minutes)" >&2
     mkdir "$1"

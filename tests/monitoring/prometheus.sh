@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 installed=$(command -v promtool || true)
 [[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../cached.sh"
+. "$here/../../scripts/cached.sh"
 build() {
     mkdir "$1"
     (cd "$1" && apt-get -o APT::Sandbox::User=root download prometheus >/dev/null && dpkg -x prometheus_*.deb . && rm -- *.deb)

@@ -3,10 +3,10 @@
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
-"$here/../packages.sh" "$here/packages.txt"
+"$here/../../scripts/packages.sh" "$here/packages.txt"
 installed=$(compgen -G '/usr/lib/postgresql/*/bin/initdb' | sort -V | tail -n 1 || true)
 [[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../cached.sh"
+. "$here/../../scripts/cached.sh"
 build() {
     local version
     version=$(apt-cache depends postgresql | sed -nE 's/.*Depends: postgresql-([0-9]+)$/\1/p')

@@ -4,8 +4,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
 
-"$here/../packages.sh" "$here/java.txt"
-. "$here/../cached.sh"
+"$here/../../scripts/packages.sh" "$here/java.txt"
+. "$here/../../scripts/cached.sh"
 name=$1
 build() {
     echo "fetching $name" >&2

@@ -4,6 +4,6 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 installed=$(command -v mongod || true)
 [[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../cached.sh"
-. "$here/../fetched.sh"
+. "$here/../../scripts/cached.sh"
+. "$here/../../scripts/fetched.sh"
 fetched mongodb 'mongodb>=8'

@@ -137,7 +137,7 @@ fn a_release_names_its_image_everywhere_and_nothing_has_to_be_edited() {
     let out = tempfile::tempdir().unwrap();
     let image = format!("registry.example.com/bizra@sha256:{}", "0123456789abcdef".repeat(4));
     let release = |image: &str| {
-        let mut release = Command::new("../tests/release.sh");
+        let mut release = Command::new("../scripts/release.sh");
         release.env("IMAGE", image).env("VERSION", "1.2.3").env("OUT", out.path()).env("PARTS", "no");
         release.env("DOWNLOADS", "https://example.com/v1.2.3/");
         release.output().unwrap()

@@ -4,8 +4,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
 
-. "$here/../../go-settings.sh"
-. "$here/../../cached.sh"
+. "$here/../../../scripts/go-settings.sh"
+. "$here/../../../scripts/cached.sh"
 # Its database is in the process, and that is written in C.
 export CGO_ENABLED=1
 build() {

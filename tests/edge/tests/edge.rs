@@ -496,7 +496,7 @@ fn a_client_made_from_the_interfaces_description_pays() {
 
     std::fs::write(file("payment.json"), signed(edge, &mut client, &runtime, &"08".repeat(32))).unwrap();
     let gateway = format!("http://{}", edge.stack.gateways[0]);
-    let script = "client/pay.py";
+    let script = "../../examples/pay.py";
     let (receipt, _) = python(&[script, &gateway, &token, &file("payment.json")]);
     let receipt: Value = serde_json::from_str(&receipt).unwrap();
     assert_eq!(receipt["status"], "Applied", "{receipt}");

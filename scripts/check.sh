@@ -1,0 +1,272 @@
+#!/usr/bin/env bash
+# check.sh [devnet|demo|test]: names everything on this machine that would stop a build or the embedded Kubernetes, each with its remedy.
+# Takes a second and changes nothing. Without an argument it speaks of all three; with one it is silent when nothing is in the way.
+#
+# It also runs where little is installed, and with the bash 3.2 of macOS.
+set -uo pipefail
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+goal=${1:-all}
+cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
+target=${CARGO_TARGET_DIR:-$root/target}
+cluster=${CLUSTER:-embedded}
+state=${BIZRA_CLUSTER_DIR:-$cache/cluster/run}
+kernel=$(uname -s)
+builds_blocked=0
+cluster_blocked=0
+said=0
+
+has() { command -v "$1" >/dev/null 2>&1; }
+tell() { # tell MARK WHAT REMEDY
+    printf '%s %s\n    %s\n' "$1" "$2" "$3" >&2
+    said=1
+}
+# What stops a build stops all; what stops the cluster leaves the devnet.
+stops_builds() { tell "✗" "$1" "$2"; builds_blocked=1; }
+stops_cluster() { [[ $goal == devnet ]] || { tell "✗" "$1" "$2"; cluster_blocked=1; }; }
+note() { tell "•" "$1" "$2"; }
+cluster_note() { [[ $goal == devnet ]] || note "$1" "$2"; }
+
+# older VERSION THAN: whether the first of two dotted numbers is the smaller.
+older() { [[ $1 != "$2" && $(printf '%s\n%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | head -n 1) == "$1" ]]; }
+# The folder that is there of a path that may not be.
+existing() {
+    local path=$1
+    while [[ -n $path && ! -e $path ]]; do path=${path%/*}; done
+    echo "${path:-/}"
+}
+
+privileges() {
+    may_install=no
+    if [[ $(id -u) -eq 0 ]]; then
+        privileged="" may_install=yes
+    elif has sudo; then
+        privileged="sudo -n" may_install=yes
+        cluster_note "you are not root: single steps ask for your password by sudo" "nothing to do; builds and files stay yours"
+    else
+        privileged=false
+        stops_cluster "you are not root, and there is no sudo: the embedded Kubernetes makes namespaces, links and mounts" \
+            "run it as root, or have sudo installed"
+    fi
+    has apt-get || may_install=no
+}
+
+programs() {
+    local missing="" packages="" program package list
+    for list in "$@"; do
+        while read -r program package; do
+            case $program in "" | \#*) continue ;; esac
+            # Some live where only root looks.
+            PATH=$PATH:/usr/sbin:/sbin has "$program" || { missing="$missing $program"; packages="$packages $package"; }
+        done <"$list"
+    done
+    [[ -n $missing ]] || return 0
+    if [[ $may_install == yes ]]; then
+        [[ $goal != all ]] || note "missing, and installed by the first build:$missing" "nothing to do, or: apt-get install$packages"
+    elif [[ $# -eq 1 && $1 == "$root/scripts/packages.txt" ]]; then
+        stops_builds "missing:$missing" "install them (Debian's packages are called$packages)"
+    else
+        stops_cluster "missing:$missing" "install them (Debian's packages are called$packages)"
+    fi
+}
+
+tools() {
+    local version wanted
+    wanted=$(sed -nE 's/^channel = "(.*)"/\1/p' "$root/rust-toolchain.toml")
+    if ! has cargo; then
+        stops_builds "no cargo in PATH" "install Rust with https://rustup.rs, then open a new shell"
+    elif ! has rustup; then
+        version=$(cd / && cargo --version 2>/dev/null | awk '{print $2}')
+        if older "${version:-0}" "$wanted"; then
+            stops_builds "Rust ${version:-of an unknown version} is older than $wanted" \
+                "install Rust with https://rustup.rs, which brings the right one by itself"
+        fi
+    fi
+    if has protoc; then
+        version=$(protoc --version 2>/dev/null | awk '{print $2}')
+        if older "${version:-0}" 3.15; then
+            note "protoc ${version:-of an unknown version} is older than 3.15" \
+                "nothing to do: the first build fetches a newer one for itself; or name one: export PROTOC=path"
+        fi
+    fi
+    [[ $goal != devnet && $cluster == embedded ]] || return 0
+    wanted=$(awk '$1 == "go" {print $2; exit}' "$root/tools/cluster/go.mod")
+    if ! has go; then
+        stops_cluster "no go in PATH: the embedded Kubernetes is built from its modules" "install Go $wanted or later from https://go.dev/dl"
+    else
+        version=$(cd / && go env GOVERSION 2>/dev/null | sed -E 's/^go([0-9.]+).*/\1/')
+        # From 1.21 on Go fetches the version that a module asks for.
+        if older "${version:-0}" 1.21 || { older "$version" "$wanted" && [[ $(cd / && go env GOTOOLCHAIN) == local ]]; }; then
+            stops_cluster "Go ${version:-of an unknown version} is older than $wanted" "install Go $wanted or later from https://go.dev/dl"
+        fi
+    fi
+}
+
+room() { # room FOLDER GIBIBYTES stops_builds|stops_cluster WHAT VARIABLE
+    local place free
+    place=$(existing "$1")
+    free=$(df -Pk "$place" | awk 'NR == 2 {print int($4 / 1048576)}')
+    [[ $free -ge $2 ]] || "$3" "$free GiB are free in $place, and $4 needs $2" "free some room, or use another disk: export $5=/a/larger/disk"
+}
+
+memory() {
+    local limit total
+    total=$(awk '/^MemTotal/ {print int($2 / 1024)}' /proc/meminfo 2>/dev/null)
+    for limit in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
+        limit=$(cat "$limit" 2>/dev/null)
+        case $limit in "" | max | ???????????????*) ;; *) [[ $((limit >> 20)) -ge ${total:-0} ]] || total=$((limit >> 20)) ;; esac
+    done
+    [[ -n $total ]] || return 0
+    if [[ $total -lt 1800 ]]; then
+        stops_builds "$total MiB of memory, and a build needs 2 GiB" "give this machine more, or add swap"
+    elif [[ $total -lt 6000 ]]; then
+        stops_cluster "$total MiB of memory, and five Kubernetes nodes with a network need 6 GiB" "give this machine (or WSL, in .wslconfig) more"
+    fi
+}
+
+# What a kernel, and the container or virtual machine around it, must allow.
+kernel_features() {
+    local capabilities
+    capabilities=$(sed -nE 's/^CapEff:\t*//p' /proc/self/status)
+    # Bit 21 is CAP_SYS_ADMIN.
+    if [[ -z $privileged && $((0x$capabilities >> 21 & 1)) -eq 0 ]]; then
+        stops_cluster "root may not make namespaces and mounts here: this is an unprivileged container" "start the container with --privileged"
+        return
+    fi
+    if [[ ! -e /dev/loop-control ]]; then
+        stops_cluster "no loop devices (/dev/loop-control): volumes of the embedded Kubernetes are files on them" \
+            "modprobe loop; in a container: start it with --privileged -v /dev:/dev"
+    fi
+    if ! grep -qw xfs /proc/filesystems && ! PATH=$PATH:/usr/sbin:/sbin modprobe --dry-run xfs >/dev/null 2>&1; then
+        stops_cluster "this kernel knows no XFS, on which volumes of the embedded Kubernetes are" "install the kernel's extra modules (linux-modules-extra-$(uname -r))"
+    fi
+    if ! grep -qw overlay /proc/filesystems && ! PATH=$PATH:/usr/sbin:/sbin modprobe --dry-run overlay >/dev/null 2>&1; then
+        stops_cluster "this kernel knows no overlay file system, which containers need" "use another kernel"
+    fi
+    if [[ -f /sys/fs/cgroup/cgroup.controllers ]]; then
+        local lacking="" controller
+        for controller in cpu memory pids; do
+            grep -qw "$controller" /sys/fs/cgroup/cgroup.controllers || lacking="$lacking $controller"
+        done
+        [[ -z $lacking ]] || stops_cluster "control groups lack:$lacking" "start the container with --privileged --cgroupns=host"
+    elif ! grep -q ' - cgroup ' /proc/self/mountinfo; then
+        stops_cluster "no control groups are mounted" "start the container with --privileged"
+    fi
+}
+
+# number ADDRESS: an IPv4 address as a number.
+number() {
+    local IFS=.
+    # shellcheck disable=SC2086 # four parts
+    set -- $1
+    echo $((($1 << 24) + ($2 << 16) + ($3 << 8) + $4))
+}
+
+# The plans are those of cluster/internal/layout.
+addresses() {
+    local interface destination mask shift prefix address bits network netmask free routes=() taken=()
+    while read -r interface destination _ _ _ _ _ mask _; do
+        case $interface in Iface | bizra-*) continue ;; esac
+        # Little-endian; a default route takes nothing.
+        [[ $mask != 00000000 ]] || continue
+        routes+=("$((16#${destination:6:2}${destination:4:2}${destination:2:2}${destination:0:2})) $((16#${mask:6:2}${mask:4:2}${mask:2:2}${mask:0:2})) $interface")
+    done </proc/net/route
+    for shift in 0 1 2 3 4 5; do
+        free=yes
+        for prefix in "10.$((89 - shift)).0.0/24" "10.$((97 + shift)).0.0/16" "10.$((245 - shift)).0.0/16"; do
+            address=$(number "${prefix%/*}") bits=${prefix#*/}
+            for route in ${routes[@]+"${routes[@]}"}; do
+                read -r network netmask interface <<<"$route"
+                netmask=$((netmask & (0xffffffff << (32 - bits) & 0xffffffff)))
+                [[ $((address & netmask)) -ne $((network & netmask)) ]] || { free=no; taken=("$interface"); }
+            done
+        done
+        [[ $free == no ]] || return 0
+    done
+    stops_cluster "every address range that the embedded Kubernetes can use (10.84-89, 10.97-102, 10.240-245) is routed elsewhere, one by ${taken[0]}" \
+        "leave the VPN for the time, or remove the route: ip route show dev ${taken[0]}"
+}
+
+firewall() {
+    local family table chain line
+    has firewall-cmd && $privileged firewall-cmd --state >/dev/null 2>&1 &&
+        [[ $($privileged firewall-cmd --get-zone-of-interface=bizra-br0 2>/dev/null) != trusted ]] &&
+        stops_cluster "firewalld would drop what the nodes of the embedded Kubernetes say to it" \
+            "firewall-cmd --permanent --zone=trusted --add-interface=bizra-br0 && firewall-cmd --reload"
+    if PATH=$PATH:/usr/sbin:/sbin has iptables && $privileged iptables -S INPUT 2>/dev/null | grep -qE '^-P INPUT DROP|-j (DROP|REJECT)'; then
+        cluster_note "a firewall drops incoming packets (iptables -S INPUT)" \
+            "nothing to do: the embedded Kubernetes opens it for its own bridge, bizra-br0, and closes it when it goes"
+    fi
+    PATH=$PATH:/usr/sbin:/sbin has nft || return 0
+    while read -r line; do
+        # shellcheck disable=SC2086 # words of a line
+        set -- $line
+        case $1 in
+            table) family=$2 table=$3 ;;
+            chain) chain=$2 ;;
+            type)
+                # What iptables made is opened with iptables.
+                [[ $line == *"hook input"*"policy drop"* && $family\ $table != "ip filter" && $family != ip6 && $table != firewalld ]] || continue
+                stops_cluster "a firewall (nftables, table $family $table) would drop what the nodes of the embedded Kubernetes say to it" \
+                    "nft insert rule $family $table $chain iifname bizra-br0 accept"
+                ;;
+        esac
+    done < <($privileged nft list chains 2>/dev/null)
+}
+
+embedded() {
+    if [[ $kernel != Linux ]]; then
+        stops_cluster "the embedded Kubernetes needs Linux, and this is $kernel" "use one in Docker: make demo CLUSTER=kind"
+        return
+    fi
+    kernel_features
+    addresses
+    firewall
+    local owner=
+    # Unlike /sys, this tells of the own network namespace only.
+    ! grep -qs '^ *bizra-br0:' /proc/net/dev || owner=$(cat /sys/class/net/bizra-br0/ifalias 2>/dev/null)
+    if [[ -n $owner && $owner != "$state" && -e $owner/state.json ]]; then
+        stops_cluster "an embedded Kubernetes with its state in $owner runs on this machine" "make demo-down BIZRA_CLUSTER_DIR=$owner"
+    fi
+    room "$state" 6 stops_cluster "the embedded Kubernetes" BIZRA_CLUSTER_DIR
+}
+
+case "$root$target$cache" in
+    *[[:space:]]*)
+        stops_builds "a path with blanks: $(for path in "$root" "$target" "$cache"; do case $path in *[[:space:]]*) echo "$path"; break ;; esac; done)" \
+            "move it; some libraries cannot be built there"
+        ;;
+esac
+privileges
+tools
+programs "$root/scripts/packages.txt"
+[[ $kernel != Linux ]] || memory
+room "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
+if [[ $goal != devnet ]]; then
+    if [[ -n ${SHELL_KUBECONFIG:-} ]]; then
+        note "KUBECONFIG is set ($SHELL_KUBECONFIG), and not used: demo and tests make a cluster of their own" \
+            "nothing to do; to use that cluster on purpose: make demo KUBECONFIG=$SHELL_KUBECONFIG"
+    fi
+    case $cluster in
+        embedded)
+            programs "$root/tools/cluster/packages.txt"
+            embedded
+            ;;
+        existing) has helm && has kubectl || stops_cluster "helm and kubectl are needed for a cluster of yours" "install them" ;;
+        *)
+            for program in "$cluster" docker helm kubectl; do
+                has "$program" || stops_cluster "CLUSTER=$cluster needs $program" "install it, or leave CLUSTER away"
+            done
+            ;;
+    esac
+fi
+
+if [[ $builds_blocked -eq 1 ]]; then
+    echo "Nothing was changed. Remove what is marked ✗ first." >&2
+    exit 1
+elif [[ $cluster_blocked -eq 1 ]]; then
+    echo "Nothing was changed. \`make devnet\` works here all the same: four validators without Kubernetes." >&2
+    exit 1
+elif [[ $goal == all ]]; then
+    [[ $said -eq 0 ]] || echo
+    echo "Nothing is in the way of \`make devnet\`, \`make demo\` and \`make test\`."
+fi

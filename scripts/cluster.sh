@@ -1,0 +1,133 @@
+#!/usr/bin/env bash
+# cluster.sh up|down|status|archive|image|kubeconfig: the Kubernetes that demo and end-to-end tests use; `archive` makes the image, which
+# needs no cluster, and `image` loads it into every node. CLUSTER says which:
+#
+#   embedded              five nodes on this machine, without Docker (the default; see cluster/)
+#   kind, k3d, minikube   a cluster of its own, called bizra, made by that tool
+#   existing              the one that KUBECONFIG names; it is neither started nor stopped, and its nodes pull the image BIZRA_IMAGE
+#
+# A KUBECONFIG alone is not looked at: most shells have one, and it may lead to production.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$here/.." && pwd)
+cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
+image=${BIZRA_IMAGE:-localhost/bizra:dev}
+cluster=${CLUSTER:-embedded}
+command=${1:-}
+archive=$cache/image/bizra.tar
+# Of the clusters that other tools make.
+own=$cache/$cluster/kubeconfig
+
+fail() { echo "cluster.sh: $*" >&2; exit 1; }
+
+# make_image: the archive that goes into every node. Without apt the image is built by Docker, from source.
+make_image() {
+    if command -v apt-get >/dev/null; then
+        "$root/scripts/as-root.sh" "$root/tools/cluster/image.sh" "${CARGO_TARGET_DIR:-$root/target}/release" "$image" "$archive"
+    else
+        mkdir -p "$(dirname "$archive")"
+        docker build --tag "$image" "$root"
+        docker save --output "$archive" "$image"
+    fi
+}
+
+embedded() {
+    local programs=${BIZRA_CLUSTER_BIN:-} state=${BIZRA_CLUSTER_DIR:-$cache/cluster/run}
+    if [[ $command != up && $command != image && ! -e $state/state.json ]] && ! grep -qs '^ *bizra-br0:' /proc/net/dev; then
+        # Nobody should wait for a compiler to be told so.
+        echo "there is no embedded cluster on this machine"
+        [[ $command == down ]] && exit 0
+        exit 1
+    fi
+    local owner
+    owner=$(cat /sys/class/net/bizra-br0/ifalias 2>/dev/null || true)
+    if [[ $command != up && $command != image && ! -e $state/state.json && -e $owner/state.json ]]; then
+        fail "the embedded cluster of this machine has its state in $owner: make demo-down BIZRA_CLUSTER_DIR=$owner"
+    fi
+    [[ -n $programs ]] || programs=$("$root/tools/cluster/build.sh")
+    export BIZRA_CLUSTER_BIN=$programs BIZRA_CLUSTER_DIR=$state
+    case $command in
+        kubeconfig) "$programs/cluster" kubeconfig ;;
+        image)
+            make_image
+            "$root/scripts/as-root.sh" "$programs/cluster" load-image "$archive"
+            ;;
+        *) "$root/scripts/as-root.sh" "$programs/cluster" "$command" ;;
+    esac
+}
+
+kind_() {
+    case $command in
+        up)
+            # Four workers: the validators of a network stay on hosts of their own.
+            kind get clusters | grep -qx bizra || kind create cluster --name bizra --kubeconfig "$own" --wait 120s --config - <<'YAML'
+kind: Cluster
+apiVersion: kind.x-k8s.io/v1alpha4
+nodes: [{role: control-plane}, {role: worker}, {role: worker}, {role: worker}, {role: worker}]
+YAML
+            ;;
+        down) kind delete cluster --name bizra --kubeconfig "$own" ;;
+        status) kind get clusters | grep -x bizra ;;
+        image) make_image && kind load image-archive "$archive" --name bizra ;;
+    esac
+}
+
+k3d_() {
+    case $command in
+        up)
+            k3d cluster get bizra >/dev/null 2>&1 || k3d cluster create bizra --agents 4 --wait --kubeconfig-update-default=false
+            (umask 077 && k3d kubeconfig get bizra >"$own")
+            ;;
+        down) k3d cluster delete bizra ;;
+        status) k3d cluster get bizra ;;
+        image) make_image && k3d image import "$archive" --cluster bizra ;;
+    esac
+}
+
+minikube_() {
+    # Minikube writes to the file that this names.
+    export KUBECONFIG=$own
+    case $command in
+        up)
+            minikube start --profile bizra --nodes 5
+            # Its own provisioner makes volumes on the first node only.
+            minikube addons enable storage-provisioner-rancher --profile bizra
+            ;;
+        down) minikube delete --profile bizra ;;
+        status) minikube status --profile bizra ;;
+        image) make_image && minikube image load "$archive" --profile bizra ;;
+    esac
+}
+
+existing() {
+    [[ -n ${KUBECONFIG:-} ]] || fail "CLUSTER=existing needs the cluster's KUBECONFIG: make demo KUBECONFIG=path"
+    case $command in
+        kubeconfig) echo "$KUBECONFIG" ;;
+        *) echo "using the cluster of $KUBECONFIG: nothing to $command" ;;
+    esac
+}
+
+case $command in
+    up | down | status | image | kubeconfig) ;;
+    archive)
+        make_image
+        exit
+        ;;
+    *) echo "usage: cluster.sh up|down|status|archive|image|kubeconfig" >&2; exit 2 ;;
+esac
+case $cluster in
+    embedded) embedded ;;
+    existing) existing ;;
+    kind | k3d | minikube)
+        command -v "$cluster" >/dev/null || fail "CLUSTER=$cluster needs $cluster in PATH"
+        mkdir -p "$(dirname "$own")"
+        if [[ $command == kubeconfig ]]; then
+            [[ -f $own ]] || fail "there is no $cluster cluster called bizra; start it with make cluster-up CLUSTER=$cluster"
+            echo "$own"
+        else
+            "${cluster}_"
+            [[ $command != down ]] || rm -f "$own"
+        fi
+        ;;
+    *) fail "CLUSTER=$cluster is not known; use embedded, kind, k3d or minikube, or name a cluster: make demo KUBECONFIG=path" ;;
+esac

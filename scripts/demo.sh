@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# demo.sh: from nothing to a running network with 10,000 finalised transactions, in the commands a user would type.
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$here/.." && pwd)
+started=$SECONDS
+cd "$root"
+cluster=${CLUSTER:-embedded}
+image=${BIZRA_IMAGE:-localhost/bizra:dev}
+transactions=${TRANSACTIONS:-10000}
+node=${CARGO_TARGET_DIR:-$root/target}/release/bizra-node
+
+scripts/check.sh demo
+"$here/install.sh"
+KUBECONFIG=$("$here/cluster.sh" kubeconfig)
+export KUBECONFIG
+if [[ $cluster == embedded ]]; then
+    export PATH=$PATH:${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}
+fi
+options=()
+if [[ $cluster == existing ]]; then
+    # Goes as a whole, with the network's volumes.
+    options=(--namespace bizra-demo)
+    kubectl get namespace bizra-demo >/dev/null 2>&1 || kubectl create namespace bizra-demo
+fi
+k() { kubectl ${options[@]+"${options[@]}"} "$@"; }
+
+echo "kubectl apply --filename config/samples/network-demo.yaml"
+k apply --server-side --filename config/samples/network-demo.yaml >/dev/null
+k wait --for=condition=Ready network/demo --timeout=120s
+
+echo
+echo "submitting $transactions signed transactions through the Service demo-api"
+k delete job demo-load --ignore-not-found >/dev/null
+k create secret generic demo-account --from-file=config/samples/demo-account.key --dry-run=client --output yaml | k apply --filename - >/dev/null
+sed "s|IMAGE|$image|; s|TRANSACTIONS|$transactions|" examples/demo-load.yaml | k apply --filename - >/dev/null
+k wait --for=condition=Ready pod --selector job-name=demo-load --timeout=60s >/dev/null
+k logs --follow job/demo-load
+k wait --for=condition=Complete job/demo-load --timeout=10s >/dev/null
+
+echo
+# Heights reach the status with the next probe.
+sleep 5
+k get networks,bizranodes
+echo
+echo "done in $((SECONDS - started)) s. Try next, in this shell or another:"
+cat <<TRY
+  export KUBECONFIG=$KUBECONFIG
+  kubectl ${options[*]}${options:+ }describe network demo
+  kubectl ${options[*]}${options:+ }delete pod demo-v1        # and watch it come back: kubectl ${options[*]}${options:+ }get bizranodes --watch
+TRY
+if [[ $cluster == existing || $(uname -s) != Linux ]]; then
+    echo "  kubectl ${options[*]}${options:+ }port-forward service/demo-api 7200 7300 &"
+    grpc=localhost:7200 http=localhost:7300
+else
+    # Nodes of clusters on this machine can be reached from here.
+    address=$(k get nodes --output jsonpath='{.items[0].status.addresses[?(@.type=="InternalIP")].address}')
+    port() { k get service demo-api --output jsonpath="{.spec.ports[?(@.name==\"$1\")].nodePort}"; }
+    grpc=$address:$(port grpc) http=$address:$(port http)
+fi
+echo "  curl 'http://$http/v1/blocks?limit=3'"
+[[ ! -x $node ]] || echo "  $node events --node http://$grpc --from 1:0 --follow"
+echo "  make demo-down$([[ $cluster == embedded ]] || echo " CLUSTER=$cluster")$([[ $cluster != existing ]] || echo " KUBECONFIG=$KUBECONFIG")"

@@ -1,0 +1,137 @@
+//! Which Kubernetes the demo uses, and that it touches no other. Programs that cannot run on every machine (Docker, kind, k3d, minikube)
+//! are stand-ins that write down how they were called: this shows the commands and their order, not that those tools do what they say.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+
+use bizra_script_tests::Machine;
+
+/// A machine with a Kubernetes tool, and no apt: images are built by Docker there.
+fn with(tool: &str) -> Machine {
+    let machine = Machine::complete().unwrap();
+    machine.remove("apt-get").unwrap();
+    // What builds leave.
+    machine
+        .install("cargo", "mkdir -p target/release && touch target/release/bizra-image target/release/bizra-node")
+        .unwrap();
+    fs::create_dir_all(machine.home().join(".cache/bizra/native")).unwrap();
+    let version = fs::read_to_string(machine.checkout().join("Cargo.lock")).unwrap();
+    let version = version.split("name = \"librocksdb-sys\"\nversion = \"").nth(1).unwrap();
+    let version = version.split(['+', '"']).nth(1).unwrap().to_owned();
+    let folder = format!(".cache/bizra/native/rocksdb-{version}-{}", std::env::consts::ARCH);
+    fs::create_dir(machine.home().join(folder)).unwrap();
+    for program in ["docker", "helm"] {
+        machine.install(program, "").unwrap();
+    }
+    machine.install("sleep", "").unwrap();
+    // There is no cluster yet, and making one leaves a kubeconfig.
+    let kubeconfig = format!("$HOME/.cache/bizra/{tool}/kubeconfig");
+    let made = format!(
+        "case $1\\ $2 in cluster\\ get) exit 1 ;; create* | start*) touch \"{kubeconfig}\" ;; esac; cat >/dev/null"
+    );
+    machine.install(tool, &made).unwrap();
+    machine
+        .install(
+            "kubectl",
+            "echo \"with $KUBECONFIG\" >>\"$HOME/seen\"; [[ $* != *'apply --filename -'* ]] || cat >/dev/null",
+        )
+        .unwrap();
+    machine
+}
+
+/// The calls of some programs, without what differs from machine to machine.
+fn calls(machine: &Machine, programs: &[&str]) -> Vec<String> {
+    let home = machine.home().display().to_string();
+    let mut calls = machine.calls();
+    calls.retain(|call| programs.contains(&call.split(' ').next().unwrap()));
+    calls.iter().map(|call| call.replace(&home, "~").trim_end().to_owned()).collect()
+}
+
+/// Runs a demo and its end on a cluster that a tool makes, and compares the calls of everything that changes one.
+fn demo_on(tool: &str, up: &[&str], load: &str, down: &str) {
+    let machine = with(tool);
+    let done = machine.run(&format!("KUBECONFIG=/home/me/production make demo CLUSTER={tool}")).unwrap();
+    assert!(done.succeeded, "{}", done.said);
+    let image = [
+        "docker build --tag localhost/bizra:dev",
+        "docker save --output ~/.cache/bizra/image/bizra.tar localhost/bizra:dev",
+    ];
+    let expected = [up, &image, &[load, "helm upgrade --install bizra"]].concat();
+    let steps = calls(&machine, &[tool, "docker", "helm"]);
+    let reading = |step: &&String| !step.starts_with(&format!("{tool} get")) && !step.contains("cluster get");
+    let steps: Vec<&String> = steps.iter().filter(reading).collect();
+    assert_eq!(steps.len(), expected.len(), "{steps:#?}");
+    for (step, expected) in steps.iter().zip(expected) {
+        assert!(step.starts_with(expected), "{step:?} instead of {expected:?}");
+    }
+    // Nobody was sent to the cluster of the shell.
+    let seen = fs::read_to_string(machine.home().join("seen")).unwrap();
+    assert!(seen.lines().all(|line| line.ends_with(&format!("/.cache/bizra/{tool}/kubeconfig"))), "{seen}");
+    assert!(done.said.contains(&format!("make demo-down CLUSTER={tool}")), "{}", done.said);
+
+    assert!(machine.run(&format!("make demo-down CLUSTER={tool}")).unwrap().succeeded);
+    assert_eq!(calls(&machine, &[tool]).pop().unwrap(), down);
+}
+
+#[test]
+fn a_demo_on_kind_has_a_cluster_of_its_own() {
+    demo_on(
+        "kind",
+        &["kind create cluster --name bizra --kubeconfig ~/.cache/bizra/kind/kubeconfig --wait 120s --config -"],
+        "kind load image-archive ~/.cache/bizra/image/bizra.tar --name bizra",
+        "kind delete cluster --name bizra --kubeconfig ~/.cache/bizra/kind/kubeconfig",
+    );
+}
+
+#[test]
+fn a_demo_on_k3d_has_a_cluster_of_its_own() {
+    demo_on(
+        "k3d",
+        &["k3d cluster create bizra --agents 4 --wait --kubeconfig-update-default=false", "k3d kubeconfig get bizra"],
+        "k3d image import ~/.cache/bizra/image/bizra.tar --cluster bizra",
+        "k3d cluster delete bizra",
+    );
+}
+
+#[test]
+fn a_demo_on_minikube_has_a_cluster_of_its_own() {
+    demo_on(
+        "minikube",
+        &[
+            "minikube start --profile bizra --nodes 5",
+            "minikube addons enable storage-provisioner-rancher --profile bizra",
+        ],
+        "minikube image load ~/.cache/bizra/image/bizra.tar --profile bizra",
+        "minikube delete --profile bizra",
+    );
+}
+
+#[test]
+fn removing_what_is_not_there_builds_nothing() {
+    let machine = Machine::complete().unwrap();
+    let done = machine.run("make demo-down").unwrap();
+    assert!(done.succeeded && done.said.contains("there is no embedded cluster"), "{}", done.said);
+    assert_eq!(machine.calls(), Vec::<String>::new());
+}
+
+#[test]
+fn an_operator_that_others_use_is_not_replaced_by_a_demo() {
+    let machine = with("kind");
+    let done = machine.run("make demo KUBECONFIG=/home/me/production").unwrap();
+    assert!(
+        !done.succeeded && done.said.contains("BIZRA is installed in the cluster of /home/me/production already"),
+        "{}",
+        done.said
+    );
+    let changes = calls(&machine, &["helm", "kubectl"]);
+    assert!(changes.iter().all(|call| call.starts_with("kubectl get ")), "{changes:#?}");
+}
+
+#[test]
+fn a_demo_that_is_not_there_is_not_removed_from_a_cluster() {
+    let machine = with("kind");
+    let done = machine.run("make demo-down KUBECONFIG=/home/me/production").unwrap();
+    assert!(done.succeeded && done.said.contains("there is no demo in the cluster"), "{}", done.said);
+    let changes = calls(&machine, &["helm", "kubectl"]);
+    assert!(changes.iter().all(|call| call.starts_with("kubectl get ")), "{changes:#?}");
+}

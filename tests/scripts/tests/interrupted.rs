@@ -1,0 +1,73 @@
+//! What is interrupted ends with everything that it started.
+#![allow(clippy::unwrap_used)]
+
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use bizra_script_tests::Machine;
+
+/// Processes with this machine's home folder in their environment.
+fn running(machine: &Machine) -> Vec<String> {
+    let mark = format!("HOME={}", machine.home().display());
+    let processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
+    let ours = processes.filter(|path| {
+        let environment = fs::read(path.join("environ")).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
+    });
+    ours.map(|path| fs::read_to_string(path.join("cmdline")).unwrap_or_default().replace('\0', " ")).collect()
+}
+
+fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(20);
+    while !holds() {
+        assert!(Instant::now() < end, "not within 20 s: {what}");
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// `make test` at a point where a compiler runs for long.
+fn testing(machine: &Machine) -> Child {
+    let version = fs::read_to_string(machine.checkout().join("Cargo.lock")).unwrap();
+    let version = version
+        .split("name = \"librocksdb-sys\"\nversion = \"")
+        .nth(1)
+        .unwrap()
+        .split(['+', '"'])
+        .nth(1)
+        .unwrap()
+        .to_owned();
+    fs::create_dir_all(
+        machine.home().join(format!(".cache/bizra/native/rocksdb-{version}-{}", std::env::consts::ARCH)),
+    )
+    .unwrap();
+    machine.install("cargo", "touch \"$HOME/compiling\"; sleep 1000").unwrap();
+    machine.install("go", "[[ $1 != build ]] && echo go1.26.8 || sleep 1000").unwrap();
+    machine.remove("apt-get").unwrap();
+    // Whoever runs these tests in the background has them ignore Ctrl-C.
+    let mut command = machine.command("exec env --default-signal=INT make test");
+    let child =
+        command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    wait_until("a compiler runs", || machine.home().join("compiling").exists());
+    child
+}
+
+#[test]
+fn ctrl_c_ends_all_that_make_test_has_started() {
+    let machine = Machine::complete().unwrap();
+    let mut make = testing(&machine);
+    // A terminal tells the whole group.
+    assert!(Command::new("kill").args(["-INT", "--", &format!("-{}", make.id())]).status().unwrap().success());
+    assert!(!make.wait().unwrap().success());
+    wait_until("nothing is left", || running(&machine).is_empty());
+}
+
+#[test]
+fn ending_make_alone_ends_all_that_it_has_started() {
+    let machine = Machine::complete().unwrap();
+    let mut make = testing(&machine);
+    assert!(Command::new("kill").args(["-TERM", &make.id().to_string()]).status().unwrap().success());
+    assert!(!make.wait().unwrap().success());
+    wait_until("nothing is left", || running(&machine).is_empty());
+}
