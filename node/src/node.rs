@@ -113,7 +113,11 @@ impl Node {
         let monitoring =
             MonitoringEndpoint::start(configuration.listen.monitoring, registry.clone(), status.clone(), &connections)
                 .await?;
-        let tls = TlsMaterial::load(configuration.tls.files(), signer.tls_key()?, &configuration.node_name)?;
+        let tls = TlsMaterial::load(
+            crate::configuration::certificate_files(&configuration.tls),
+            signer.tls_key()?,
+            &configuration.node_name,
+        )?;
 
         let folders = DatabaseFolders::new(&configuration.data_dir);
         let genesis_block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);

@@ -3,6 +3,7 @@
 pub mod ceremony;
 #[cfg(test)]
 mod compatibility;
+pub mod configuration;
 pub mod exit;
 pub mod parameters;
 pub mod text;

@@ -15,7 +15,7 @@ use super::genesis::{read_key_report, set_owner};
 use super::output::OutputArgs;
 use super::owner_key;
 use super::termination::CliError;
-use crate::configuration::{Configuration, LoadedGenesis};
+use crate::configuration::LoadedGenesis;
 use crate::hexadecimal;
 use crate::recovery::{self, Applied, CheckedRestart, Draft, Report, RestartDocument};
 use shown::{shown, text};
@@ -191,7 +191,7 @@ impl RecoverCommand {
 
 impl ReportArgs {
     fn run(self) -> Result<(), CliError> {
-        let configuration = Configuration::load(&self.config).map_err(CliError::stopped)?;
+        let configuration = crate::configuration::load(&self.config).map_err(CliError::stopped)?;
         let report = recovery::report(&configuration).map_err(CliError::stopped)?;
         let mut file = serde_json::to_vec_pretty(&report).map_err(CliError::failed)?;
         file.push(b'\n');
@@ -306,7 +306,7 @@ impl JoinArgs {
 
 impl ApplyArgs {
     fn run(self) -> Result<(), CliError> {
-        let configuration = Configuration::load(&self.config).map_err(CliError::stopped)?;
+        let configuration = crate::configuration::load(&self.config).map_err(CliError::stopped)?;
         let document = read_document(&self.document)?;
         let (number, epoch) = (document.number, document.epoch);
         let node = &configuration.node_name;

@@ -40,7 +40,7 @@ impl RunCommand {
         raise_file_limit();
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
         let Self { config, history, traces, stop_on_stdin_close } = self;
-        let configuration = Configuration::load(&config).map_err(CliError::stopped)?;
+        let configuration = crate::configuration::load(&config).map_err(CliError::stopped)?;
         let configuration = Configuration { history, traces, ..configuration };
         let stop = async move { signals.wait_for(stop_on_stdin_close).await };
         Node::run(configuration, &config, stop).await.map_err(CliError::Stopped)

@@ -3,14 +3,17 @@
 pub mod genesis;
 
 use std::collections::BTreeSet;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use bizra_proto::ceremony::{NODE_NAME_MAX_BYTES, is_node_name};
 use bizra_proto::exit::{ExitReason, Termination};
-use bizra_proto::{PEERS_MAX, port, text};
-use serde::{Deserialize, Serialize};
+use bizra_proto::{PEERS_MAX, text};
 
+pub use bizra_proto::configuration::{
+    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
+    SyncConfiguration, TlsConfiguration,
+};
 pub use genesis::{LoadedGenesis, Member};
 
 use crate::identity::{CertificateFiles, EXACT_GENESIS};
@@ -18,150 +21,10 @@ use crate::identity::{CertificateFiles, EXACT_GENESIS};
 /// A chunk of a snapshot, 1 MiB, must come within the patience of who asks for it.
 const SERVE_BYTES_MIN: u64 = 256 << 10;
 
-/// `node.toml`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Configuration {
-    /// Name of this node, as in the genesis, in peers' configuration and in its certificate.
-    pub node_name: String,
-    /// Folder of `signer/` and `database/`.
-    pub data_dir: PathBuf,
-    /// Identity of the volume under `data_dir`; keys made on another volume are refused.
-    pub volume_id: String,
-    /// The genesis file.
-    pub genesis_file: PathBuf,
-    /// Whether the node may sign votes and batches. Taken up while the node runs.
-    #[serde(default)]
-    pub signing: SigningConfiguration,
-    /// Web pages that browsers let use the REST interface: origins such as `https://wallet.example`, or `*` for all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub allowed_origins: Vec<String>,
-    /// Where a read model answers for the history of accounts. Given when the node is started.
-    #[serde(skip)]
-    pub history: Option<String>,
-    /// Where a collector takes traces. Given when the node is started.
-    #[serde(skip)]
-    pub traces: Option<String>,
-    /// Certificates.
-    pub tls: TlsConfiguration,
-    /// Addresses to listen on.
-    #[serde(default)]
-    pub listen: ListenConfiguration,
-    /// What is kept of the past.
-    #[serde(default)]
-    pub retention: RetentionConfiguration,
-    /// How the node comes to know what it missed.
-    #[serde(default)]
-    pub sync: SyncConfiguration,
-    /// The other nodes of the network.
-    #[serde(default)]
-    pub peers: Vec<PeerConfiguration>,
-}
-
-/// Field `signing`: whether the consensus key may be used.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum SigningConfiguration {
-    /// As the validator set says.
-    #[default]
-    Allowed,
-    /// Not at all: the node follows and serves the chain only.
-    Fenced,
-}
-
-/// Section `[retention]`: how much of the past this node keeps. Peers and queries get what is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct RetentionConfiguration {
-    /// Keep everything since the genesis.
-    pub archive: bool,
-    /// Without `archive`: keep this many blocks below the last executed one, but never fewer than three epochs.
-    pub blocks: u64,
-}
-
-impl Default for RetentionConfiguration {
-    fn default() -> Self {
-        Self { archive: true, blocks: 100_000 }
-    }
-}
-
-/// Section `[sync]`: how a node that has nothing, or is far behind, comes to the present, and what it gives to others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct SyncConfiguration {
-    /// Begin at a snapshot from peers if that is far ahead, instead of executing every block. An archive does so only while
-    /// its database is empty, and then keeps everything from there on; without this it replays from the genesis.
-    pub snapshot: bool,
-    /// How far ahead, in blocks, a snapshot must be to be worth it. One is taken all the same if no peer keeps the block that
-    /// is needed next.
-    pub snapshot_behind_blocks: u64,
-    /// Bytes of snapshots a second that one peer is served at most.
-    pub serve_bytes_per_second: u64,
-}
-
-impl Default for SyncConfiguration {
-    fn default() -> Self {
-        Self { snapshot: true, snapshot_behind_blocks: 8_192, serve_bytes_per_second: 16 << 20 }
-    }
-}
-
-/// Section `[tls]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TlsConfiguration {
-    /// The node's own certificate, PEM.
-    pub certificate_file: PathBuf,
-    /// Authorities of nodes, PEM.
-    pub ca_file: PathBuf,
-    /// Authorities of operators, PEM.
-    pub operator_ca_file: PathBuf,
-}
-
-impl TlsConfiguration {
-    /// The same files, for `identity`.
-    pub fn files(&self) -> CertificateFiles {
-        let Self { certificate_file, ca_file, operator_ca_file } = self.clone();
-        CertificateFiles { certificate_file, ca_file, operator_ca_file }
-    }
-}
-
-/// Section `[listen]`. `[::]` is every address of the host, also of IPv4.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ListenConfiguration {
-    /// Peer gRPC.
-    pub peer: SocketAddr,
-    /// Ledger gRPC.
-    pub grpc: SocketAddr,
-    /// REST.
-    pub http: SocketAddr,
-    /// Admin gRPC.
-    pub admin: SocketAddr,
-    /// Liveness, readiness and metrics.
-    pub monitoring: SocketAddr,
-}
-
-impl Default for ListenConfiguration {
-    fn default() -> Self {
-        let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
-        Self {
-            peer: any(port::PEER),
-            grpc: any(port::GRPC),
-            http: any(port::HTTP),
-            admin: any(port::ADMIN),
-            monitoring: any(port::MONITORING),
-        }
-    }
-}
-
-/// One `[[peers]]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PeerConfiguration {
-    /// Name of the peer, as in its certificate.
-    pub name: String,
-    /// `host:port` of its peer gRPC.
-    pub address: String,
+/// The certificate files that section `[tls]` names.
+pub fn certificate_files(tls: &TlsConfiguration) -> CertificateFiles {
+    let TlsConfiguration { certificate_file, ca_file, operator_ca_file } = tls.clone();
+    CertificateFiles { certificate_file, ca_file, operator_ca_file }
 }
 
 /// What can be wrong with what the node is told.
@@ -227,90 +90,87 @@ impl From<ConfigurationError> for Termination {
     }
 }
 
-impl Configuration {
-    /// Reads and checks a configuration file.
-    pub fn load(path: &Path) -> Result<Self, ConfigurationError> {
-        let text =
-            text::read(path).map_err(|source| ConfigurationError::Unreadable { path: path.to_owned(), source })?;
-        Self::parse(&text, path)
-    }
+/// Reads and checks a configuration file.
+pub fn load(path: &Path) -> Result<Configuration, ConfigurationError> {
+    let text = text::read(path).map_err(|source| ConfigurationError::Unreadable { path: path.to_owned(), source })?;
+    parse(&text, path)
+}
 
-    /// Checks a configuration file's text; `path` is for error messages.
-    pub fn parse(text: &str, path: &Path) -> Result<Self, ConfigurationError> {
-        let configuration: Self = toml::from_str(text).map_err(|error| ConfigurationError::Malformed {
-            path: path.to_owned(),
-            reason: error.to_string().trim_end().to_owned(),
-        })?;
-        configuration.check()?;
-        Ok(configuration)
-    }
+/// Checks a configuration file's text; `path` is for error messages.
+pub fn parse(text: &str, path: &Path) -> Result<Configuration, ConfigurationError> {
+    let configuration: Configuration = toml::from_str(text).map_err(|error| ConfigurationError::Malformed {
+        path: path.to_owned(),
+        reason: error.to_string().trim_end().to_owned(),
+    })?;
+    check(&configuration)?;
+    Ok(configuration)
+}
 
-    fn check(&self) -> Result<(), ConfigurationError> {
-        let field = |field: &str, what: String| Err(ConfigurationError::Field { field: field.to_owned(), what });
-        if !is_node_name(&self.node_name) {
-            return field("node_name", node_name_rule(&self.node_name));
-        }
-        if self.volume_id.is_empty() {
-            return field("volume_id", "is empty; give the uid of the volume claim, or any fixed text".to_owned());
-        }
-        self.check_listen()?;
-        if let Some(origin) = self.allowed_origins.iter().find(|origin| !is_origin(origin)) {
-            return field(
-                "allowed_origins",
-                format!("lists {origin:?}; write `https://wallet.example`, without a path, or `*`"),
-            );
-        }
-        if self.sync.serve_bytes_per_second < SERVE_BYTES_MIN {
-            let found = self.sync.serve_bytes_per_second;
-            return field(
-                "sync.serve_bytes_per_second",
-                format!("is {found}; peers that join need at least {SERVE_BYTES_MIN}, a quarter of a chunk"),
-            );
-        }
-        if self.peers.len() > PEERS_MAX {
-            return field("peers", format!("lists {} peers; at most {PEERS_MAX} are supported", self.peers.len()));
-        }
-        let mut names = BTreeSet::new();
-        for (index, peer) in self.peers.iter().enumerate() {
-            let name = format!("peers[{index}].name");
-            if !is_node_name(&peer.name) {
-                return field(&name, node_name_rule(&peer.name));
-            }
-            if peer.name == self.node_name {
-                return field(&name, "is this node itself; list only the others".to_owned());
-            }
-            if !names.insert(&peer.name) {
-                return field(&name, format!("repeats {:?}; list each peer once", peer.name));
-            }
-            if !is_host_and_port(&peer.address) {
-                let what = format!("is {:?}; write host:port, as in demo-v1.demo-nodes:7100", peer.address);
-                return field(&format!("peers[{index}].address"), what);
-            }
-        }
-        Ok(())
+fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
+    let field = |field: &str, what: String| Err(ConfigurationError::Field { field: field.to_owned(), what });
+    if !is_node_name(&configuration.node_name) {
+        return field("node_name", node_name_rule(&configuration.node_name));
     }
+    if configuration.volume_id.is_empty() {
+        return field("volume_id", "is empty; give the uid of the volume claim, or any fixed text".to_owned());
+    }
+    check_listen(&configuration.listen)?;
+    if let Some(origin) = configuration.allowed_origins.iter().find(|origin| !is_origin(origin)) {
+        return field(
+            "allowed_origins",
+            format!("lists {origin:?}; write `https://wallet.example`, without a path, or `*`"),
+        );
+    }
+    if configuration.sync.serve_bytes_per_second < SERVE_BYTES_MIN {
+        let found = configuration.sync.serve_bytes_per_second;
+        return field(
+            "sync.serve_bytes_per_second",
+            format!("is {found}; peers that join need at least {SERVE_BYTES_MIN}, a quarter of a chunk"),
+        );
+    }
+    if configuration.peers.len() > PEERS_MAX {
+        return field("peers", format!("lists {} peers; at most {PEERS_MAX} are supported", configuration.peers.len()));
+    }
+    let mut names = BTreeSet::new();
+    for (index, peer) in configuration.peers.iter().enumerate() {
+        let name = format!("peers[{index}].name");
+        if !is_node_name(&peer.name) {
+            return field(&name, node_name_rule(&peer.name));
+        }
+        if peer.name == configuration.node_name {
+            return field(&name, "is this node itself; list only the others".to_owned());
+        }
+        if !names.insert(&peer.name) {
+            return field(&name, format!("repeats {:?}; list each peer once", peer.name));
+        }
+        if !is_host_and_port(&peer.address) {
+            let what = format!("is {:?}; write host:port, as in demo-v1.demo-nodes:7100", peer.address);
+            return field(&format!("peers[{index}].address"), what);
+        }
+    }
+    Ok(())
+}
 
-    fn check_listen(&self) -> Result<(), ConfigurationError> {
-        let ListenConfiguration { peer, grpc, http, admin, monitoring } = &self.listen;
-        let mut taken: Vec<(&str, &SocketAddr)> = Vec::new();
-        for (name, address) in
-            [("peer", peer), ("grpc", grpc), ("http", http), ("admin", admin), ("monitoring", monitoring)]
-        {
-            // Whoever listens everywhere leaves no address of that port to others.
-            let meet = |other: &SocketAddr| {
-                let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
-                other.port() == address.port() && address.port() != 0 && (everywhere || other.ip() == address.ip())
-            };
-            if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
-                return Err(ConfigurationError::Field {
-                    field: format!("listen.{name}"),
-                    what: format!("is {address}, whose port listen.{other} has already; give each its own port"),
-                });
-            }
-            taken.push((name, address));
+fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> {
+    let ListenConfiguration { peer, grpc, http, admin, monitoring } = listen;
+    let mut taken: Vec<(&str, &SocketAddr)> = Vec::new();
+    for (name, address) in
+        [("peer", peer), ("grpc", grpc), ("http", http), ("admin", admin), ("monitoring", monitoring)]
+    {
+        // Whoever listens everywhere leaves no address of that port to others.
+        let meet = |other: &SocketAddr| {
+            let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
+            other.port() == address.port() && address.port() != 0 && (everywhere || other.ip() == address.ip())
+        };
+        if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
+            return Err(ConfigurationError::Field {
+                field: format!("listen.{name}"),
+                what: format!("is {address}, whose port listen.{other} has already; give each its own port"),
+            });
         }
-        Ok(())
+        taken.push((name, address));
     }
+    Ok(())
 }
 
 fn node_name_rule(name: &str) -> String {
@@ -352,7 +212,7 @@ mod tests {
     fn load(text: &str) -> Result<Configuration, ConfigurationError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(file.path(), text).unwrap();
-        Configuration::load(file.path())
+        super::load(file.path())
     }
 
     #[test]

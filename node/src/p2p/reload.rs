@@ -91,7 +91,7 @@ impl Follower {
     }
 
     fn parse(&self, text: &str, path: &Path) -> Result<Configuration, ConfigurationError> {
-        let new = Configuration::parse(text, path)?;
+        let new = crate::configuration::parse(text, path)?;
         let new = Configuration { history: self.configuration.history.clone(), ..new };
         if new.node_name == self.configuration.node_name {
             return Ok(new);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     fn follower() -> Follower {
-        let configuration = Configuration::parse(&text("v0", &["v1"]), Path::new("node.toml")).unwrap();
+        let configuration = crate::configuration::parse(&text("v0", &["v1"]), Path::new("node.toml")).unwrap();
         Follower { file: PathBuf::from("node.toml"), configuration, seen: None }
     }
 

@@ -62,7 +62,7 @@ impl Devnet {
     }
 
     pub(crate) fn configuration(&self, node: usize) -> Configuration {
-        Configuration::load(self.configuration_file(node).as_ref()).unwrap()
+        bizra_node::configuration::load(self.configuration_file(node).as_ref()).unwrap()
     }
 
     pub(crate) fn genesis(&self) -> LoadedGenesis {

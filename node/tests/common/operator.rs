@@ -47,8 +47,7 @@ pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> Authorit
     fs::write(devnet.path("certificates/ca.crt"), &authority.certificate).unwrap();
     fs::write(devnet.path("certificates/operator-ca.crt"), &authority.operator_certificate).unwrap();
     for (folder, name, file) in files {
-        let configuration =
-            bizra_node::configuration::Configuration::load(devnet.path(&format!("{folder}/node.toml")).as_ref());
+        let configuration = bizra_node::configuration::load(devnet.path(&format!("{folder}/node.toml")).as_ref());
         let configuration = configuration.unwrap();
         let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id).unwrap();
         let request = signer.tls_key().unwrap().certificate_request(name).unwrap();

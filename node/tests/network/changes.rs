@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bizra_hostile::raw::{self, CONSENSUS_LANE, frame};
-use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, ConsensusKey, TlsKey};
 use bizra_node::p2p::{NetworkEvent, PeerId, TlsMaterial};
 use bytes::Bytes;
@@ -90,7 +89,7 @@ async fn peers_come_and_go_with_the_configuration_file() {
     let file = world.folder.path().join("node.toml");
     write(&file, &[("beta", b)]);
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
-    alpha.network.follow(file.clone(), Configuration::load(&file).unwrap(), INTERVAL);
+    alpha.network.follow(file.clone(), bizra_node::configuration::load(&file).unwrap(), INTERVAL);
     let mut beta = Node::start(&world, "beta", b, &[("alpha", a)]).await;
     let mut gamma = Node::start(&world, "gamma", c, &[("alpha", a)]).await;
     alpha.connected(0).await;

@@ -1,7 +1,11 @@
 //! `ConfigMap`s that are owned: a node's configuration and a network's certificates.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
+use bizra_proto::configuration::{
+    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
+    SyncConfiguration, TlsConfiguration,
+};
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde::Serialize;
 
@@ -41,48 +45,9 @@ pub fn certificate_key(node: &str) -> String {
     format!("{node}.crt")
 }
 
-/// The configuration file of a node.
-#[derive(Serialize)]
-struct NodeFile<'a> {
-    node_name: &'a str,
-    data_dir: &'a str,
-    volume_id: &'a str,
-    genesis_file: String,
-    // Left out by default, so that a node of an earlier version can read its file.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    signing: Option<&'static str>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    allowed_origins: &'a [String],
-    tls: TlsSection,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    retention: Option<RetentionSection>,
-    peers: Vec<Peer>,
-}
-
-#[derive(Serialize)]
-struct RetentionSection {
-    archive: bool,
-    blocks: i64,
-}
-
-// The names are those of the file.
-#[allow(clippy::struct_field_names)]
-#[derive(Serialize)]
-struct TlsSection {
-    certificate_file: String,
-    ca_file: String,
-    operator_ca_file: String,
-}
-
-#[derive(Serialize)]
-struct Peer {
-    name: String,
-    address: String,
-}
-
 #[derive(Serialize)]
 struct Peers {
-    peers: Vec<Peer>,
+    peers: Vec<PeerConfiguration>,
 }
 
 /// Whom a node talks to. A node takes no stream of whom it does not know.
@@ -114,28 +79,39 @@ pub fn node_file(
     neighbours: Neighbours<'_>,
     wishes: Wishes<'_>,
 ) -> Result<String, toml::ser::Error> {
-    let certificates = pod::CERTIFICATES_DIR;
-    let peers = |names: &[String]| -> Vec<Peer> {
+    let certificates = Path::new(pod::CERTIFICATES_DIR);
+    let peers = |names: &[String]| -> Vec<PeerConfiguration> {
         let others = names.iter().filter(|name| name.as_str() != node);
-        let peer = |name: &String| Peer {
+        let peer = |name: &String| PeerConfiguration {
             name: name.clone(),
             address: format!("{}:{}", names::host(name, network, namespace), bizra_proto::port::PEER),
         };
         others.map(peer).collect()
     };
-    let mut text = toml::to_string(&NodeFile {
-        node_name: node,
-        data_dir: pod::DATA_DIR,
-        volume_id,
-        genesis_file: format!("{}/{}", pod::GENESIS_DIR, super::genesis::FILE),
-        signing: (wishes.signing == Signing::Fenced).then_some("fenced"),
-        allowed_origins: wishes.allowed_origins,
-        tls: TlsSection {
-            certificate_file: format!("{certificates}/{}", certificate_key(node)),
-            ca_file: format!("{certificates}/{AUTHORITY}"),
-            operator_ca_file: format!("{certificates}/{OPERATOR_AUTHORITY}"),
+    let mut text = toml::to_string(&Configuration {
+        node_name: node.to_owned(),
+        data_dir: pod::DATA_DIR.into(),
+        volume_id: volume_id.to_owned(),
+        genesis_file: Path::new(pod::GENESIS_DIR).join(super::genesis::FILE),
+        signing: match wishes.signing {
+            Signing::Allowed => SigningConfiguration::Allowed,
+            Signing::Fenced => SigningConfiguration::Fenced,
         },
-        retention: wishes.retention.map(|retention| RetentionSection { archive: false, blocks: retention.blocks }),
+        allowed_origins: wishes.allowed_origins.to_vec(),
+        history: None,
+        traces: None,
+        tls: TlsConfiguration {
+            certificate_file: certificates.join(certificate_key(node)),
+            ca_file: certificates.join(AUTHORITY),
+            operator_ca_file: certificates.join(OPERATOR_AUTHORITY),
+        },
+        listen: ListenConfiguration::default(),
+        retention: wishes.retention.map_or_else(RetentionConfiguration::default, |retention| RetentionConfiguration {
+            archive: false,
+            // The schema admits only positive numbers.
+            blocks: retention.blocks.unsigned_abs(),
+        }),
+        sync: SyncConfiguration::default(),
         peers: peers(neighbours.validators),
     })?;
     let followers = peers(neighbours.followers);

@@ -13,7 +13,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use bizra_bench::http;
-use bizra_node::configuration::Configuration;
 use bizra_proto::exit::ExitReason;
 use clap::Args;
 use serde_json::{Value, json};
@@ -130,7 +129,7 @@ impl UpgradeArgs {
 fn node_files(folder: &Path) -> Result<NodeFiles, FaultError> {
     let configuration_file = folder.join("node.toml");
     let configuration =
-        Configuration::load(&configuration_file).map_err(|error| FaultError::Setup(error.to_string()))?;
+        bizra_node::configuration::load(&configuration_file).map_err(|error| FaultError::Setup(error.to_string()))?;
     let (log_file, termination_file) = (folder.join("node.log"), folder.join("termination.json"));
     Ok(NodeFiles { configuration, configuration_file, log_file, termination_file })
 }

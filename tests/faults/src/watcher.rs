@@ -204,7 +204,11 @@ pub(crate) fn listen(layout: &Layout, runtime: &Handle) -> Result<(Network, mpsc
     };
     let (sender, events) = mpsc::channel(FRAMES_WAITING_MAX);
     let network = runtime.block_on(async {
-        let tls = TlsMaterial::load(configuration.tls.files(), tls_key, &configuration.node_name);
+        let tls = TlsMaterial::load(
+            bizra_node::configuration::certificate_files(&configuration.tls),
+            tls_key,
+            &configuration.node_name,
+        );
         let tls = tls.map_err(|error| setup(&error))?;
         let network = Network::start(config, tls, &bizra_monitoring::Registry::new(), sender).await;
         network.map_err(|error| setup(&error))

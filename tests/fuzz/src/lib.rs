@@ -10,7 +10,7 @@ use bizra_driver::signing_record::{BLOCK_BYTES, Binding, FILE_BLOCKS, RecordErro
 use bizra_driver::wire::PeerMessage;
 use bizra_ledger::Payload;
 use bizra_node::api::read_transaction;
-use bizra_node::configuration::{Configuration, LoadedGenesis};
+use bizra_node::configuration::LoadedGenesis;
 use bizra_node::event_store::{BlockRecord, EventFilter, Position};
 use bizra_node::identity::Authority;
 use bizra_node::identity::certificates::dns_names;
@@ -214,7 +214,7 @@ fn rest_json(data: &[u8]) {
 /// A node's configuration file.
 fn configuration(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data) {
-        let _ = Configuration::parse(text, "fuzz.toml".as_ref());
+        let _ = bizra_node::configuration::parse(text, "fuzz.toml".as_ref());
     }
 }
 

@@ -304,11 +304,16 @@ mod tests {
         let layout = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
         let genesis = LoadedGenesis::load(&dir.path().join("genesis.json")).unwrap();
         for node in &layout.nodes {
-            let read = Configuration::load(&node.configuration_file).unwrap();
+            let read = crate::configuration::load(&node.configuration_file).unwrap();
             assert_eq!(read, node.configuration);
             assert!(read.listen.http.ip().is_loopback());
             let folder = SignerFolder::open(&read.data_dir, &read.volume_id).unwrap();
-            Certificates::load(&read.tls.files(), &folder.tls_key().unwrap(), &read.node_name).unwrap();
+            Certificates::load(
+                &crate::configuration::certificate_files(&read.tls),
+                &folder.tls_key().unwrap(),
+                &read.node_name,
+            )
+            .unwrap();
             let index = genesis.index_of_key(&folder.consensus_key().unwrap().public_key());
             assert_eq!(index, genesis.index_of_name(&read.node_name));
             assert_eq!(index.is_some(), read.node_name != "f0");
