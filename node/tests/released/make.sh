@@ -1,16 +1,33 @@
 #!/usr/bin/env bash
-# make.sh NODE NAME: makes NAME.tar.gz, the folder of a validator that a released `bizra-node` ran, and NAME.json, what that version said of
-# it. `processes/released.rs` opens both with the present one. The keys inside are test data.
+# make.sh NODE NAME [PROJECTION]: records a small chain with a released `bizra-node`, for the tests that open it with the current version.
+#
+#   NAME.tar.gz   the data directory of one validator; the keys inside are test data
+#   NAME.json     the responses of that version to queries about the chain
+#   NAME.sql.gz   a dump of the PostgreSQL read model, if PROJECTION names the `bizra-projection` of the same version
+#
+# BIZRA_POSTGRES is the directory of PostgreSQL's binaries.
 set -euo pipefail
 node=$(realpath "$1")
+projection=${3:+$(realpath "$3")}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 work=$(mktemp -d)
+database=$(mktemp -d)
 devnet=
+projecting=
 stop() {
-    [[ -z $devnet ]] || { kill "$devnet"; wait "$devnet"; } || true
-    devnet=
+    local process
+    for process in $projecting $devnet; do
+        { kill "$process"; wait "$process"; } || true
+    done
+    devnet= projecting=
 }
-trap 'stop; rm -r "$work"' EXIT
+# PostgreSQL refuses to run as root.
+postgres() {
+    local as=()
+    [[ $(id -u) -ne 0 ]] || as=(setpriv --reuid 65534 --regid 65534 --clear-groups)
+    (cd / && "${as[@]}" "$BIZRA_POSTGRES/$1" --pgdata "$database/data" "${@:2}" >/dev/null)
+}
+trap 'stop; [[ ! -f $database/data/postmaster.pid ]] || postgres pg_ctl stop; rm -r "$work" "$database"' EXIT
 cd "$work"
 export BIZRA_NODE=http://127.0.0.1:27901
 
@@ -22,14 +39,29 @@ start() {
         sleep 0.1
     done
 }
-load() { "$node" load --target "$BIZRA_NODE" --sponsor-key owner.key --accounts 5 --rate 60 --count "$1" --require-all; }
-# Sends a transaction, which may fail, and keeps its id.
+# load COUNT RATE
+load() { "$node" load --target "$BIZRA_NODE" --sponsor-key owner.key --accounts 5 --count "$1" --rate "$2" --require-all; }
+# Sends a transaction, which may fail, and records its ID.
 submit() { { "$node" "$@" --wait --output json || true; } | sed -n 's/^ *"id": "\(.*\)",$/\1/p' >>ids; }
-# What the node answers, as a member of a JSON object.
+# Prints the node's response as a member of a JSON object.
 answer() {
     printf '%s\n"%s": ' "$comma" "$1"
     curl --silent --show-error --fail "http://127.0.0.1:27902$1"
     comma=,
+}
+# dump_read_model HEIGHT: projects the chain up to at least this height and prints the database.
+dump_read_model() {
+    local url=postgres://bizra@127.0.0.1:27910/postgres
+    [[ $(id -u) -ne 0 ]] || chown 65534 "$database"
+    postgres initdb --username bizra --auth trust --encoding UTF8 --locale C
+    postgres pg_ctl start --options "-p 27910 -c listen_addresses=127.0.0.1 -c unix_socket_directories=$database"
+    "$projection" postgres --node "$BIZRA_NODE" --genesis genesis.json --database "$url" --monitoring 127.0.0.1:27911 2>projection.log &
+    projecting=$!
+    until [[ $("$BIZRA_POSTGRES/psql" "$url" -Atc "SELECT height >= $1 FROM bizra.watermark" 2>/dev/null) == t ]]; do
+        kill -0 "$projecting" || { cat projection.log >&2; exit 1; }
+        sleep 0.1
+    done
+    "$BIZRA_POSTGRES/pg_dump" --no-owner "$url"
 }
 
 owner=$("$node" keygen --out owner.key)
@@ -43,11 +75,15 @@ submit tx send --to "$other" --amount 1 --nonce 77
 submit stake reserve 3000
 submit stake release 9999
 submit stake release 500
-load 120
-# The second start has tables and a log.
+load 120 60
+# After a restart, the database has both tables and a write-ahead log.
 stop
 start
-load 60
+# A burst produces batches that are large enough for body files.
+load 300 20000
+submit tx send --to "$other" --amount 7 --memo 'after the restart'
+submit stake release 9999
+load 60 60
 height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed 's/.*"finalizedHeight":\([0-9]*\).*/\1/')
 {
     comma='{'
@@ -60,8 +96,10 @@ height=$(curl --silent --show-error --fail http://127.0.0.1:27902/v1/chain | sed
     while read -r id; do answer "/v1/transactions/$id"; done <ids
     printf '\n}\n'
 } >answers.json
+[[ -z $projection ]] || dump_read_model "$height" >read-model.sql
 stop
 
-# Every start of a devnet makes the rest anew.
+# A devnet creates the other files at every start.
 tar --create --gzip --owner 0 --group 0 --exclude 'LOG*' --file "$here/$2.tar.gz" genesis.json owner.key v0/{database,signer,snapshots}
 cp answers.json "$here/$2.json"
+[[ -z $projection ]] || gzip --best --no-name <read-model.sql >"$here/$2.sql.gz"
