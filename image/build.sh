@@ -29,7 +29,7 @@ if [[ $wanted != "$own" ]]; then
     # Headers of the other architecture, for the bindings to C libraries.
     export BINDGEN_EXTRA_CLANG_ARGS="-isystem /usr/$compiler/include"
 fi
-cargo build --profile "$profile" --locked --package bizra-image --target "$target"
+cargo build --profile "$profile" --locked --package bizra-image --features all-stores --target "$target"
 
 made=${CARGO_TARGET_DIR:-target}/$target/${profile/#dev/debug}/bizra-image
 [[ $wanted == "$own" ]] || export STRIP=$machine-linux-gnu-strip

@@ -105,6 +105,11 @@ if [[ -z $allocator ]] && command -v apt-get >/dev/null; then
 fi
 [[ -z $allocator ]] || wanted+="
 JEMALLOC_OVERRIDE = \"$allocator\""
+wanted+='
+OPENSSL_NO_VENDOR = "1"
+# librdkafka reads only CFLAGS. Other C code reads HOST_CFLAGS after it, and so stays optimized.
+CFLAGS = "-O0 -g0"
+HOST_CFLAGS = "-O2"'
 if [[ -f $library/librocksdb.a ]]; then
     wanted+='
 ROCKSDB_STATIC = "1"'
@@ -113,7 +118,9 @@ else
     wanted+="
 
 [target.$machine-unknown-linux-gnu]
-rustflags = [\"-Clink-arg=-Wl,-rpath,$library\"]"
+rustflags = [\"-Clink-arg=-Wl,-rpath,$library\"]
+# The library contains LZ4; this entry replaces the build script that would compile it.
+[target.$machine-unknown-linux-gnu.lz4]"
 fi
 # Only when it changes: Cargo looks at the date.
 [[ -f $settings && $(<"$settings") == "$wanted" ]] || echo "$wanted" >"$settings"

@@ -11,15 +11,14 @@ use bizra_simplex::types::Digest;
 use clap::{Args, Parser, Subcommand};
 use tonic::transport::Server;
 
-use crate::cassandra::Cassandra;
 use crate::kafka::Kafka;
-use crate::mongodb::MongoDb;
 use crate::monitoring::{self, Metrics};
 use crate::postgres::{Generation, Postgres, PostgresSink};
-use crate::redis::Redis;
 use crate::run::run;
 use crate::sink::{Sink, SinkError};
 use crate::source::Source;
+#[cfg(feature = "all-stores")]
+use crate::{cassandra::Cassandra, mongodb::MongoDb, redis::Redis};
 
 /// Keep databases at the end of a BIZRA chain.
 #[derive(Parser, Clone, Debug)]
@@ -138,6 +137,10 @@ async fn terminated() {
     }
 }
 
+#[cfg(not(feature = "all-stores"))]
+const STORE_NOT_BUILT: &str = "this development build has no Cassandra, MongoDB or Redis client; use a release image, \
+    or build with `make build` or `make image`, which enable the Cargo feature `all-stores`";
+
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl ChainArgs {
@@ -187,21 +190,26 @@ impl Command {
                 let kafka = Kafka::new(&properties, &genesis.chain_id, source.genesis_hash)?;
                 keep(&chain, &source, || kafka.open()).await
             }
+            #[cfg(feature = "all-stores")]
             Self::Cassandra(StoreArgs { chain, database, ca }) => {
                 let (_, source) = chain.source()?;
                 let cassandra = Cassandra::new(&database, ca.as_deref(), source.genesis_hash);
                 keep(&chain, &source, || cassandra.open()).await
             }
+            #[cfg(feature = "all-stores")]
             Self::MongoDb(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let mongodb = MongoDb::new(&database, ca.as_deref(), genesis, source.genesis_hash);
                 keep(&chain, &source, || mongodb.open()).await
             }
+            #[cfg(feature = "all-stores")]
             Self::Redis(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let redis = Redis::new(&database, ca.as_deref(), &genesis.chain_id, source.genesis_hash);
                 keep(&chain, &source, || redis.open(&source)).await
             }
+            #[cfg(not(feature = "all-stores"))]
+            Self::Cassandra(_) | Self::MongoDb(_) | Self::Redis(_) => Err(STORE_NOT_BUILT.into()),
             Self::Metrics => {
                 print!("{}", Metrics::new()?.table());
                 Ok(())

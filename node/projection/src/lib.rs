@@ -6,12 +6,15 @@
 //!
 //! No validator ever holds a database's client: this is a program of its own, and reads from full nodes.
 
+#[cfg(feature = "all-stores")]
 pub mod cassandra;
 pub mod command;
 pub mod kafka;
+#[cfg(feature = "all-stores")]
 pub mod mongodb;
 pub mod monitoring;
 pub mod postgres;
+#[cfg(feature = "all-stores")]
 pub mod redis;
 pub mod run;
 pub mod sink;
