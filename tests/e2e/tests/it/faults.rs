@@ -1,6 +1,5 @@
 //! One validator at a time loses its pod, its process, its link, its kubelet's API server, or its host's power. The chain goes
 //! on, clients are served, and the validator votes again. A full node whose host is lost is made anew.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,4 @@
 //! Two operators: the leader is paused in the middle of a change, another one takes over, and then the first wakes up.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bizra_e2e::{
     operator,

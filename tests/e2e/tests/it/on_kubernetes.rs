@@ -1,5 +1,4 @@
 //! A network's life on a real cluster.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeSet;
 use std::time::Duration;

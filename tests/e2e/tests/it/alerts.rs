@@ -1,6 +1,5 @@
 //! A real Prometheus, set up as the page on monitoring says, and a real Alertmanager watch networks on the cluster. Nothing alerts while all is
 //! well and under load; then things break that a person has to mend, each brings its alert in time, and that goes when they are mended.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -1,5 +1,4 @@
 //! Clients behind a gateway: payments go on, and become final once, whatever dies between them and the chain.
-#![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
 

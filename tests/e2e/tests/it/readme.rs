@@ -1,6 +1,5 @@
 //! The README as a newcomer uses it: every command in it is typed as it stands, in its order, each block in a shell of its own. A command
 //! that is added there has to be typed here, or this fails. `make demo-down` is the last of them, so this is the last test on the cluster.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! What keeps strangers out, shown by connections that do not come about.
-#![allow(clippy::unwrap_used)]
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,5 +1,4 @@
 //! A network whose chain is also in a database and on topics of somebody else's.
-#![allow(clippy::unwrap_used)]
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 

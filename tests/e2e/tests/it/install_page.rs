@@ -1,6 +1,5 @@
 //! The page on installing as its reader uses it: its commands are typed as they stand, but for the name of the image, which everybody has to
 //! choose. Ends with the operator uninstalled.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::time::Duration;
 

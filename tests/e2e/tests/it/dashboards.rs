@@ -1,5 +1,4 @@
 //! Every panel of every dashboard shows something of networks on the cluster. With `PICTURES=folder` the dashboards are drawn there.
-#![allow(clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,5 @@
 //! What the operator heals by itself, and what it does on orders: damaged databases, crash loops, hung processes, full and lost
 //! volumes, children that somebody deletes; paused, fenced, hibernated. The chain goes on, and clients are served.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
 //! Clusters that put something of their own into every pod.
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
 //! `kubectl bizra status` as it is typed, on a network in each state that somebody is woken for.
-#![allow(clippy::unwrap_used)]
 
 use std::{
     path::{Path, PathBuf},

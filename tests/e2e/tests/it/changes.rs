@@ -1,5 +1,4 @@
 //! Planned changes of a network that is in use: one validator at a time, and clients notice nothing.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,6 +1,5 @@
 //! Half of the validators lose their volumes for good, and the owners restart the chain by the runbook, whose commands for a cluster are typed as
 //! they stand. What was final stays.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fs;
 

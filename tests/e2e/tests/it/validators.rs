@@ -1,5 +1,4 @@
 //! A fifth validator joins the chain, changes its stake, moves to another node and leaves with its money, while clients are served.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 //! A validator loses its claim, what is on its volume, or its host, which later returns with the old pod alive. Each time it
 //! votes again with a new key, clients are served, and nobody ever sees two conflicting signatures: each act ends with that.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bizra_e2e::{
     hosts::Hosts,

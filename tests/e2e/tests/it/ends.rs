@@ -1,5 +1,4 @@
 //! What ends: pods that Kubernetes has given up, and networks whose data goes with them.
-#![allow(clippy::unwrap_used)]
 
 use bizra_e2e::scene::{Scene, SceneError, small_network};
 use bizra_operator::api::{BizraNode, Network};

@@ -1,0 +1,21 @@
+//! The end-to-end scenarios. They share one cluster and break its hosts, so `tests/e2e/test.sh` runs them one at a time.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod alerts;
+mod changes;
+mod dashboards;
+mod ends;
+mod faults;
+mod gateway;
+mod healing;
+mod install_page;
+mod leadership;
+mod mass_loss;
+mod on_kubernetes;
+mod platforms;
+mod read_models;
+mod readme;
+mod replacement;
+mod security;
+mod status;
+mod validators;
