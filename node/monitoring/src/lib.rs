@@ -3,6 +3,7 @@
 
 pub mod logging;
 mod registry;
+mod renamed;
 
 pub use logging::LogFormat;
 pub use registry::Registry;

@@ -26,7 +26,7 @@ pub enum LogFormat {
 /// Starts logging. A filter that cannot be read is reported and replaced by the default; a second call does nothing.
 pub fn start(format: LogFormat) {
     let wanted = std::env::var(FILTER_VARIABLE).unwrap_or_else(|_| DEFAULT_FILTER.to_owned());
-    let (filter, refused) = match EnvFilter::try_new(&wanted) {
+    let (filter, refused) = match EnvFilter::try_new(crate::renamed::with_current_names(&wanted)) {
         Ok(filter) => (filter, None),
         Err(error) => (EnvFilter::new(DEFAULT_FILTER), Some(error)),
     };
