@@ -30,6 +30,8 @@ mod shutdown;
 pub mod snapshot;
 pub mod state;
 pub mod storage;
+#[cfg(test)]
+mod structure_tests;
 
 // What ships cannot plant bugs, whatever features a workspace build unites: that takes this crate's own feature.
 const _: () = assert!(
