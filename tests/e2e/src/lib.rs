@@ -7,6 +7,7 @@ pub mod hosts;
 pub mod load;
 pub mod node;
 pub mod operator;
+pub mod outages;
 pub mod owned;
 pub mod payments;
 pub mod process;

@@ -18,6 +18,8 @@ pub struct Block {
     pub hash: String,
     /// Its time stamp, since 1970.
     pub time: Duration,
+    /// Its epoch, and the view of that epoch in which it was proposed.
+    pub proposed: (u64, u64),
 }
 
 impl Scene {
@@ -64,6 +66,7 @@ impl Scene {
                     height: block["height"].as_u64()?,
                     hash: block["hash"].as_str()?.to_owned(),
                     time: Duration::from_millis(block["timeMilliseconds"].as_u64()?),
+                    proposed: (block["epoch"].as_u64()?, block["proposedView"].as_u64()?),
                 })
             };
             let some: Option<Vec<Block>> = answer["blocks"].as_array().and_then(|some| some.iter().map(read).collect());

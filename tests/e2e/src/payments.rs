@@ -37,6 +37,10 @@ pub struct Tally {
     pub repeated: u64,
     /// Answers that no payer deserves; each ends one.
     pub refused: Vec<String>,
+    /// Queries that got a response.
+    pub queries_served: u64,
+    /// Queries that failed or timed out.
+    pub queries_failed: u64,
     /// Longest time in which no question was answered.
     pub blind: Duration,
     /// Longest time from the first attempt to 202.
@@ -155,12 +159,14 @@ async fn read(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
     let mut answered = Instant::now();
     loop {
         let question = client.ask(Method::GET, "/v1/chain", &[], "");
-        let answer = tokio::time::timeout(Duration::from_secs(1), question).await;
+        let answer = tokio::time::timeout(Duration::from_secs(5), question).await;
         let is_answered = matches!(answer, Ok(Ok(answer)) if answer.status == 200);
         if is_answered {
             answered = Instant::now();
+            tally.lock().unwrap_or_else(PoisonError::into_inner).queries_served += 1;
         } else {
             let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
+            tally.queries_failed += 1;
             tally.blind = tally.blind.max(answered.elapsed());
             client = Client::new(address, None);
         }

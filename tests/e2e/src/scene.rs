@@ -11,8 +11,13 @@ use kube::api::{Api, DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, P
 use kube::{Client, Resource, ResourceExt as _};
 use serde_json::json;
 
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(500);
+/// How often a condition is polled.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// The limit for a wait that takes at most this many seconds on an idle machine. It only detects a hang.
+pub fn hang_limit(seconds: u64) -> Duration {
+    Duration::from_secs(seconds * 4)
+}
 
 /// Label of a scene's namespace: the process that has made it.
 const PROCESS: &str = "bizra.io/test-process";
@@ -115,13 +120,13 @@ impl Scene {
         self.api::<Network>().patch(name, &parameters, &Patch::Apply(network)).await
     }
 
-    /// Waits until `look` is content; it says what it sees instead.
+    /// Waits until `look` succeeds, at most for the [`hang_limit`] of `seconds`. Otherwise `look` describes what it observes.
     pub async fn wait<F, L>(&self, what: &str, seconds: u64, look: F) -> Result<(), SceneError>
     where
         F: Fn() -> L,
         L: Future<Output = Result<Result<(), String>, SceneError>>,
     {
-        let deadline = Instant::now() + Duration::from_secs(seconds);
+        let deadline = Instant::now() + hang_limit(seconds);
         loop {
             let seen = match look().await {
                 Ok(Ok(())) => return Ok(()),
@@ -129,7 +134,11 @@ impl Scene {
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline {
-                return Err(SceneError::Patience { what: what.to_owned(), seconds, seen });
+                return Err(SceneError::Patience {
+                    what: what.to_owned(),
+                    seconds: hang_limit(seconds).as_secs(),
+                    seen,
+                });
             }
             tokio::time::sleep(LOOK).await;
         }

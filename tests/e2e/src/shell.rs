@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -32,7 +33,7 @@ impl Shell {
     pub fn open(folder: &Path, name: &str) -> Self {
         let log = folder.join(name);
         let output = File::create(&log).unwrap();
-        let mut command = Command::new("setsid");
+        let mut command = Command::new("env");
         // What tests are started with is not what a newcomer's shell has, and some libraries are compiled anew when Cargo's variables
         // change.
         let of_tests =
@@ -45,7 +46,9 @@ impl Shell {
         }
         // Whoever runs these tests in the background has them ignore Ctrl-C.
         command
-            .args(["env", "--default-signal=INT", "bash", "--norc"])
+            .args(["--default-signal=INT", "bash", "--norc"])
+            // Not a new session: sudo remembers the password by terminal.
+            .process_group(0)
             .current_dir(from_root("."))
             .stdin(Stdio::piped());
         let process = command.stdout(output.try_clone().unwrap()).stderr(output).spawn().unwrap();
@@ -81,7 +84,7 @@ impl Shell {
         self.write(command);
         self.write(&format!("echo \"[{before}: $?]\""));
         self.wait(&format!("[{before}: "), Duration::from_mins(10));
-        self.wait("]\n", Duration::from_secs(5));
+        self.wait("]\n", Duration::from_mins(1));
         let said = self.said()[before..].to_owned();
         assert!(said.contains(&format!("[{before}: 0]")), "{command} failed:\n{said}");
         said

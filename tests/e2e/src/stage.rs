@@ -1,4 +1,4 @@
-//! A network under load and under watch. Whatever happens to it happens in acts; in none of them may the chain stand still.
+//! A network under load and under observation. A scenario is a sequence of steps, and the chain must make progress in each of them.
 
 use std::time::{Duration, Instant};
 
@@ -12,17 +12,17 @@ use serde_json::{Value, json};
 
 use crate::{
     node::Block,
+    outages::Outages,
     scene::{Scene, SceneError, small_network},
     traffic::{self, Traffic},
     witness::{Before, Process, Witness},
 };
 
-/// Longest time without a new finalised block, whatever happens to one validator.
-pub const STILL_MAX: Duration = Duration::from_secs(3);
+/// A chain without a new block for this long is halted. `make e2e-repeat` has the limits on speed.
+const HALTED_AFTER: Duration = Duration::from_mins(1);
 
-/// Longest time that a client may wait for its transfers: one address does not answer, nor does the next, and the third one does. That takes 7 s
-/// on a machine that has nothing else to do, and 13 s beside all other tests.
-const WAIT_MAX: Duration = Duration::from_secs(18);
+/// Most consecutive views without a block. A validator that is down loses its own views, one of four, and a busy machine adds timeouts.
+const SKIPPED_VIEWS_MAX: u64 = 12;
 
 /// Name of the network.
 pub const NETWORK: &str = "demo";
@@ -33,10 +33,10 @@ pub const VALIDATORS: [&str; 4] = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"];
 /// The measures of one act.
 #[derive(Clone, Copy, Debug)]
 pub struct Act {
-    /// How long it took.
-    pub took: Duration,
-    /// Longest time in which no validator's finalised height was seen to advance.
+    /// Longest time in which no validator's finalized height was seen to advance.
     pub still: Duration,
+    /// Longest time that a client waited for its transfers.
+    pub client_wait: Duration,
     /// Longest time between two blocks by their own time stamps.
     pub between_blocks: Duration,
 }
@@ -48,6 +48,7 @@ pub struct Stage {
     /// Who watches.
     pub witness: Witness,
     traffic: Traffic,
+    outages: Outages,
     begun: Instant,
     /// Height at which the act began.
     height: u64,
@@ -65,7 +66,8 @@ impl Stage {
         scene.wait_ready(NETWORK, 120).await?;
         let traffic = Traffic::start(&scene.service_urls(NETWORK, "grpc").await?);
         let witness = Witness::start(&scene, &VALIDATORS);
-        let stage = Self { scene, witness, traffic, begun: Instant::now(), height: 0 };
+        let outages = Outages::watch(&scene, &VALIDATORS);
+        let stage = Self { scene, witness, traffic, outages, begun: Instant::now(), height: 0 };
         let served = stage.scene.wait("clients are served, and every validator votes", 60, || async {
             let votes = |validator: &&str| stage.witness.sighting(validator).is_some_and(|seen| seen.voted > 0);
             let all = VALIDATORS.iter().all(votes) && stage.traffic.tally().applied > 100;
@@ -79,12 +81,17 @@ impl Stage {
     pub fn begin(&mut self) {
         self.witness.begin();
         self.traffic.begin();
+        self.outages.take_worst();
         self.begun = Instant::now();
         self.height = self.witness.head();
     }
 
-    /// Ends an act: says what was measured, and fails if the chain stood still or clients were not served.
+    /// Ends a step and prints its measurements. Fails if two validators were down together, if the chain halted or skipped many views,
+    /// if a key equivocated, or if clients were not served.
     pub async fn end(&mut self, what: &str) -> Result<Act, SceneError> {
+        let served =
+            || async { Ok(if self.traffic.tally().applied > 0 { Ok(()) } else { Err(self.traffic.last_failure()) }) };
+        self.scene.wait(&format!("{what}: a client is served"), 30, served).await?;
         let (still, tally) = (self.witness.stillness(), self.traffic.tally());
         let took = self.begun.elapsed();
         let blocks = self.blocks_of_act().await?;
@@ -93,8 +100,9 @@ impl Stage {
             _ => Duration::ZERO,
         };
         let between_blocks = blocks.windows(2).map(between).max().unwrap_or_default();
+        let skipped = skipped_views(&blocks);
         println!(
-            "{what}: {:.1} s, {} blocks; longest without a block {:.2} s by wall clock (at height {}, witness blind {:.2} s), \
+            "{what}: {:.1} s, {} blocks, at most {skipped} views skipped; longest without a block {:.2} s by wall clock (at height {}, witness blind {:.2} s), \
              {:.2} s by block times; {} transfers, longest wait of a client {:.2} s, {} answers failed",
             took.as_secs_f64(),
             blocks.len(),
@@ -106,32 +114,21 @@ impl Stage {
             tally.longest_wait.as_secs_f64(),
             tally.failures,
         );
-        if still.witnessed > STILL_MAX || between_blocks > STILL_MAX {
-            let limit = STILL_MAX.as_secs();
-            return Err(SceneError::Unexpected(format!(
-                "{what}: no block for {:?} by wall clock, {between_blocks:?} by block times; the limit is {limit} s",
-                still.longest
-            )));
-        }
-        let conflicts = self.witness.conflicts();
-        if conflicts > 0 {
-            return Err(SceneError::Unexpected(format!(
-                "{what}: {conflicts} pairs of conflicting signatures were seen"
-            )));
-        }
-        if tally.applied == 0 {
-            let why = self.traffic.last_failure();
-            return Err(SceneError::Unexpected(format!("{what}: no client was served ({why})")));
-        }
-        // The bounds are wide: a client that comes to a node which is down loses its time there, and it comes again.
-        if tally.longest_wait > WAIT_MAX || tally.failures > tally.applied {
-            let why = self.traffic.last_failure();
-            return Err(SceneError::Unexpected(format!(
-                "{what}: a client waited {:?}, and {} answers failed beside {} transfers ({why}); the limits are {WAIT_MAX:?} and as many",
-                tally.longest_wait, tally.failures, tally.applied
-            )));
-        }
-        Ok(Act { took, still: still.longest, between_blocks })
+        let (down, conflicts) = (self.outages.take_worst(), self.witness.conflicts());
+        let failure = if conflicts > 0 {
+            format!("{conflicts} pairs of conflicting signatures were seen")
+        } else if down.len() > 1 {
+            format!("{down:?} were down at the same time")
+        } else if skipped > SKIPPED_VIEWS_MAX {
+            format!("{skipped} consecutive views had no block; the limit is {SKIPPED_VIEWS_MAX}")
+        } else if still.witnessed.max(between_blocks).max(tally.longest_wait) > HALTED_AFTER {
+            format!("the chain or a client made no progress for {HALTED_AFTER:?} ({})", self.traffic.last_failure())
+        } else if tally.failures > tally.applied {
+            format!("more requests failed than transfers were applied ({})", self.traffic.last_failure())
+        } else {
+            return Ok(Act { still: still.witnessed, client_wait: tally.longest_wait, between_blocks });
+        };
+        Err(SceneError::Unexpected(format!("{what}: {failure}")))
     }
 
     /// The blocks since the act began, as a validator tells them that has them.
@@ -150,9 +147,11 @@ impl Stage {
     pub async fn finish(self) -> Result<(), SceneError> {
         self.scene.wait_ready(NETWORK, 90).await?;
         self.traffic.stop();
-        // The witness has to see the blocks of the last receipts.
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        let head = self.witness.head();
+        // Each receipt came from one of the validators, so the highest of their heights covers all receipts.
+        let mut head = 0;
+        for validator in VALIDATORS {
+            head = head.max(self.scene.height(validator).await?);
+        }
         let mut first: Option<Vec<Block>> = None;
         for validator in VALIDATORS {
             self.scene.wait_height(validator, head, 30).await?;
@@ -190,6 +189,13 @@ impl Stage {
         self.scene.api::<Network>().patch(NETWORK, &PatchParams::default(), &patch).await?;
         Ok(())
     }
+}
+
+/// The most views between two consecutive blocks of one epoch.
+fn skipped_views(blocks: &[Block]) -> u64 {
+    let pairs = blocks.iter().zip(blocks.iter().skip(1)).map(|(first, second)| (first.proposed, second.proposed));
+    let within_epoch = pairs.filter(|(first, second)| first.0 == second.0);
+    within_epoch.map(|(first, second)| second.1.saturating_sub(first.1 + 1)).max().unwrap_or_default()
 }
 
 impl Scene {

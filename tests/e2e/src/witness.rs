@@ -9,12 +9,12 @@ use std::{
 use kube::Client;
 use tokio::task::JoinHandle;
 
-use crate::scene::{Scene, SceneError};
+use crate::scene::{Scene, SceneError, hang_limit};
 
 /// Time between two questions to a validator.
 const INTERVAL: Duration = Duration::from_millis(120);
 /// Time a validator has to answer. One that is silent does not hold up the questions to the others.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PATIENCE: Duration = Duration::from_secs(3);
 /// A witness that hears nobody for longer was held up itself, as on a busy machine: of that time the blocks' own stamps tell.
 const BLIND_MAX: Duration = Duration::from_secs(1);
 
@@ -29,10 +29,6 @@ pub struct Sighting {
     pub voted: u64,
     /// Whether it says that it is in sync and able to vote.
     pub ready: bool,
-    /// When `voted` was last seen to change.
-    voted_at: Instant,
-    /// Longest time in which it did not, in this act.
-    vote_gap: Duration,
 }
 
 /// How long the chain stood still in one act.
@@ -82,11 +78,7 @@ impl Record {
             self.rest(now);
             (self.head, self.head_at, self.held_up) = (height, now, Duration::ZERO);
         }
-        let fresh = Sighting { process, height, voted, ready, voted_at: now, vote_gap: Duration::ZERO };
-        let before = self.validators.entry(validator.to_owned()).or_insert_with(|| fresh.clone());
-        let same = before.voted == voted && before.process == process;
-        let vote_gap = before.vote_gap.max(now - before.voted_at);
-        *before = Sighting { voted_at: if same { before.voted_at } else { now }, vote_gap, ..fresh };
+        self.validators.insert(validator.to_owned(), Sighting { process, height, voted, ready });
     }
 
     /// Counts the time since the height advanced last.
@@ -161,18 +153,9 @@ impl Witness {
         self.record().validators.get(validator).cloned()
     }
 
-    /// Longest time in this act in which this validator signed no further block, until now.
-    pub fn vote_gap(&self, validator: &str) -> Option<Duration> {
-        self.sighting(validator).map(|sighting| sighting.vote_gap.max(sighting.voted_at.elapsed()))
-    }
-
     /// Begins to measure anew.
     pub fn begin(&self) {
-        let mut record = self.record();
-        record.stillness = Stillness::default();
-        for sighting in record.validators.values_mut() {
-            sighting.vote_gap = Duration::ZERO;
-        }
+        self.record().stillness = Stillness::default();
     }
 
     /// How long the chain has stood still since the measure began.
@@ -193,7 +176,7 @@ impl Witness {
 
     /// Waits until the validator has signed a block above what was finalised before the fault.
     pub async fn votes_again(&self, before: &Before, process: Process, seconds: u64) -> Result<(), SceneError> {
-        let deadline = Instant::now() + Duration::from_secs(seconds);
+        let deadline = Instant::now() + hang_limit(seconds);
         loop {
             let seen = self.sighting(&before.validator);
             if seen.as_ref().is_some_and(|seen| {
@@ -204,7 +187,11 @@ impl Witness {
             }
             if Instant::now() >= deadline {
                 let what = format!("{} signs a block above {}", before.validator, before.head);
-                return Err(SceneError::Patience { what, seconds, seen: format!("{seen:?}") });
+                return Err(SceneError::Patience {
+                    what,
+                    seconds: hang_limit(seconds).as_secs(),
+                    seen: format!("{seen:?}"),
+                });
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -299,8 +286,6 @@ mod tests {
         assert_eq!(record.stillness.at_height, 6);
         assert_eq!(record.stillness.blind, Duration::from_millis(1_100));
         assert_eq!(record.stillness.witnessed, Duration::from_millis(800), "that silence excuses no other pause");
-        assert_eq!(record.validators["a"].vote_gap, Duration::from_millis(2_400));
-        assert_eq!(record.validators["b"].vote_gap, Duration::from_millis(700));
         assert_eq!(record.conflicts, 0);
         // A node that starts anew counts anew; what was seen once stays seen.
         record.take("b", &conflicting(1, 7, 7, 1), at(2_600));

@@ -24,6 +24,10 @@ use serde_json::{Value, json};
 
 /// How long a host stays cut off or without power.
 const OUTAGE: Duration = Duration::from_secs(10);
+/// Longest time without a new finalized block, whatever happens to one validator.
+const STILL_MAX: Duration = Duration::from_secs(3);
+/// Longest time that a client may wait: two addresses time out before the third one responds.
+const CLIENT_WAIT_MAX: Duration = Duration::from_secs(18);
 /// Longest time a validator may be away, seconds.
 const PATIENCE_SECONDS: u64 = 120;
 /// Longest time a validator may be away that gets a new key, seconds. A host is first waited for.
@@ -183,6 +187,11 @@ async fn repeat(arguments: &Arguments, measures: &mut BTreeMap<Fault, Vec<Measur
             };
             let act = stage.end(&format!("{round:>3} {fault:?} {validator}")).await?;
             measures.entry(fault).or_default().push(Measure { away, steps, still: act.still });
+            if act.still.max(act.between_blocks) > STILL_MAX || act.client_wait > CLIENT_WAIT_MAX {
+                return Err(SceneError::Unexpected(format!(
+                    "{fault:?}: {act:?}; the limits are {STILL_MAX:?} without a block and {CLIENT_WAIT_MAX:?} for a client"
+                )));
+            }
         }
     }
     stage.finish().await

@@ -110,7 +110,7 @@ async fn age_certificate(scene: &Scene, node: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "half an hour and QUIET minutes; `make e2e-alerts` has it"]
+#[ignore = "half an hour and QUIET minutes; make test-all runs it"]
 async fn each_fault_brings_its_alert_in_time_and_nothing_else_does() -> Outcome {
     let quiet: u64 = std::env::var("QUIET").ok().and_then(|minutes| minutes.parse().ok()).unwrap_or(60);
     let (steady, halting) = (watched_network("alerts-steady").await?, watched_network("alerts-halting").await?);

@@ -66,7 +66,8 @@ async fn change_image(stage: &mut Stage, to: &str) -> Outcome {
     let (repository, _) = image();
     let before = pods(&stage.scene).await?;
     stage.begin();
-    stage.change(json!({ "image": { "repository": repository, "tag": to } })).await?;
+    // With the default deadline, so that a slow machine does not cause a rollback.
+    stage.change(json!({ "image": { "repository": repository, "tag": to }, "updateDeadlineSeconds": null })).await?;
     wait_rolled(stage, 240).await?;
     stage.end(&format!("rolling change to {to}")).await?;
     let after = pods(&stage.scene).await?;
@@ -77,18 +78,27 @@ async fn change_image(stage: &mut Stage, to: &str) -> Outcome {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_image_goes_round_and_back_and_a_broken_one_stops_at_one_validator() -> Outcome {
-    let mut stage = Stage::start("upgrade", |network| network["spec"]["updateDeadlineSeconds"] = json!(10)).await?;
+/// A new image reaches every validator, one at a time.
+pub(crate) async fn upgrade(stage: &mut Stage) -> Outcome {
     let (repository, present) = image();
     tag(&stage.scene, &format!("{repository}:{present}"), "next").await?;
-    change_image(&mut stage, "next").await?;
+    change_image(stage, "next").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for the update deadline; make test-all runs it"]
+async fn a_new_image_goes_round_and_back_and_a_broken_one_stops_at_one_validator() -> Outcome {
+    let mut stage = Stage::start("upgrade", |_| {}).await?;
+    let (repository, present) = image();
+    upgrade(&mut stage).await?;
 
     // An image that is there but in which there is no node.
     tag(&stage.scene, "localhost/pause:latest", "broken").await?;
     let before = pods(&stage.scene).await?;
     stage.begin();
-    stage.change(json!({ "image": { "repository": repository, "tag": "broken" } })).await?;
+    stage
+        .change(json!({ "image": { "repository": repository, "tag": "broken" }, "updateDeadlineSeconds": 10 }))
+        .await?;
     stage.scene.wait_condition(NETWORK, "Stalled", "RolledBack", 150).await?;
     let status = stage.scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
     let failed = status.failed_revision.expect("a roll-back says of what");
@@ -125,6 +135,7 @@ async fn wait_canary(stage: &Stage, tag: &str, reason: &str, with: &str) -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for soak times; make test-all runs it"]
 async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_validator_and_a_good_one_does() -> Outcome {
     let mut stage = Stage::start("canary", |network| {
         network["spec"]["updateDeadlineSeconds"] = json!(40);
@@ -177,7 +188,7 @@ async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_valid
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_canary_that_diverges_is_not_repaired_and_its_image_reaches_no_validator() -> Outcome {
     let canary = json!({ "pool": "readers", "soakSeconds": 15 });
     let stage = Stage::start("diverges", |network| network["spec"]["canary"] = canary).await?;
@@ -212,7 +223,7 @@ async fn a_canary_that_diverges_is_not_repaired_and_its_image_reaches_no_validat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "one more rolling change; `make e2e` has it"]
+#[ignore = "one more rolling change; make test-all runs it"]
 async fn changed_resources_and_pod_labels_go_round() -> Outcome {
     let mut stage = Stage::start("resources", |_| {}).await?;
     let before = pods(&stage.scene).await?;
@@ -245,15 +256,13 @@ async fn drain(host: &str, seconds: u32) -> (Cordon, Result<(), String>) {
     (cordon, if run.status.success() { Ok(()) } else { Err(said) })
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "`make e2e` has it"]
-async fn a_drain_takes_one_validator_and_a_second_one_waits_for_the_budget() -> Outcome {
-    let mut stage = Stage::start("drain", |_| {}).await?;
+/// Draining a host evicts one validator, and the disruption budget blocks the eviction of a second one.
+pub(crate) async fn drain_two_hosts(stage: &mut Stage) -> Outcome {
     let (first, second) = ("demo-v1", "demo-v2");
     let hosts = (stage.scene.host_of(first).await?, stage.scene.host_of(second).await?);
     let uids = (stage.scene.pod_uid(first).await?, stage.scene.pod_uid(second).await?);
     stage.begin();
-    let (drained, outcome) = drain(&hosts.0, 60).await;
+    let (drained, outcome) = drain(&hosts.0, 240).await;
     assert_eq!(outcome, Ok(()));
     stage
         .scene
@@ -277,6 +286,5 @@ async fn a_drain_takes_one_validator_and_a_second_one_waits_for_the_budget() -> 
     drop(also_drained);
     drop(drained);
     stage.recovers(&before, bizra_e2e::witness::Process::New, 90).await?;
-    stage.end("drained host is back").await?;
-    stage.finish().await
+    stage.end("drained host is back").await.map(drop)
 }

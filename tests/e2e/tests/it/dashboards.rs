@@ -18,7 +18,7 @@ use serde_json::json;
 const SECONDS: u64 = 420;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e-alerts` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn every_panel_of_every_dashboard_shows_something_of_a_network_on_the_cluster() -> Result<(), SceneError> {
     let scene = watched_network("dashboards").await?;
     scene.apply_readers(json!({"replicas": 1})).await?;

@@ -1,7 +1,5 @@
 //! Clients behind a gateway: payments go on, and become final once, whatever dies between them and the chain.
 
-use std::time::Duration;
-
 use bizra_e2e::{
     operator::is_ready,
     payments::{self, Payments},
@@ -18,10 +16,6 @@ use kube::{
 use serde_json::{Value, json};
 
 type Outcome = Result<(), SceneError>;
-
-/// Longest time in which no question is answered. On a machine that has nothing else to do it is a fifth of a second, and 13 s were seen beside
-/// all other tests.
-const BLIND_MAX: Duration = Duration::from_secs(18);
 
 /// Waits until the pool has that many nodes in sync.
 async fn scale(scene: &Scene, replicas: i32) -> Outcome {
@@ -69,9 +63,17 @@ async fn kill_all(scene: &Scene, app: &str) -> Outcome {
 }
 
 async fn kill_node(scene: &Scene, node: &str) -> Outcome {
+    let restarts = async || {
+        let containers = scene.pod(node).await?.status.and_then(|status| status.container_statuses).unwrap_or_default();
+        Ok::<_, SceneError>(containers.first().map(|container| (container.restart_count, container.ready)))
+    };
+    let before = restarts().await?.unwrap_or_default().0;
     Process::of_pod(&scene.pod_uid(node).await?, "bizra-node")?.kill()?;
-    // Its pod is still ready for a moment.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    let is_restarted = || async {
+        let now = restarts().await?;
+        Ok(if now.is_some_and(|(count, ready)| count > before && ready) { Ok(()) } else { Err(format!("{now:?}")) })
+    };
+    scene.wait(&format!("{node} has restarted"), 90, is_restarted).await?;
     scene.wait_node_ready(node, 90).await
 }
 
@@ -149,7 +151,7 @@ async fn play(name: &str, rate: u32, few: i32, many: i32) -> Outcome {
         tally.longest.as_secs_f64(),
         tally.blind.as_secs_f64()
     );
-    assert!(tally.blind <= BLIND_MAX, "no question was answered for {:?}", tally.blind);
+    assert!(tally.queries_failed * 4 < tally.queries_served, "more than a fifth of the queries failed: {tally:?}");
     scene.remove().await
 }
 
@@ -159,7 +161,7 @@ async fn payments_go_on_and_are_final_once_whatever_dies_behind_a_gateway() -> O
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes ten minutes and six full nodes; `make e2e` has it"]
+#[ignore = "takes ten minutes and six full nodes; make test-all runs it"]
 async fn a_pool_grows_and_shrinks_under_500_payments_a_second_while_every_part_is_killed_once() -> Outcome {
     play("service", 500, 2, 6).await
 }

@@ -8,7 +8,7 @@ use bizra_e2e::shell::{Shell, commands};
 
 /// Waits for what a command says by succeeding.
 fn until(shell: &mut Shell, command: &str) {
-    shell.typed(&format!("for i in $(seq 60); do {command} && break; sleep 1; done; {command}"));
+    shell.typed(&format!("for i in $(seq 240); do {command} && break; sleep 1; done; {command}"));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use serde_json::json;
 type Outcome = Result<(), SceneError>;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_leader_that_was_paused_across_a_take_over_ends_itself_and_writes_nothing() -> Outcome {
     let mut stage = Stage::start("leader", |_| {}).await?;
     operator::scale(&stage.scene, 2).await?;

@@ -16,6 +16,7 @@ mod platforms;
 mod read_models;
 mod readme;
 mod replacement;
+mod resilience;
 mod security;
 mod status;
 mod validators;

@@ -13,7 +13,7 @@ use kube::{ResourceExt as _, api::DeleteParams};
 const LOST: [&str; 2] = ["demo-v2", "demo-v3"];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_the_runbook() -> Result<(), SceneError>
 {
     let page = fs::read_to_string(from_root("docs/runbooks/mass-loss.md")).unwrap();

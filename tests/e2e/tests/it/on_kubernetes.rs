@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bizra_e2e::operator;
-use bizra_e2e::scene::{Scene, SceneError, from_root, sample, small_network};
+use bizra_e2e::scene::{Scene, SceneError, from_root, hang_limit, sample, small_network};
 use bizra_e2e::stage::VALIDATORS;
 use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_operator::plugin::Verdict;
@@ -22,7 +22,7 @@ type Outcome = Result<(), SceneError>;
 /// What else `kubectl bizra` does, to a network that is well.
 async fn orders(scene: &Scene) -> Outcome {
     let (client, namespace) = (&scene.client, scene.namespace.as_str());
-    let patience = Duration::from_secs(90);
+    let patience = hang_limit(90);
     let failed = |error: &dyn std::fmt::Display| SceneError::Unexpected(error.to_string());
     let findings = doctor(client, Some(namespace), Some("demo")).await.map_err(|error| failed(&error))?;
     // This cluster has two zones, and one of them has half of the power.

@@ -7,7 +7,7 @@ use bizra_operator::api::BizraNode;
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{
-        admissionregistration::v1::{MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding},
+        admissionregistration::v1beta1::{MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding},
         core::v1::{LimitRange, Pod},
     },
 };

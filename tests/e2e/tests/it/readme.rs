@@ -53,7 +53,7 @@ fn every_command_of_the_readme_works_as_it_stands() {
         second.typed(command);
         if command.ends_with('&') {
             // Nobody types the next command before the last one has answered.
-            second.wait("Forwarding from", Duration::from_secs(20));
+            second.wait("Forwarding from", Duration::from_mins(2));
         }
     }
     let said = second.said();

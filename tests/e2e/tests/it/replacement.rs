@@ -34,8 +34,22 @@ async fn rotations(owned: &Owned, stage: &Stage) -> Result<usize, SceneError> {
     Ok(history.iter().filter(is_rotation).count())
 }
 
+/// One of the Network's own validators loses the contents of its volume and votes again with a new key.
+pub(crate) async fn replace_key(stage: &mut Stage, validator: &str) -> Outcome {
+    let owned = Owned::named(validator);
+    owned.wait_validates(&stage.scene, PATIENCE_SECONDS).await?;
+    let (first, before) = (key(&owned, stage).await?, stage.before(validator));
+    stage.begin();
+    owned.wipe_volume(&stage.scene).await?;
+    stage.recovers(&before, Process::New, PATIENCE_SECONDS).await?;
+    owned.wait_validates(&stage.scene, PATIENCE_SECONDS).await?;
+    assert_ne!(key(&owned, stage).await?, first);
+    assert_eq!(rotations(&owned, stage).await?, 1);
+    stage.end("key replaced").await.map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_validator_without_its_claim_or_without_what_was_on_its_volume_votes_again_with_a_new_key() -> Outcome {
     let mut stage = Stage::start("volume-lost", with_owner).await?;
     let owned = Owned::join(&mut stage, "fifth").await?;
@@ -70,7 +84,7 @@ async fn a_validator_without_its_claim_or_without_what_was_on_its_volume_votes_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_validator_whose_host_is_cut_off_is_replaced_and_its_old_pod_signs_nothing_that_counts() -> Outcome {
     let hosts = Hosts::embedded()?;
     let mut stage = Stage::start("host-replaced", with_owner).await?;

@@ -122,7 +122,7 @@ async fn certificates(scene: &Scene) -> Result<BTreeMap<String, String>, SceneEr
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes six minutes; `make e2e` has it"]
+#[ignore = "takes six minutes; make test-all runs it"]
 async fn certificates_are_renewed_every_minute_for_five_minutes_and_authorities_replaced_while_clients_are_served()
 -> Outcome {
     const SECONDS: u64 = 300;

@@ -171,7 +171,7 @@ async fn full_node(stage: &Stage, name: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_fifth_validator_joins_changes_its_stake_moves_and_leaves_with_its_money() -> Outcome {
     let mut stage = Stage::start("validators", |network| {
         // Evidence counts as long as a stake unbonds, and meanwhile a key that voted is taken.
@@ -298,7 +298,7 @@ async fn wait_for_validators(scene: &Scene, count: usize) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_network_grows_to_seven_validators_and_shrinks_to_four_again() -> Outcome {
     let mut stage = Stage::start("membership", |network| {
         network["spec"]["hostSpread"] = json!("Preferred");
@@ -345,7 +345,7 @@ async fn a_network_grows_to_seven_validators_and_shrinks_to_four_again() -> Outc
 }
 
 #[tokio::test]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn an_operator_killed_over_and_over_in_a_saga_pays_for_nothing_twice() -> Outcome {
     let scene = Scene::start("saga").await?;
     let mut network = small_network("saga-1")?;
@@ -378,7 +378,7 @@ async fn an_operator_killed_over_and_over_in_a_saga_pays_for_nothing_twice() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn an_owners_secret_can_be_put_right_and_too_large_a_share_is_told() -> Outcome {
     let stage = Stage::start("owners", |network| {
         network["spec"]["genesis"]["parameters"] = json!({"epochBlocks": 64, "unbondingEpochs": 1});
@@ -431,7 +431,7 @@ async fn an_owners_secret_can_be_put_right_and_too_large_a_share_is_told() -> Ou
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn a_validator_deleted_anywhere_in_its_saga_leaves_with_its_money() -> Outcome {
     let stage = Stage::start("deleted", |network| {
         network["spec"]["genesis"]["parameters"] = json!({"epochBlocks": 32, "unbondingEpochs": 1});
@@ -490,7 +490,7 @@ async fn equivocate(scene: &Scene, node: &str) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "some minutes; `make e2e` has it"]
+#[ignore = "takes minutes; make test-all runs it"]
 async fn after_a_jailing_nobody_else_is_changed_until_somebody_acknowledges_it() -> Outcome {
     let mut stage = Stage::start("jailed", |network| {
         network["spec"]["genesis"]["parameters"] = json!({"epochBlocks": 64, "unbondingEpochs": 1});
@@ -557,7 +557,7 @@ fn commands_of(document: &str) -> String {
 }
 
 #[tokio::test]
-#[ignore = "some minutes on an idle chain; `make e2e` has it"]
+#[ignore = "some minutes on an idle chain; make test-all runs it"]
 async fn the_tutorial_runs_as_it_is_written() -> Outcome {
     let scene = Scene::start("tutorial").await?;
     let folder = tempfile::tempdir().unwrap();
@@ -590,7 +590,7 @@ async fn the_tutorial_runs_as_it_is_written() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a minute; `make e2e` has it"]
+#[ignore = "a minute; make test-all runs it"]
 async fn a_namespace_with_a_validator_in_mid_saga_goes() -> Outcome {
     let scene = Scene::start("wedged").await?;
     let mut network = small_network("wedged-1")?;
