@@ -1,13 +1,14 @@
-# cached.sh: sourced by scripts that make programs for tests, each once.
+# shellcheck shell=bash
+# cached.sh: sourced by scripts that build or download programs for tests.
 
-# cached NAME BUILD <SOURCES: prints where the cache has NAME as it is made from these sources. `BUILD PATH` makes it first if it is not
-# there: a file or a folder.
+# cached NAME BUILD <SOURCES: prints the path of the cache entry for NAME and these sources. If there is no such entry, `BUILD PATH`
+# creates it first, as a file or a directory.
 cached() {
     local cache=${BIZRA_CACHE:-$HOME/.cache/bizra} name=$1 build=$2 target
     target=$cache/$name-$(sha256sum | cut -c 1-16)
     if [[ ! -e $target ]]; then
         mkdir -p "$cache"
-        # One build at a time; whoever waited finds the work done. The lock goes with the process, however that ends.
+        # One build runs at a time, and a process that waited finds the entry. The lock is released however the process exits.
         exec 9>"$cache/$name-build.lock"
         flock 9
         if [[ ! -e $target ]]; then
@@ -15,9 +16,11 @@ cached() {
             "$build" "$target.new"
             mv "$target.new" "$target"
         fi
-        # Those of older sources that nobody asked for in a week.
-        find "$cache" -maxdepth 1 -regextype posix-extended -regex ".*/$name-[0-9a-f]{16}(\.new)?" -mtime +7 -exec rm -rf {} +
+        # Removes the entries for older sources that were not used for a week.
+        find "$cache" -maxdepth 1 -regextype posix-extended -regex ".*/$name-[0-9a-f]{16}(\.new)?" -mtime +7 ! -path "$target" -exec rm -rf {} +
     fi
     touch "$target"
     echo "$target"
 }
+# A failed build must also stop `$(cached ...)`, or its partial result would be cached.
+shopt -s inherit_errexit

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# check.sh [devnet|demo|test]: names everything on this machine that would stop a build or the embedded Kubernetes, each with its remedy.
-# Takes a second and changes nothing. Without an argument it speaks of all three; with one it is silent when nothing is in the way.
+# check.sh [devnet|demo|test|test-all]: reports every missing prerequisite, with its remedy. It takes a second and changes nothing.
+# Without an argument it checks for the first three; with one, it prints nothing unless there is a problem.
 #
 # It also runs where little is installed, and with the bash 3.2 of macOS.
 set -uo pipefail
@@ -12,8 +12,10 @@ cluster=${CLUSTER:-embedded}
 state=${BIZRA_CLUSTER_DIR:-$cache/cluster/run}
 kernel=$(uname -s)
 builds_blocked=0
+tests_blocked=0
 cluster_blocked=0
 said=0
+. "$root/scripts/download.sh"
 
 has() { command -v "$1" >/dev/null 2>&1; }
 tell() { # tell MARK WHAT REMEDY
@@ -23,6 +25,7 @@ tell() { # tell MARK WHAT REMEDY
 # What stops a build stops all; what stops the cluster leaves the devnet.
 stops_builds() { tell "✗" "$1" "$2"; builds_blocked=1; }
 stops_cluster() { [[ $goal == devnet ]] || { tell "✗" "$1" "$2"; cluster_blocked=1; }; }
+stops_tests() { tell "✗" "$1" "$2"; tests_blocked=1; }
 note() { tell "•" "$1" "$2"; }
 cluster_note() { [[ $goal == devnet ]] || note "$1" "$2"; }
 
@@ -41,7 +44,7 @@ privileges() {
         privileged="" may_install=yes
     elif has sudo; then
         privileged="sudo -n" may_install=yes
-        cluster_note "you are not root: single steps ask for your password by sudo" "nothing to do; builds and files stay yours"
+        cluster_note "you are not root: sudo asks for your password once, for the steps that need root" "nothing to do; builds and files stay yours"
     else
         privileged=false
         stops_cluster "you are not root, and there is no sudo: the embedded Kubernetes makes namespaces, links and mounts" \
@@ -50,23 +53,54 @@ privileges() {
     has apt-get || may_install=no
 }
 
+# programs stops_builds|stops_cluster LIST...
 programs() {
-    local missing="" packages="" program package list
-    for list in "$@"; do
-        while read -r program package; do
-            case $program in "" | \#*) continue ;; esac
-            # Some live where only root looks.
-            PATH=$PATH:/usr/sbin:/sbin has "$program" || { missing="$missing $program"; packages="$packages $package"; }
-        done <"$list"
-    done
+    local stops=$1 missing="" packages="" unknown="" program package
+    shift
+    while read -r program package; do
+        case $program in "" | \#*) continue ;; esac
+        # Some programs are only in root's PATH. An absolute path names a file and may be a pattern.
+        PATH=$PATH:/usr/sbin:/sbin has "$program" || { [[ $program == /* ]] && compgen -G "$program" >/dev/null; } ||
+            { missing="$missing $program"; packages="$packages $package"; }
+    done < <(cat "$@")
     [[ -n $missing ]] || return 0
-    if [[ $may_install == yes ]]; then
-        [[ $goal != all ]] || note "missing, and installed by the first build:$missing" "nothing to do, or: apt-get install$packages"
-    elif [[ $# -eq 1 && $1 == "$root/scripts/packages.txt" ]]; then
-        stops_builds "missing:$missing" "install them (Debian's packages are called$packages)"
-    else
-        stops_cluster "missing:$missing" "install them (Debian's packages are called$packages)"
+    if [[ $may_install != yes ]]; then
+        "$stops" "missing:$missing" "install them (Debian's packages are called$packages)"
+        return
     fi
+    [[ $goal != all ]] || note "missing, and installed by the first build:$missing" "nothing to do, or: apt-get install$packages"
+    # Without package lists, apt cannot tell yet; the installation fetches them.
+    [[ $(LC_ALL=C apt-cache policy bash 2>/dev/null) == *" Packages"* ]] || return 0
+    for package in $packages; do
+        [[ -n $(debian_version "$package") ]] || unknown="$unknown $package"
+    done
+    [[ -z $unknown ]] || "$stops" "apt has no package called$unknown" "run apt-get update; on Ubuntu, enable universe; or install the equivalent"
+}
+
+# What only the tests need.
+test_prerequisites() {
+    local version
+    programs stops_tests "$root/tests/packages.txt"
+    [[ -e /dev/fuse ]] || stops_tests "no /dev/fuse: the power-loss tests record disk writes through FUSE" \
+        "modprobe fuse; in a container: start it with --privileged -v /dev:/dev"
+    if has java; then
+        version=$(java -version 2>&1 | sed -nE 's/.* version "([0-9]+).*/\1/p')
+        [[ ${version:-0} -ge 17 ]] || stops_tests "Java ${version:-of an unknown version} is older than 17, which Kafka needs" \
+            "put Java 17 or 21 first in PATH"
+    fi
+    if ! has apt-get; then
+        compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || [[ -n ${BIZRA_POSTGRES:-} ]] ||
+            stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"
+        has promtool && has prometheus || stops_tests "no Prometheus, and no apt to download it" "put prometheus and promtool in PATH"
+    fi
+    room "$cache" 8 stops_tests "the cache of the tests" BIZRA_CACHE
+    [[ $goal == test-all ]] || return 0
+    programs stops_tests "$root/tests/packages-all.txt"
+    can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB and the oldest supported Kubernetes" \
+        "install micromamba: https://mamba.readthedocs.io"
+    git -C "$root" cat-file -e 'ea1cc75^{commit}' 2>/dev/null ||
+        stops_tests "this clone lacks the released commits, which the upgrade tests build" "git fetch --unshallow"
+    room "$target" 20 stops_tests "make test-all" CARGO_TARGET_DIR
 }
 
 tools() {
@@ -91,7 +125,7 @@ tools() {
     [[ $goal != devnet && $cluster == embedded ]] || return 0
     wanted=$(awk '$1 == "go" {print $2; exit}' "$root/tools/cluster/go.mod")
     if ! has go; then
-        stops_cluster "no go in PATH: the embedded Kubernetes is built from its modules" "install Go $wanted or later from https://go.dev/dl"
+        stops_cluster "no go in PATH: parts of the embedded Kubernetes are written in Go" "install Go $wanted or later from https://go.dev/dl"
     else
         version=$(cd / && go env GOVERSION 2>/dev/null | sed -E 's/^go([0-9.]+).*/\1/')
         # From 1.21 on Go fetches the version that a module asks for.
@@ -238,7 +272,7 @@ case "$root$target$cache" in
 esac
 privileges
 tools
-programs "$root/scripts/packages.txt"
+programs stops_builds "$root/scripts/packages.txt"
 [[ $kernel != Linux ]] || memory
 room "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
 if [[ $goal != devnet ]]; then
@@ -248,7 +282,9 @@ if [[ $goal != devnet ]]; then
     fi
     case $cluster in
         embedded)
-            programs "$root/tools/cluster/packages.txt"
+            programs stops_cluster "$root/tools/cluster/packages.txt"
+            can_download_conda || [[ $goal == test-all ]] || note "no micromamba on x86-64: Kubernetes is compiled instead of downloaded" \
+                "nothing to do; to save more than ten minutes once, install micromamba: https://mamba.readthedocs.io"
             embedded
             ;;
         existing) has helm && has kubectl || stops_cluster "helm and kubectl are needed for a cluster of yours" "install them" ;;
@@ -259,12 +295,16 @@ if [[ $goal != devnet ]]; then
             ;;
     esac
 fi
+[[ $goal == devnet || $goal == demo ]] || test_prerequisites
 
 if [[ $builds_blocked -eq 1 ]]; then
     echo "Nothing was changed. Remove what is marked ✗ first." >&2
     exit 1
 elif [[ $cluster_blocked -eq 1 ]]; then
     echo "Nothing was changed. \`make devnet\` works here all the same: four validators without Kubernetes." >&2
+    exit 1
+elif [[ $tests_blocked -eq 1 ]]; then
+    echo "Nothing was changed. Only the tests are affected: \`make devnet\` and \`make demo\` work here." >&2
     exit 1
 elif [[ $goal == all ]]; then
     [[ $said -eq 0 ]] || echo

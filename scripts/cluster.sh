@@ -22,10 +22,11 @@ fail() { echo "cluster.sh: $*" >&2; exit 1; }
 
 # make_image: the archive that goes into every node. Without apt the image is built by Docker, from source.
 make_image() {
+    # Created before root does, so that the user can write there.
+    mkdir -p "$(dirname "$archive")"
     if command -v apt-get >/dev/null; then
         "$root/scripts/as-root.sh" "$root/tools/cluster/image.sh" "${CARGO_TARGET_DIR:-$root/target}/release" "$image" "$archive"
     else
-        mkdir -p "$(dirname "$archive")"
         docker build --tag "$image" "$root"
         docker save --output "$archive" "$image"
     fi

@@ -11,11 +11,15 @@ transactions=${TRANSACTIONS:-10000}
 node=${CARGO_TARGET_DIR:-$root/target}/release/bizra-node
 
 scripts/check.sh demo
+[[ $cluster != embedded ]] || . scripts/sudo-session.sh
 "$here/install.sh"
 KUBECONFIG=$("$here/cluster.sh" kubeconfig)
 export KUBECONFIG
+path_hint=
 if [[ $cluster == embedded ]]; then
-    export PATH=$PATH:${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}
+    programs=${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}
+    command -v kubectl >/dev/null || path_hint=" PATH=\$PATH:$programs"
+    export PATH=$PATH:$programs
 fi
 options=()
 if [[ $cluster == existing ]]; then
@@ -27,16 +31,16 @@ k() { kubectl ${options[@]+"${options[@]}"} "$@"; }
 
 echo "kubectl apply --filename config/samples/network-demo.yaml"
 k apply --server-side --filename config/samples/network-demo.yaml >/dev/null
-k wait --for=condition=Ready network/demo --timeout=120s
+k wait --for=condition=Ready network/demo --timeout=600s
 
 echo
 echo "submitting $transactions signed transactions through the Service demo-api"
 k delete job demo-load --ignore-not-found >/dev/null
 k create secret generic demo-account --from-file=config/samples/demo-account.key --dry-run=client --output yaml | k apply --filename - >/dev/null
 sed "s|IMAGE|$image|; s|TRANSACTIONS|$transactions|" examples/demo-load.yaml | k apply --filename - >/dev/null
-k wait --for=condition=Ready pod --selector job-name=demo-load --timeout=60s >/dev/null
+k wait --for=condition=Ready pod --selector job-name=demo-load --timeout=300s >/dev/null
 k logs --follow job/demo-load
-k wait --for=condition=Complete job/demo-load --timeout=10s >/dev/null
+k wait --for=condition=Complete job/demo-load --timeout=120s >/dev/null
 
 echo
 # Heights reach the status with the next probe.
@@ -45,7 +49,7 @@ k get networks,bizranodes
 echo
 echo "done in $((SECONDS - started)) s. Try next, in this shell or another:"
 cat <<TRY
-  export KUBECONFIG=$KUBECONFIG
+  export KUBECONFIG=$KUBECONFIG$path_hint
   kubectl ${options[*]}${options:+ }describe network demo
   kubectl ${options[*]}${options:+ }delete pod demo-v1        # and watch it come back: kubectl ${options[*]}${options:+ }get bizranodes --watch
 TRY

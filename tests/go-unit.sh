@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# go-unit.sh FOLDER PACKAGE...: vets and tests packages of a Go module.
+# go-unit.sh DIRECTORY PACKAGE...: tests packages of a Go module. `make lint` vets them.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../scripts/go-settings.sh"
 cd "$1"
 shift
-go vet "$@"
-go test "$@"
+go test "$go_unoptimized" -vet=off "$@"

@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
-# prometheus.sh: finds Prometheus and promtool, or unpacks Debian's without installing them, which would start a server; prints the folder of the
-# programs.
+# prometheus.sh: finds Prometheus and promtool or unpacks the distribution's, and prints the directory of the binaries.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 installed=$(command -v promtool || true)
-[[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../../scripts/cached.sh"
-build() {
-    mkdir "$1"
-    (cd "$1" && apt-get -o APT::Sandbox::User=root download prometheus >/dev/null && dpkg -x prometheus_*.deb . && rm -- *.deb)
+[[ -z $installed || ! -x ${installed%/*}/prometheus ]] || { dirname "$installed"; exit 0; }
+. scripts/cached.sh
+. scripts/download.sh
+download() {
+    download_debian "$1" prometheus
+    # A separate package in releases after Debian 12.
+    [[ -x $1/usr/bin/promtool ]] || download_debian "$1" promtool
 }
-echo "$(apt-cache policy prometheus | sed -n 's/.*Candidate: //p' | cat - "$here/prometheus.sh" | cached prometheus build)/usr/bin"
+directory=$(cat /etc/os-release tests/monitoring/prometheus.sh | cached prometheus download)
+echo "$directory/usr/bin"

@@ -1,18 +1,22 @@
 #!/usr/bin/env bash
-# build.sh: finds PostgreSQL, or unpacks Debian's without installing it, which would start a server; prints the folder of its programs.
+# build.sh: finds PostgreSQL or unpacks the distribution's, and prints the directory of its binaries.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-
-"$here/../../scripts/packages.sh" "$here/packages.txt"
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 installed=$(compgen -G '/usr/lib/postgresql/*/bin/initdb' | sort -V | tail -n 1 || true)
 [[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../../scripts/cached.sh"
-build() {
-    local version
-    version=$(apt-cache depends postgresql | sed -nE 's/.*Depends: postgresql-([0-9]+)$/\1/p')
-    mkdir "$1"
-    (cd "$1" && apt-get download "postgresql-$version" "postgresql-client-$version" >/dev/null && for package in *.deb; do dpkg -x "$package" .; done && rm -- *.deb)
-    # What a server needs beside itself; its compiler is left out.
+. scripts/cached.sh
+. scripts/download.sh
+# dependencies PACKAGE...: prints the packages that these depend on.
+dependencies() { LC_ALL=C apt-cache depends "$@" | sed -nE 's/^ *Depends: ([a-z0-9.+-]+)$/\1/p' | sort -u; }
+download() {
+    local version libraries
+    [[ -n $(debian_version postgresql) ]] || scripts/as-root.sh apt-get update >/dev/null
+    version=$(dependencies postgresql | sed -n 's/^postgresql-\([0-9]*\)$/\1/p')
+    download_debian "$1" "postgresql-$version" "postgresql-client-$version"
     ln -s "usr/lib/postgresql/$version/bin" "$1/bin"
+    # The libraries have different package names in every release of a distribution. Only the JIT compiler needs LLVM.
+    libraries=$(dependencies "postgresql-$version" "postgresql-client-$version" | grep '^lib' | grep -v '^libllvm')
+    awk '{print "/usr/share/doc/" $1, $1}' <<<"$libraries" | scripts/packages.sh /dev/stdin
 }
-echo "$(apt-cache policy postgresql | sed -n 's/.*Candidate: //p' | cat - "$here/build.sh" | cached postgres build)/bin"
+directory=$(cat /etc/os-release tests/projections/build.sh | cached postgres download)
+echo "$directory/bin"

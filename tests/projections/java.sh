@@ -4,7 +4,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
 
-"$here/../../scripts/packages.sh" "$here/java.txt"
+"$here/../../scripts/packages.sh" "$here/../packages.txt"
 . "$here/../../scripts/cached.sh"
 name=$1
 build() {

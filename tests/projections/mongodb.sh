@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# mongodb.sh: finds MongoDB's server, or has it fetched, and prints the folder of its program.
+# mongodb.sh: finds or downloads the MongoDB server, and prints the directory of its binary.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 installed=$(command -v mongod || true)
 [[ -z $installed ]] || { dirname "$installed"; exit 0; }
-. "$here/../../scripts/cached.sh"
-. "$here/../../scripts/fetched.sh"
-fetched mongodb 'mongodb>=8'
+. scripts/cached.sh
+. scripts/download.sh
+download() { download_conda mongodb "$1"; }
+directory=$(conda_pins mongodb | cached mongodb download)
+echo "$directory/bin"

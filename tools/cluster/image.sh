@@ -77,14 +77,14 @@ if [[ -z $base ]]; then
     base=$tag
 fi
 
-# What was built for tests looks for RocksDB's library; the released one has it compiled in.
-library=$(ldd "$program" | awk '$1 == "librocksdb.so" {print $3}')
-if [[ -n $library ]]; then
-    mkdir "$work/library"
-    cp "$library" "$work/library/"
-    printf 'FROM %s\nCOPY librocksdb.so /usr/lib/\n' "$base" >"$work/library.Dockerfile"
-    quietly "${buildah[@]}" bud --isolation chroot --pull=false --file "$work/library.Dockerfile" --timestamp 0 --tag "$base-rocksdb" "$work/library"
-    base+=-rocksdb
+# A development build links RocksDB and OpenSSL dynamically, whereas the release build contains them.
+mapfile -t libraries < <(ldd "$program" | awk '$2 == "=>" && $1 !~ /^lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so/ {print $3}')
+if [[ ${#libraries[@]} -gt 0 ]]; then
+    mkdir "$work/libraries"
+    cp "${libraries[@]}" "$work/libraries/"
+    printf 'FROM %s\nCOPY . /usr/lib/\n' "$base" >"$work/libraries.Dockerfile"
+    quietly "${buildah[@]}" bud --isolation chroot --pull=false --file "$work/libraries.Dockerfile" --timestamp 0 --tag "$base-libraries" "$work/libraries"
+    base+=-libraries
 fi
 
 echo "making the image $name" >&2

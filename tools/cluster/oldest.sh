@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
-# oldest.sh: prints the folder with the API server and the controller manager of the oldest Kubernetes that the chart accepts, and Helm 3.
+# oldest.sh: prints the directory with the API server and controller manager of the oldest Kubernetes that the chart accepts, and Helm 3.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-version=$(sed -nE 's/^kubeVersion: ">=([0-9]+\.[0-9]+)\..*/\1/p' "$here/../../charts/bizra-operator/Chart.yaml")
-. "$here/../../scripts/cached.sh"
-. "$here/../../scripts/fetched.sh"
-fetched oldest "kubernetes-server=$version" kubernetes-helm=3
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. scripts/cached.sh
+. scripts/download.sh
+version=$(sed -nE 's/^kubeVersion: ">=([0-9]+\.[0-9]+)\..*/\1/p' charts/bizra-operator/Chart.yaml)
+[[ $(conda_pins oldest) == *"kubernetes-server $version."* ]] ||
+    { echo "oldest.sh: the chart accepts Kubernetes $version; pin that version in scripts/conda-packages.txt" >&2; exit 1; }
+download() { download_conda oldest "$1" --no-deps; }
+directory=$(conda_pins oldest | cached oldest download)
+echo "$directory/bin"

@@ -36,7 +36,6 @@ type ControlPlane struct {
 func (c ControlPlane) arguments(name string) []string {
 	place, addresses := c.Layout, c.State.Addresses
 	bridge := addresses.Bridge().String()
-	kubeplane := place.Binary("kubeplane")
 	switch name {
 	case "etcd":
 		// These are sockets named "localhost:2379" and "localhost:2380" in the state folder, not ports: etcd wants the form of a
@@ -46,7 +45,7 @@ func (c ControlPlane) arguments(name string) []string {
 			"--listen-peer-urls=unix://localhost:2380", "--initial-advertise-peer-urls=unix://localhost:2380",
 			"--initial-cluster=default=unix://localhost:2380"}
 	case "kube-apiserver":
-		return []string{kubeplane, name,
+		return []string{place.Binary(name),
 			"--etcd-servers=unix://localhost:2379",
 			"--bind-address=" + bridge, "--advertise-address=" + bridge, fmt.Sprintf("--secure-port=%d", layout.APIServerPort),
 			"--service-cluster-ip-range=" + addresses.Services.String(),
@@ -70,9 +69,11 @@ func (c ControlPlane) arguments(name string) []string {
 			"--requestheader-extra-headers-prefix=X-Remote-Extra-",
 			"--proxy-client-cert-file=" + place.Certificate("front-proxy"), "--proxy-client-key-file=" + place.Key("front-proxy"),
 			"--enable-aggregator-routing=true",
+			// Tests inject sidecars with MutatingAdmissionPolicy, which is off by default before Kubernetes 1.36.
+			"--feature-gates=MutatingAdmissionPolicy=true", "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
 			"--default-not-ready-toleration-seconds=5", "--default-unreachable-toleration-seconds=5"}
 	case "kube-controller-manager":
-		return []string{kubeplane, name, "--bind-address=" + bridge, "--cert-dir=" + place.Path("pki"),
+		return []string{place.Binary(name), "--bind-address=" + bridge, "--cert-dir=" + place.Path("pki"),
 			"--kubeconfig=" + place.Path("controller-manager.kubeconfig"),
 			"--service-account-private-key-file=" + place.Key("service-account"), "--root-ca-file=" + place.Certificate("ca"),
 			"--cluster-signing-cert-file=" + place.Certificate("ca"), "--cluster-signing-key-file=" + place.Key("ca"),
@@ -85,7 +86,7 @@ func (c ControlPlane) arguments(name string) []string {
 			// A small cluster must not stop evicting because two of its five nodes are down.
 			"--node-eviction-rate=1", "--secondary-node-eviction-rate=1", "--large-cluster-size-threshold=0"}
 	case "kube-scheduler":
-		return []string{kubeplane, name, "--bind-address=" + bridge, "--cert-dir=" + place.Path("pki"), "--leader-elect=false",
+		return []string{place.Binary(name), "--bind-address=" + bridge, "--cert-dir=" + place.Path("pki"), "--leader-elect=false",
 			"--kubeconfig=" + place.Path("scheduler.kubeconfig")}
 	case "coredns":
 		return []string{place.Binary("coredns"), "-conf", place.Path("Corefile")}

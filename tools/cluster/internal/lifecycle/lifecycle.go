@@ -67,7 +67,7 @@ func (c *Cluster) load() error {
 	}
 	c.State = state
 	// A running cluster goes on with the binaries it was started with, as long as they exist.
-	if _, err := os.Stat(filepath.Join(state.Bin, "kubeplane")); err == nil {
+	if _, err := os.Stat(filepath.Join(state.Bin, "agent")); err == nil {
 		c.Layout.Bin = state.Bin
 	}
 	return nil

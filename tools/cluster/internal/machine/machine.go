@@ -24,7 +24,10 @@ import (
 var programs = []string{"runc", "nft", "iptables", "conntrack", "mkfs.xfs", "xfs_growfs"}
 
 // binaries come from build.sh.
-var binaries = []string{"kubeplane", "etcd", "coredns", "containerd", "containerd-shim-runc-v2", "ctr", "bridge", "host-local", "loopback", "pause"}
+var binaries = []string{
+	"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "etcd", "coredns",
+	"containerd", "containerd-shim-runc-v2", "ctr", "bridge", "host-local", "loopback", "agent", "pause",
+}
 
 // settings are not per namespace, and a kubelet sets them, or Prepare does.
 var settings = []string{

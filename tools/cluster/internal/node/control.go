@@ -182,7 +182,7 @@ func (n Node) Running() map[string]int {
 	running := map[string]int{}
 	for pid, arguments := range process.Children(record.Pid) {
 		name := filepath.Base(arguments[0])
-		if name == "kubeplane" && len(arguments) > 1 {
+		if name == "agent" && len(arguments) > 1 {
 			name = arguments[1]
 		}
 		for _, daemon := range Daemons {

@@ -113,21 +113,21 @@ func removeStaleSockets() {
 }
 
 func startDaemons(node layout.Node, state layout.State, daemons *supervisor) {
-	kubeplane := node.Layout.Binary("kubeplane")
+	agent := node.Layout.Binary("agent")
 	daemons.start("containerd", node.Layout.Binary("containerd"), "--config", node.Path("containerd.toml"))
 	waitForSocket(layout.ContainerdSocket)
 	waitForAPIServer(node, state)
-	daemons.start("kubelet", kubeplane, "kubelet", "--config="+node.Path("kubelet.yaml"),
+	daemons.start("kubelet", node.Layout.Binary("kubelet"), "--config="+node.Path("kubelet.yaml"),
 		"--kubeconfig="+node.Layout.Path(node.Name()+".kubeconfig"), "--hostname-override="+node.Name(),
 		"--node-ip="+state.Addresses.Node(node.Index).String(), "--root-dir=/var/lib/kubelet",
 		"--node-labels=topology.kubernetes.io/zone="+node.Zone()+",topology.kubernetes.io/region=bizra", "--v=2")
-	daemons.start("kube-proxy", kubeplane, "kube-proxy", "--kubeconfig="+node.Layout.Path("proxy.kubeconfig"),
+	daemons.start("kube-proxy", node.Layout.Binary("kube-proxy"), "--kubeconfig="+node.Layout.Path("proxy.kubeconfig"),
 		"--proxy-mode=nftables", "--cluster-cidr="+state.Addresses.Pods.String(), "--hostname-override="+node.Name(),
 		// The connection-tracking limits belong to the whole machine; leave them as they are.
 		"--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
-	daemons.start("csi-driver", kubeplane, "csi-driver", "--node="+node.Name(), "--volumes="+node.Volumes(),
+	daemons.start("csi-driver", agent, "csi-driver", "--node="+node.Name(), "--volumes="+node.Volumes(),
 		"--kubeconfig="+node.Layout.Path("storage.kubeconfig"))
-	daemons.start("policy-agent", kubeplane, "policy-agent", "--node="+node.Name(), "--host="+state.Addresses.Bridge().String(),
+	daemons.start("policy-agent", agent, "policy-agent", "--node="+node.Name(), "--host="+state.Addresses.Bridge().String(),
 		"--kubeconfig="+node.Layout.Path("policy.kubeconfig"))
 }
 

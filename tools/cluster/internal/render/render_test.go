@@ -25,7 +25,7 @@ func TestFilesOfANode(t *testing.T) {
 		wanted []string
 	}{
 		"containerd": {node.Containerd, []string{
-			`root = "/state/nodes/node2/containerd"`, `restrict_oom_score_adj = true`, `sandbox = "localhost/pause:latest"`,
+			`root = "/state/nodes/node2/containerd"`, `restrict_oom_score_adj = true`, `sandbox_image = "localhost/pause:latest"`,
 			`bin_dirs = ["/bin-folder"]`, `BinaryName = "/usr/sbin/runc"`,
 		}},
 		"kubelet": {node.Kubelet, []string{
