@@ -1,6 +1,6 @@
 apiVersion: v2
 name: bizra-operator
-description: Runs networks of Byzantine-fault-tolerant validators.
+description: A Kubernetes operator for BIZRA, a Byzantine fault-tolerant validator network.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,46 +1,48 @@
-# Number of replicas. One leads; the others wait to take over.
+# Number of operator replicas. One is the leader, and the others are on standby.
 replicas: 1
 
-# Image of the operator. Nodes that name no image use it too: operator and node are in one image.
+# Operator image. It also contains the node, and is the default image for nodes.
 image:
   repository: localhost/bizra
-  # Either tag or digest.
+  # Set either tag or digest. If both are set, the digest is used.
   tag: dev
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Image of nodes that name none, such as "registry/bizra:1.0"; empty: the operator's own image.
+# Image for nodes whose spec has no image, such as "registry/bizra:1.0". If empty, nodes use the operator image.
 defaultNodeImage: ""
 
-# Namespaces to watch; empty: all. With a list the operator gets a Role in each of them and no ClusterRole.
+# Namespaces to watch. If empty, the operator watches all namespaces. Otherwise, it gets a Role in each listed namespace
+# instead of a ClusterRole.
 watchNamespaces: []
 
 crds:
-  # Whether the chart installs the custom resource definitions. They stay when the chart is uninstalled.
+  # Install the CRDs. Uninstalling the chart does not delete them.
   install: true
 
-# Most reconciliations of a kind that are at work at the same time.
+# Maximum number of concurrent reconciles for each kind.
 concurrency: 40
-# Seconds after which heights are written to a status even if nothing else changed.
+# Interval at which the operator writes block heights to the status when nothing else has changed.
 statusIntervalSeconds: 60
-# Seconds between two questions to a node, and how long it may take to answer. Full nodes that are well share 20 questions a second.
+# Interval and timeout for polling a node's status. Healthy full nodes share a budget of 20 requests per second.
 probeIntervalSeconds: 5
 probeTimeoutSeconds: 2
-# Seconds without progress after which a node is repaired, and seconds between two repairs of a node.
+# Time without progress before the operator repairs a node, and minimum time between two repairs of the same node.
 stuckAfterSeconds: 300
 repairCoolDownSeconds: 600
-# Filter of the JSON log, such as "info" or "info,bizra_operator=debug".
+# Filter for the JSON log, such as "info" or "info,bizra_operator=debug".
 log: info
 
-# Users and groups of pods, the operator's and those that it makes: Fixed is 65532 everywhere; Platform leaves them to the cluster, as OpenShift
-# wants it. Empty: Platform where the cluster is OpenShift.
+# User and group IDs for the operator's pod and the pods that it creates. "Fixed" uses 65532. "Platform" lets the
+# cluster assign them, as OpenShift requires. If empty, the chart uses "Platform" on OpenShift and "Fixed" elsewhere.
 podIds: ""
 
 serviceAccount:
-  # Annotations of the service account.
+  # Annotations for the operator's ServiceAccount.
   annotations: {}
 
+# Resources, scheduling and metadata for the operator's pod.
 resources:
   requests:
     cpu: 50m
@@ -56,40 +58,42 @@ podLabels: {}
 podAnnotations: {}
 
 networkPolicy:
-  # Whether the operator's own pod is closed off, but for what is listed here, DNS and the nodes' admin ports.
+  # Create a NetworkPolicy for the operator's pod. It allows only DNS, the nodes' admin ports and the traffic below.
   enabled: true
-  # Who may read the operator's metrics: peers as in a NetworkPolicy.
+  # NetworkPolicy peers that may scrape the operator's metrics.
   monitoring:
     - namespaceSelector: {}
       podSelector:
         matchLabels:
           app.kubernetes.io/name: prometheus
-  # Ports of the API server, as its Service and as its hosts have them.
+  # Ports of the Kubernetes API server. Include both the Service port and the port of its endpoints.
   apiServerPorts: [443, 6443]
-  # Ranges of addresses the API server is in, such as "10.0.0.1/32"; empty: any.
+  # CIDR ranges of the API server, such as "10.0.0.1/32". If empty, any address is allowed.
   apiServerRanges: []
 
 metrics:
-  # Whether the Prometheus operator is told to scrape nodes and operator and to alert, and Grafana gets dashboards: Enabled, Disabled or Auto,
-  # which is where the cluster knows PodMonitors. Of several releases that watch all namespaces one is enough.
+  # Create monitors and alert rules for the Prometheus Operator, and Grafana dashboards: "Enabled", "Disabled" or
+  # "Auto". "Auto" creates them if the cluster has the monitoring.coreos.com/v1 API. If several releases watch all
+  # namespaces, enable this in only one of them.
   mode: Auto
-  # Labels of what is made for the Prometheus operator. Mostly it looks for "release: <its own release>" only.
+  # Labels for the monitors and rules. Prometheus often selects only objects labeled "release: <its Helm release>".
   labels: {}
+  # Scrape interval for nodes and projections.
   intervalSeconds: 30
-  # Where alerts lead: the address that this project's folder docs/ is published at.
+  # URL at which this project's docs/ directory is published. Alerts use it in their runbook links.
   docsUrl: ""
-  # Prices of the dashboard's cost of a transaction, in dollars.
+  # Prices in dollars, which the dashboard uses to estimate the cost per transaction.
   prices:
     cpuHour: 0.0316
     memoryGibHour: 0.0042
     storageGibHour: 0.000055
   dashboards:
-    # By these labels Grafana's sidecar finds dashboards.
+    # Labels by which the Grafana sidecar discovers the dashboards.
     labels:
       grafana_dashboard: "1"
     annotations: {}
   serviceMonitor:
-    # Whether to create the operator's ServiceMonitor whatever `mode` says.
+    # Create the operator's ServiceMonitor regardless of `mode`.
     enabled: false
     labels: {}
     intervalSeconds: 30

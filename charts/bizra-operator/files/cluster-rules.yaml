@@ -1,4 +1,4 @@
-# What the operator may do in the namespaces it watches. Nothing here is a wildcard; Secrets are not among it.
+# Permissions in the watched namespaces. They contain no wildcards and grant no access to Secrets.
 - apiGroups: [bizra.io]
   resources: [networks]
   verbs: [get, list, watch, patch]

@@ -1,4 +1,4 @@
-# What the operator may do in its own namespace: its lease, certificate authorities of networks and the seeds of their owners.
+# Permissions in the operator's namespace, for its Lease and the Secrets with each network's CA and owner seed.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, create, update]

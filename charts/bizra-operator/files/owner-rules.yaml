@@ -1,4 +1,4 @@
-# What the operator needs in a namespace with Validators: the key of each owner's account.
+# Permission to read owner keys in a namespace that has Validators.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get]

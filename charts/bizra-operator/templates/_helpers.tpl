@@ -14,7 +14,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{- /* "true" if an object of the whole cluster is there and is not this release's: Helm refuses to touch it. */ -}}
+{{- /* "true" if a cluster-scoped object exists but does not belong to this release, so Helm cannot manage it. */ -}}
 {{- define "bizra-operator.isForeign" -}}
 {{- $live := lookup .apiVersion .kind "" .name -}}
 {{- if $live -}}
@@ -25,7 +25,7 @@ true
 {{- end -}}
 {{- end -}}
 
-{{- /* "true" where users and groups of pods are the cluster's to give. */ -}}
+{{- /* "true" if the cluster assigns the user and group IDs of pods. */ -}}
 {{- define "bizra-operator.idsFromPlatform" -}}
 {{- if or (eq .Values.podIds "Platform") (and (not .Values.podIds) (.Capabilities.APIVersions.Has "security.openshift.io/v1")) -}}
 true
@@ -40,7 +40,7 @@ true
 {{- end -}}
 {{- end -}}
 
-{{- /* "true" if the Prometheus operator is to look after nodes and operator. */ -}}
+{{- /* "true" if the chart creates monitors, alert rules and dashboards. */ -}}
 {{- define "bizra-operator.isMonitored" -}}
 {{- if or (eq .Values.metrics.mode "Enabled") (and (eq .Values.metrics.mode "Auto") (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1")) -}}
 true

@@ -57,7 +57,8 @@ spec:
             - name: BIZRA_POD_IDS
               value: Platform
             {{- end }}
-            # One heap for all threads, given back early: the operator waits for the API server, not for its allocator.
+            # Use one malloc arena and release memory early. The operator is limited by API server latency, not by
+            # allocation speed.
             - name: MALLOC_ARENA_MAX
               value: "1"
             - name: MALLOC_TRIM_THRESHOLD_

@@ -22,7 +22,7 @@ spec:
     - port: monitoring
       interval: {{ .Values.metrics.intervalSeconds }}s
       relabelings:
-        # The network's name: nodes have it in one label, projections in the other.
+        # Nodes and projections carry the network name in different labels.
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance]
           regex: (.+)
           targetLabel: network

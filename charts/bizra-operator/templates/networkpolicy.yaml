@@ -33,7 +33,7 @@ spec:
       ports:
         - protocol: TCP
           port: 7400
-    # The API server, which is no pod and whose address a chart does not know.
+    # The API server. A pod selector cannot match it, and the chart does not know its address.
     - ports:
         {{- range .Values.networkPolicy.apiServerPorts }}
         - protocol: TCP
@@ -46,7 +46,7 @@ spec:
             cidr: {{ . | quote }}
         {{- end }}
       {{- end }}
-    # Behind its Service, the resolver of OpenShift has a port of its own.
+    # DNS. On OpenShift, the DNS pods listen on port 5353.
     - ports:
         - protocol: UDP
           port: 53

@@ -54,7 +54,7 @@ subjects:
 {{- $owners := printf "%s-owners" $name }}
 {{- if not (include "bizra-operator.isForeign" (dict "root" $ "apiVersion" $version "kind" "ClusterRole" "name" $owners)) }}
 ---
-# Bound to nobody: where Validators are used, whoever administers the namespace binds it there.
+# Not bound by default. An administrator binds this role in each namespace that has Validators.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -64,7 +64,7 @@ rules: {{- .Files.Get "files/owner-rules.yaml" | nindent 2 }}
 {{- end }}
 {{- $role := $name }}
 {{- if include "bizra-operator.isForeign" (dict "root" $ "apiVersion" $version "kind" "ClusterRole" "name" $name) }}
-{{- /* A release of the same name in another namespace has it. */ -}}
+{{- /* A release with the same name in another namespace already owns that ClusterRole. */ -}}
 {{- $role = printf "%s-%s" $name .Release.Namespace }}
 {{- end }}
 ---

@@ -28,7 +28,7 @@ spec:
   endpoints:
     - port: http
       path: /metrics
-      # Some series are about objects in other namespaces, and say so.
+      # Keep the namespace label of series that describe objects in other namespaces.
       honorLabels: true
       interval: {{ .Values.metrics.serviceMonitor.intervalSeconds }}s
 {{- end }}

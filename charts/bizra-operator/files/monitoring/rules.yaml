@@ -1,9 +1,10 @@
-# Recording rules and alerts for Prometheus. The chart makes a PrometheusRule of them; without the Prometheus operator name this file under
-# `rule_files`. Series of nodes need the labels job="bizra-node", namespace, network and pod, as docs/monitoring.md sets them.
+# Prometheus recording rules and alerts. The chart wraps them in a PrometheusRule. Without the Prometheus Operator, list
+# this file under `rule_files`. Node series need the labels job="bizra-node", namespace, network and pod; see
+# docs/monitoring.md.
 groups:
   - name: bizra-availability
     rules:
-      # Of pods that are there: one that is gone would say for as long as the window that all was well.
+      # Use only pods that still exist. A deleted pod would otherwise look healthy for the length of the window.
       - record: bizra:unavailable:ratio_rate5m
         expr: |
           max by (namespace, network) (
@@ -43,7 +44,7 @@ groups:
         expr: avg_over_time(bizra:unavailable:ratio_rate5m[1d])
       - record: bizra:unavailable:ratio_rate3d
         expr: avg_over_time(bizra:unavailable:ratio_rate5m[3d])
-      # Those that were given up count as slow.
+      # Dropped transactions count as slow.
       - record: bizra:slow:ratio_rate5m
         expr: |
           1 - sum by (namespace, network) (rate(bizra_transaction_finality_seconds_bucket{le="0.5"}[5m]))
@@ -52,10 +53,11 @@ groups:
         expr: |
           1 - sum by (namespace, network) (rate(bizra_transaction_finality_seconds_bucket{le="0.5"}[1h]))
             / (sum by (namespace, network) (rate(bizra_transaction_finality_seconds_count[1h])) + sum by (namespace, network) (rate(bizra_transaction_released_total[1h])) > 0)
-      # The median, since a node that catches up executes old blocks as fast as it can.
+      # Use the median, because a node that is catching up executes old blocks at full speed.
       - record: bizra:transactions:rate5m
         expr: quantile by (namespace, network) (0.5, rate(bizra_ledger_receipts_total{outcome="Applied"}[5m]))
-      # Processors, memory and volumes of all nodes, at the prices of the group bizra-prices. Without transactions there is no price of one.
+      # CPU, memory and volumes of all nodes, at the prices in the group bizra-prices. The result is absent when there
+      # are no transactions.
       - record: bizra:transaction_cost:rate5m
         expr: |
           (
@@ -73,8 +75,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.network }}: no new blocks"
-          description: "At this pace the month's 21.6 minutes without blocks are used up in two days or five: {{ $value | humanizePercentage }} of the time there is none."
+          summary: "Network {{ $labels.network }} is not finalizing blocks"
+          description: "The chain was halted {{ $value | humanizePercentage }} of the time. At the rates that trigger this alert, the monthly error budget of 21.6 minutes lasts at most five days."
           runbook_url: docs/runbooks/chain-halted.md
       - alert: BizraChainErrorBudget
         expr: |
@@ -85,8 +87,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.network }}: too many pauses without blocks"
-          description: "{{ $value | humanizePercentage }} of the time there are none; 0.05 % is what the objective of 99.95 % allows."
+          summary: "Network {{ $labels.network }} halts too often"
+          description: "The chain was halted {{ $value | humanizePercentage }} of the time. The availability objective of 99.95% allows 0.05%."
           runbook_url: docs/runbooks/chain-halted.md
       - alert: BizraChainNoMargin
         expr: |
@@ -96,8 +98,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.network }}: one more validator down stops the chain"
-          description: More than two thirds of the voting power have to be in sync. Without the largest validator they would not be.
+          summary: "Network {{ $labels.network }} will halt if one more validator fails"
+          description: "More than two thirds of the voting power must be in sync. Without the largest validator, the network would have no quorum."
           runbook_url: docs/runbooks/chain-halted.md
       - alert: BizraSlowFinality
         expr: bizra:slow:ratio_rate5m > 0.1 and bizra:slow:ratio_rate1h > 0.1
@@ -105,8 +107,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.network }}: transactions take long"
-          description: "{{ $value | humanizePercentage }} are not final within half a second; the objective is 1 %."
+          summary: "Transactions on network {{ $labels.network }} are slow to finalize"
+          description: "{{ $value | humanizePercentage }} of transactions are not finalized within 500 ms. The objective is at most 1%."
           runbook_url: docs/runbooks/slow-finality.md
       - alert: BizraEvidence
         expr: |
@@ -116,8 +118,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.network }}: a validator's key signs in two places"
-          description: "{{ $labels.pod }} has seen contradicting votes of one validator, or its own key in use elsewhere."
+          summary: "A consensus key on network {{ $labels.network }} is signing in two places"
+          description: "{{ $labels.pod }} has seen conflicting votes from one validator, or has detected that its own key is in use elsewhere."
           runbook_url: docs/runbooks/jailed-validator.md
       - alert: BizraNodeNotReady
         expr: bizra_ready == 0 unless on (namespace, pod) bizra_signing_state{state="Fenced"} == 1
@@ -125,8 +127,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }} does not take part"
-          description: For a quarter of an hour it has not been in sync or, as a validator, not able to vote. The operator repairs what restarts can.
+          summary: "Node {{ $labels.pod }} is not ready"
+          description: "For 15 minutes, the node has been out of sync or, if it is a validator, unable to vote. The operator repairs faults that a restart can fix."
           runbook_url: docs/runbooks/stuck-node.md
       - alert: BizraMetricsAbsent
         expr: up{job=~"bizra-node|bizra-projection"} == 0
@@ -134,8 +136,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }} cannot be asked for metrics"
-          description: Whatever happens to it, no other alert will tell.
+          summary: "Prometheus cannot scrape {{ $labels.pod }}"
+          description: "Alerts that depend on this pod's metrics cannot fire."
           runbook_url: docs/runbooks/metrics-absent.md
       - alert: BizraVolumeFilling
         expr: |
@@ -146,8 +148,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }}: the volume is filling"
-          description: "{{ $value | humanizePercentage }} are free. The operator grows volumes up to spec.storage.autoGrow.limit, if that is set."
+          summary: "The volume of {{ $labels.pod }} is filling up"
+          description: "{{ $value | humanizePercentage }} of the volume is free. If spec.storage.autoGrow is set, the operator expands the volume up to its limit."
           runbook_url: docs/runbooks/volume-full.md
       - alert: BizraCertificateExpiring
         expr: bizra_certificate_not_after_seconds - time() < 7 * 86400 and bizra_certificate_not_after_seconds > 0
@@ -155,16 +157,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }}: its certificate ends within a week"
-          description: "{{ $value | humanizeDuration }} are left. The operator renews certificates long before: it does not run, or cannot write."
+          summary: "The certificate of {{ $labels.pod }} expires within a week"
+          description: "The certificate expires in {{ $value | humanizeDuration }}. The operator should have renewed it already, so it is not running or cannot write."
           runbook_url: docs/runbooks/replace-authorities.md
       - alert: BizraSnapshotFailing
         expr: increase(bizra_snapshot_failures_total[1h]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }}: snapshots cannot be made"
-          description: Without its snapshot a validator votes for no end of an epoch; when a third of the power lacks it the chain stops there.
+          summary: "Node {{ $labels.pod }} cannot create snapshots"
+          description: "A validator without a snapshot does not vote for the end of the epoch. If a third of the voting power is affected, the chain halts at the epoch boundary."
           runbook_url: docs/runbooks/snapshot-failing.md
       - alert: BizraPeersLost
         expr: bizra_network_connected_peers < 2 / 3 * bizra_network_peers
@@ -172,8 +174,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }} reaches too few of its peers"
-          description: "{{ $value }} are connected."
+          summary: "Node {{ $labels.pod }} is connected to too few peers"
+          description: "The node is connected to {{ $value }} peers, which is fewer than two thirds of its configured peers."
           runbook_url: docs/runbooks/stuck-node.md
       - alert: BizraUpgradeRequired
         expr: bizra_consensus_newer_protocol_power > 0
@@ -181,8 +183,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }} runs an older version than others"
-          description: When validators with more than two thirds of the power run the newer one, the next epoch has rules that this node does not know, and it stops.
+          summary: "Node {{ $labels.pod }} runs an older version than other validators"
+          description: "Once validators with more than two thirds of the power run the newer version, the next epoch uses a protocol version that this node does not support, and the node exits."
           runbook_url: docs/runbooks/stopped-rollout.md
       - alert: BizraProjectionBehind
         expr: bizra_projection_lag_seconds > 60
@@ -190,16 +192,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.pod }}: the store is behind the chain"
-          description: "By {{ $value | humanizeDuration }}. Readers see the past."
+          summary: "The read model of {{ $labels.pod }} is behind the chain"
+          description: "The read model is {{ $value | humanizeDuration }} behind, so queries return stale data."
           runbook_url: docs/runbooks/projection-behind.md
       - alert: BizraProjectionDiffers
         expr: increase(bizra_projection_differing_total[1h]) > 0
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.pod }}: the store says something else than the chain"
-          description: Accounts in it differ from those of a node at the same height.
+          summary: "The read model of {{ $labels.pod }} differs from the chain"
+          description: "Accounts in the read model differ from those that a node reports at the same height."
           runbook_url: docs/runbooks/projection-behind.md
       - alert: BizraQuorumLost
         expr: bizra_operator_trouble{condition="QuorumSafe"} == 1
@@ -207,8 +209,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.name }}: too few validators can vote"
-          description: By the operator's count validators with a third of the voting power or more are away.
+          summary: "Network {{ $labels.name }} has lost its quorum"
+          description: "The operator reports that validators with a third of the voting power or more cannot vote."
           runbook_url: docs/runbooks/chain-halted.md
       - alert: BizraTrouble
         expr: bizra_operator_trouble{condition!="QuorumSafe"} == 1
@@ -216,8 +218,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.kind }} {{ $labels.name }}: {{ $labels.reason }}"
-          description: Somebody has to act; the message of the object's condition {{ $labels.condition }} says how.
+          summary: "{{ $labels.kind }} {{ $labels.name }} needs attention: {{ $labels.reason }}"
+          description: "The message of the object's {{ $labels.condition }} condition explains what to do."
           runbook_url: docs/reference/conditions.md
       - alert: BizraOperatorAbsent
         expr: absent(bizra_operator_leader == 1)
@@ -225,6 +227,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: No operator is at work
-          description: Blocks go on. Nothing is healed, changed or renewed until one leads.
+          summary: "No BIZRA operator replica is the leader"
+          description: "The chain continues to run, but repairs, spec changes and certificate renewals wait until a replica becomes the leader."
           runbook_url: docs/runbooks/metrics-absent.md
