@@ -1,6 +1,6 @@
-# Teaches Argo CD what a healthy Network, NodePool, BizraNode and Validator is, and to give the orders of docs/runbooks/orders.md. What an order
-# changes must not be in Git, or self-healing takes it back. Server-side apply adds these keys to Argo CD's ConfigMap
-# and leaves the others alone:
+# Adds Argo CD health checks for Network, NodePool, BizraNode and Validator, and actions to pause, fence and hibernate
+# (docs/runbooks/orders.md). Do not keep the fields that these actions change in Git, or self-healing reverts them.
+# Server-side apply adds these keys to Argo CD's ConfigMap without changing the others:
 #
 #   kubectl apply --server-side -k config/argocd
 apiVersion: kustomize.config.k8s.io/v1beta1

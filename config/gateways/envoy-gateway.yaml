@@ -1,4 +1,5 @@
-# Envoy Gateway in front of demo-api. Its own settings name the Redis that counts for all of its pods: rateLimit.backend.redis.url.
+# Envoy Gateway in front of demo-api. Global rate limiting needs Redis: set rateLimit.backend.redis.url in Envoy
+# Gateway's own configuration.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:
@@ -23,7 +24,7 @@ spec:
     - name: chain
   hostnames: [chain.example.com]
   rules:
-    # Events go on for as long as somebody reads them.
+    # Event streams stay open indefinitely.
     - matches:
         - path: {type: PathPrefix, value: /v1/events}
       timeouts: {request: 0s}
@@ -87,7 +88,7 @@ spec:
     type: Global
     global:
       rules:
-        # One budget a user over all routes.
+        # Each user has one limit across all routes.
         - clientSelectors:
             - headers:
                 - name: x-bizra-user

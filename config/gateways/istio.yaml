@@ -1,5 +1,5 @@
-# Istio's ingress gateway in front of demo-api. Limits for each user need Envoy's rate-limit service beside it: see Istio's page on
-# global rate limits.
+# An Istio ingress gateway in front of demo-api. Per-user rate limits also need Envoy's rate limit service; see Istio's
+# documentation on global rate limiting.
 apiVersion: networking.istio.io/v1
 kind: Gateway
 metadata:
@@ -63,7 +63,7 @@ spec:
       audiences: [bizra]
       jwksUri: https://id.example.com/.well-known/jwks.json
 ---
-# Without it a request that brings no token would pass.
+# Without this policy, requests that have no token would be allowed.
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
 metadata:

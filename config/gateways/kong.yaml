@@ -1,5 +1,5 @@
-# Kong in front of demo-api. It checks tokens against keys that are written down for each user, not against an issuer's: see its page
-# on the plugin jwt. Redis counts for all of its pods.
+# Kong in front of demo-api. Kong verifies tokens with keys that are registered for each consumer, not with an issuer's
+# key set; see the documentation of its jwt plugin. All Kong pods share rate-limit counters in Redis.
 apiVersion: configuration.konghq.com/v1
 kind: KongPlugin
 metadata:

@@ -24,7 +24,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          # Operator and node are in one image; nodes that name no image use it too.
+          # This image contains both the operator and the node.
           image: localhost/bizra:dev
           imagePullPolicy: IfNotPresent
           command: [bizra-operator, run]
@@ -41,7 +41,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            # One heap for all threads, given back early: the operator waits for the API server, not for its allocator.
+            # Use one malloc arena and release memory early. The operator is limited by API server latency, not by
+            # allocation speed.
             - name: MALLOC_ARENA_MAX
               value: "1"
             - name: MALLOC_TRIM_THRESHOLD_

@@ -1,5 +1,5 @@
-# The operator alone. Without Helm it is removed with `kubectl delete -k config/operator`; `config/default` has the definitions, with which every
-# network goes, and the namespace, with which the owners' keys go.
+# The operator, without its CRDs and namespace. To uninstall it, run `kubectl delete -k config/operator`. Do not delete
+# `config/default` instead: removing the CRDs deletes every Network, and removing the namespace deletes the owner keys.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bizra-system

@@ -1,4 +1,4 @@
-# The operator reaches the API server, DNS and the nodes' admin ports; Prometheus reaches the operator's metrics.
+# Allows egress to the API server, DNS and the nodes' admin ports, and ingress from Prometheus to the metrics port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -26,7 +26,7 @@ spec:
       ports:
         - protocol: TCP
           port: 7400
-    # The API server, which is no pod: its Service and its hosts have these ports.
+    # The API server, which a pod selector cannot match. These are the ports of its Service and its endpoints.
     - ports:
         - protocol: TCP
           port: 443

@@ -1,4 +1,4 @@
-# What the operator may do in the namespaces it watches. Nothing here is a wildcard; Secrets are not among it.
+# Permissions in the watched namespaces. They contain no wildcards and grant no access to Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -58,7 +58,7 @@ subjects:
     name: bizra-operator
     namespace: bizra-system
 ---
-# What the operator may do in its own namespace: its lease, certificate authorities of networks and the seeds of their owners.
+# Permissions in the operator's namespace, for its Lease and the Secrets with each network's CA and owner seed.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -84,8 +84,8 @@ subjects:
     name: bizra-operator
     namespace: bizra-system
 ---
-# What the operator needs in a namespace with Validators: the key of each owner's account. Bound to nobody: whoever administers
-# such a namespace binds it there.
+# Permission to read owner keys in a namespace that has Validators. Not bound by default: an administrator binds this
+# role in each such namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

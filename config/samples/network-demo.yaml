@@ -1,4 +1,5 @@
-# The network of `make demo`: the smallest one, with one account that has money and a Service that is reachable from outside.
+# The network for `make demo`: four validators, one funded account, and a Service that is reachable from outside the
+# cluster.
 apiVersion: bizra.io/v1alpha1
 kind: Network
 metadata:
@@ -7,7 +8,7 @@ spec:
   chainId: demo-1
   genesis:
     accounts:
-      # The key is in demo-account.key, for everybody to see: never use it where money is real.
+      # This account's private key is published in demo-account.key. Never use it for real funds.
       - address: e113373b87318adacf87f55553c3f447aa5f2e7226229c515133360e93dd0c02
         balance: "100000000000000000"
   service:

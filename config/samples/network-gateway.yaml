@@ -1,4 +1,4 @@
-# A network for clients from outside: full nodes take their transactions and answer them, and a gateway asks who they are.
+# A network for external clients. A gateway authenticates them, and full nodes serve their queries and transactions.
 #
 #   kubectl create secret tls chain-example --cert=tls.crt --key=tls.key
 apiVersion: bizra.io/v1alpha1

@@ -1,4 +1,4 @@
-# A network as it might run in production: seven validators, which survive two faults.
+# An example production network. Its seven validators tolerate two failures.
 apiVersion: bizra.io/v1alpha1
 kind: Network
 metadata:
@@ -8,7 +8,7 @@ spec:
   validators: 7
   genesis:
     accounts:
-      # Ed25519 public keys of the owners; balances in base units.
+      # Addresses are Ed25519 public keys. Balances are in base units.
       - address: 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c
         balance: "600000000000000000"
       - address: 8139770ea87d175f56a35466c34c7ecccb8d8a91b4ee37a25df60f5b8fc9b394
@@ -20,7 +20,7 @@ spec:
       cpu: "2"
     limits:
       memory: 8Gi
-  # Never two validators on one host; over zones, they are spread as evenly as hosts allow.
+  # Run at most one validator per host. Validators are also spread across zones as evenly as possible.
   hostSpread: Required
   tolerations:
     - key: dedicated
@@ -33,8 +33,8 @@ spec:
   service:
     type: LoadBalancer
   networkPolicy:
-    # Who reaches gRPC and HTTP; left out, everybody, because the Service is published. The addresses that nodes see are those of
-    # the load balancer or of hosts, unless it keeps the clients' own.
+    # Clients that may use gRPC and REST. If unset, all clients are allowed, because the Service is external. Unless the
+    # load balancer preserves client IPs, nodes see the addresses of the load balancer or the hosts.
     clients:
       - ipBlock:
           cidr: 10.0.0.0/8

@@ -1,4 +1,5 @@
-# A network whose chain is also in a PostgreSQL, as tables. A full node hands out the blocks, so that validators have the chain to themselves.
+# A network with a PostgreSQL projection. The projection reads blocks from a full node, so it adds no load to the
+# validators.
 #
 #   kubectl create secret generic chain-store --from-file=ca.crt \
 #     --from-literal=url='postgres://bizra:secret@db.example/chain?sslmode=require'

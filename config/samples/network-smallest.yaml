@@ -1,4 +1,4 @@
-# The smallest network: four validators, which survive one fault. Everything else has a default.
+# The smallest network: four validators, which tolerate one failure. All other fields use their defaults.
 apiVersion: bizra.io/v1alpha1
 kind: Network
 metadata:

@@ -1,11 +1,12 @@
-# Scales the full nodes of nodepool-readers.yaml with what clients submit. Needs Prometheus and its adapter with this rule:
+# Scales the pool in nodepool-readers.yaml by submission rate. Requires Prometheus, and Prometheus Adapter with this
+# rule:
 #
 #   - seriesQuery: 'bizra_transaction_admitted_total{namespace!="",pod!=""}'
 #     resources: {overrides: {namespace: {resource: namespace}, pod: {resource: pod}}}
 #     name: {as: bizra_transaction_admitted_per_second}
 #     metricsQuery: 'sum(rate(<<.Series>>{<<.LabelMatchers>>}[1m])) by (<<.GroupBy>>)'
 #
-# A new node fetches the chain first, so that it comes early and goes late.
+# A new node must sync the chain before it can serve clients, so scale up early and scale down slowly.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

@@ -1,5 +1,6 @@
-# Scales the full nodes of nodepool-readers.yaml with their load; needs a metrics server. Leave spec.replicas out of the NodePool that
-# you apply then, so that the two do not undo each other's work. A new node fetches the chain first, so scale down slowly.
+# Scales the pool in nodepool-readers.yaml by CPU usage. Requires Metrics Server. Omit spec.replicas from the NodePool
+# manifest, or applying it will override the autoscaler. A new node must sync the chain before it can serve clients, so
+# scale down slowly.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

@@ -1,8 +1,8 @@
-# Full nodes for clients: they follow the chain, answer REST and gRPC, and hold no vote.
+# A pool of full nodes. They follow the chain and serve REST and gRPC, but do not vote.
 #
 #   kubectl scale nodepool ledger-readers --replicas 5
 #
-# Volumes of nodes that go stay and are used again; to be rid of one: kubectl delete pvc ledger-readers-4-data
+# PVCs of removed nodes are kept and reused. To delete one: kubectl delete pvc ledger-readers-4-data
 apiVersion: bizra.io/v1alpha1
 kind: NodePool
 metadata:
@@ -11,9 +11,10 @@ spec:
   networkRef:
     name: ledger
   replicas: 3
-  # How many may be out of sync while the pool is changed.
+  # Maximum number of nodes that may be out of sync during an update.
   maxUnavailable: 1
-  # Full nodes may share a host with validators, and here with each other if there are more of them than hosts.
+  # Full nodes can always share a host with validators. Preferred also lets them share a host with each other when there
+  # are too few hosts.
   hostSpread: Preferred
   storage:
     size: 100Gi

@@ -1,9 +1,10 @@
-# A fifth validator: docs/add-a-validator.md goes through it step by step.
+# Adds a fifth validator. See docs/add-a-validator.md for the full procedure.
 #
 #   bizra-node keygen --out owner.key
 #   kubectl create secret generic fifth-owner --from-file=owner.key
 #
-# The account needs the stake as balance before, and the operator the right to read the Secret (the Validator says how).
+# First fund the owner's account with the stake, and allow the operator to read the Secret. The Validator's status shows
+# the required command.
 apiVersion: bizra.io/v1alpha1
 kind: BizraNode
 metadata:
@@ -23,5 +24,5 @@ spec:
     name: fifth
   owner:
     secretName: fifth-owner
-  # Base units; at the default price of 1000 for a unit of power this is as much as a genesis validator has.
+  # In base units. At the default of 1000 per unit of power, this gives the same power as a genesis validator has.
   stake: "1000"

@@ -1,5 +1,5 @@
--- Health of a BizraNode: healthy when it says itself that it is in sync, degraded when something is wrong, suspended when
--- it was told to stand still.
+-- Argo CD health check for a BizraNode: Healthy when the node reports that it is in sync, Degraded when it has a fault,
+-- and Suspended when it is paused, fenced, replaced or hibernated.
 if obj.metadata.deletionTimestamp ~= nil then
   return { status = "Progressing", message = "being deleted" }
 end
@@ -33,7 +33,7 @@ end
 if is("Ready", "True") then
   return { status = "Healthy", message = conditions.Ready.message }
 end
--- The names under which a node stops by itself.
+-- The node's exit reasons.
 local stopped = {
   InvalidConfiguration = true,
   WrongGenesis = true,

@@ -1,5 +1,5 @@
--- Health of a Network: healthy when every validator is ready, degraded when somebody has to act or no block can be
--- finalised, suspended when it was told to stand still.
+-- Argo CD health check for a Network: Healthy when every validator is ready, Degraded when it is stalled or has lost
+-- its quorum, and Suspended when it is paused or hibernated.
 if obj.metadata.deletionTimestamp ~= nil then
   return { status = "Progressing", message = "being deleted" }
 end
@@ -24,7 +24,7 @@ end
 if is("Ready", "True") then
   return { status = "Healthy", message = conditions.Ready.message }
 end
--- A network that has been at work once, and has no quorum now, needs a look.
+-- A missing quorum is a fault only if the network has already produced blocks.
 if is("QuorumSafe", "False") and obj.status.height ~= nil and obj.status.height > 0 then
   return { status = "Degraded", message = conditions.QuorumSafe.message }
 end

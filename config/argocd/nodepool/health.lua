@@ -1,5 +1,5 @@
--- Health of a NodePool: healthy when every node is in sync, degraded when somebody has to act, suspended when it was told to
--- stand still. A pool without nodes is as it was asked to be.
+-- Argo CD health check for a NodePool: Healthy when every node is in sync, Degraded when it is stalled, and Suspended
+-- when it is paused or hibernated. A pool that is scaled to zero is Healthy.
 if obj.metadata.deletionTimestamp ~= nil then
   return { status = "Progressing", message = "being deleted" }
 end

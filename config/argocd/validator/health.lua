@@ -1,5 +1,5 @@
--- Health of a Validator: healthy when it votes with the stake of its spec, degraded when somebody has to act, progressing while its
--- saga goes on.
+-- Argo CD health check for a Validator: Healthy when it votes with the stake in its spec, Degraded when it is stalled,
+-- and Progressing while the operator is changing its state on the chain.
 if obj.metadata.deletionTimestamp ~= nil then
   return { status = "Progressing", message = "leaving the chain" }
 end
