@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http::{is_well, metric};
+use bizra_test_support::http::{is_well, metric};
 
 use crate::usage::{Syncs, Watch, children};
 use crate::{BenchError, Mode};

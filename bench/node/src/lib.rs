@@ -1,6 +1,3 @@
-//! What benches share with other programs that watch validators from outside.
+//! Statistics shared by the benchmarks.
 
-pub mod http;
 pub mod pairs;
-pub mod processor;
-pub mod signatures;

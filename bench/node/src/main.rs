@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand, ValueEnum};
 use serde_json::{Value, json};
 
-use bizra_bench::signatures::{self, CheckCost};
+use bizra_signature_cost::CheckCost;
 use devnet::Devnet;
 use load::Run;
 use report::{print_cost_near_saturation, print_header, print_run, print_verdicts, spread};
@@ -145,7 +145,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     for index in 1..=arguments.runs {
         let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary folder".to_owned(), error))?;
         if mode == Mode::Signed {
-            checks.push(signatures::measure().map_err(BenchError::Signatures)?);
+            checks.push(bizra_signature_cost::measure().map_err(BenchError::Signatures)?);
         }
         let mut network = Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, folder.path())?;
         let measure = |rate, seconds| Run::measure(&arguments.node, &network, arguments.accounts, rate, seconds);

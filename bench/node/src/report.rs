@@ -1,7 +1,7 @@
 //! One line a run, then what was aimed at and what came out.
 
 use crate::load::{APPLIED_SHARE_MIN, Run};
-use bizra_bench::signatures::CheckCost;
+use bizra_signature_cost::CheckCost;
 
 /// 95 of 100 transactions are final within this time, milliseconds.
 const P95_MAX: f64 = 200.0;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bizra_bench::processor::{cpu_seconds, name_and_cpu_seconds};
+use bizra_test_support::processor::{cpu_seconds, name_and_cpu_seconds};
 
 use crate::BenchError;
 
@@ -108,7 +108,8 @@ impl Totals {
 
 /// The processes a process has started.
 pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
-    bizra_bench::processor::children(process).map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
+    bizra_test_support::processor::children(process)
+        .map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
 }
 
 /// Adds the processor time of each thread to those of its name; numbers in names do not tell threads apart.

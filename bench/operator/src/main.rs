@@ -10,9 +10,6 @@
 
 mod audit;
 mod ceiling;
-#[allow(dead_code)]
-#[path = "../../../operator/tests/api_server/cluster.rs"]
-mod cluster;
 mod fleet;
 mod kubelet;
 mod nodes;

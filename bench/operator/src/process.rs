@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_ports::free_port;
+use bizra_test_support::free_port;
 
 /// A running operator. It is killed when dropped.
 pub(crate) struct Operator {

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bizra_test_support::cluster::{Additions, Cluster, OPERATOR_TOKEN};
 use k8s_openapi::{
     api::rbac::v1::{ClusterRoleBinding, RoleRef, Subject as Bound},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -19,7 +20,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::{
     audit::{self, Audit, OPERATOR_USER, PEER_USER, Requests},
     ceiling,
-    cluster::{Additions, Cluster, OPERATOR_TOKEN},
     fleet::{self, Progress},
     kubelet::Kubelet,
     nodes::Nodes,

@@ -40,7 +40,7 @@ impl Devnet {
 
     /// As [`Self::make`], or the one that the folder holds, moved there.
     pub(crate) fn in_folder(folder: tempfile::TempDir, validators: u16, arguments: &[&str]) -> Self {
-        let (base_port, ports) = bizra_ports::hundred_ports();
+        let (base_port, ports) = bizra_test_support::hundred_ports();
         let (count, port) = (validators.to_string(), base_port.to_string());
         let general = ["devnet", "--validators", &count, "--duration", "1", "--base-port", &port, "--dir"];
         run(&[&general[..], &[folder.path().to_str().unwrap()], arguments].concat()).unwrap();

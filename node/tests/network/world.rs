@@ -188,7 +188,7 @@ impl Node {
 
 /// Where a node may listen.
 pub(crate) fn free_address() -> SocketAddr {
-    (Ipv4Addr::LOCALHOST, bizra_ports::free_port()).into()
+    (Ipv4Addr::LOCALHOST, bizra_test_support::free_port()).into()
 }
 
 /// What a caller signs for a connection to `server`.

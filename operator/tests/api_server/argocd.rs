@@ -6,7 +6,12 @@ use std::{
 };
 
 use bizra_operator::api::{Network, condition};
-use bizra_ports::free_port;
+use bizra_test_support::{
+    cluster::{Cluster, Guarded, OPERATOR_NAMESPACE, define},
+    free_port,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::{
     api::{
         apps::v1::Deployment,
@@ -21,12 +26,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::{Cluster, Guarded, OPERATOR_NAMESPACE, define},
-    gitops::{Repository, bare_cluster, definitions},
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
+use crate::gitops::{Repository, bare_cluster, definitions};
 
 const HOME: &str = "argocd";
 const CHAINS: &str = "chains";

@@ -4,6 +4,11 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use bizra_operator::api::{BizraNode, Network, condition};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
+use bizra_test_support::{
+    cluster::{OPERATOR_NAMESPACE, cluster},
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
     events::v1::Event,
@@ -15,12 +20,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{
-    cluster::{OPERATOR_NAMESPACE, cluster},
-    crash::counting,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
+use crate::crash::counting;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {

@@ -3,11 +3,12 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use bizra_operator::api::{BizraNode, condition};
+use bizra_test_support::{cluster::cluster, kubelet::Kubelet, scenario::Scenario};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{ResourceExt, api::ListParams};
 use serde_json::json;
 
-use crate::{cluster::cluster, crash::crashing, kubelet::Kubelet, scenario::Scenario};
+use crate::crash::crashing;
 
 /// Runs operators that die after `writes` writes each, until the network is ready; returns how many died.
 async fn converge_with_crashes(scenario: &Scenario, writes: usize) -> usize {

@@ -10,6 +10,11 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, Network, condition};
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use futures::future::BoxFuture;
 use kube::{
     Client, ResourceExt,
@@ -20,12 +25,6 @@ use serde_json::json;
 use tonic::codegen::{
     Service,
     http::{Method, Request, Response},
-};
-
-use crate::{
-    cluster::cluster,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
 };
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;

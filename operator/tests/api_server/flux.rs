@@ -7,7 +7,11 @@ use std::{
 };
 
 use axum::{Router, body::Bytes, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing};
-use bizra_ports::free_port;
+use bizra_test_support::{
+    cluster::{Cluster, Guarded, define},
+    free_port,
+    scenario::eventually,
+};
 use k8s_openapi::{
     api::apps::v1::Deployment, apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };
@@ -20,9 +24,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::{
-    cluster::{Cluster, Guarded, define},
     gitops::{Repository, bare_cluster, definitions},
-    scenario::eventually,
     scoped::helm,
 };
 

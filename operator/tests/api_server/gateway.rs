@@ -3,6 +3,11 @@
 use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Network, condition};
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{
     apps::v1::Deployment, autoscaling::v2::HorizontalPodAutoscaler, core::v1::Service, networking::v1::NetworkPolicy,
 };
@@ -12,12 +17,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::cluster,
-    crash::counting,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
+use crate::crash::counting;
 
 async fn set(scenario: &Scenario, gateway: Value) {
     let patch = Patch::Merge(json!({"spec": {"gateway": gateway}}));

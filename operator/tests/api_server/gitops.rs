@@ -2,17 +2,16 @@
 
 use std::{path::PathBuf, process::Command};
 
+use bizra_test_support::{
+    cluster::{Additions, Cluster},
+    scenario::eventually,
+};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api, Client,
     api::{DeleteParams, ListParams},
 };
 use serde_json::json;
-
-use crate::{
-    cluster::{Additions, Cluster},
-    scenario::eventually,
-};
 
 /// How many of our definitions the cluster has.
 pub(crate) async fn definitions(admin: &Client) -> usize {

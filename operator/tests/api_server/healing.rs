@@ -6,6 +6,10 @@ use bizra_operator::{
     api::{BizraNode, Network, RepairAction, RepairCause, condition},
     domain::conditions::find,
 };
+use bizra_test_support::{
+    kubelet::{Kubelet, Trouble},
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service},
@@ -17,11 +21,6 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use crate::{
-    kubelet::{Kubelet, Trouble},
-    scenario::{Scenario, eventually},
-};
 
 async fn pod_uid(scenario: &Scenario, name: &str) -> Option<String> {
     scenario.api::<Pod>().get_opt(name).await.unwrap()?.uid()

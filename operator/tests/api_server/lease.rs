@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use bizra_operator::runtime::{Elector, Leadership, LeaseError, LeaseSettings};
-use k8s_openapi::api::coordination::v1::Lease;
-use kube::api::{Patch, PatchParams};
-use serde_json::json;
-
-use crate::{
+use bizra_test_support::{
     cluster::{OPERATOR_NAMESPACE, cluster},
     scenario::Scenario,
 };
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
 
 const SETTINGS: LeaseSettings = LeaseSettings {
     duration: Duration::from_secs(3),

@@ -3,12 +3,7 @@
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-// Shared with bench/operator, which uses more of it.
-#[allow(dead_code)]
-mod cluster;
 mod crash;
-mod kubelet;
-mod scenario;
 
 mod argocd;
 mod ceremony;

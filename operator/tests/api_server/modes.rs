@@ -6,6 +6,10 @@ use bizra_operator::{
     api::{BizraNode, Network, condition},
     domain::conditions::find,
 };
+use bizra_test_support::{
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::core::v1::{PersistentVolumeClaim, Pod, Service},
@@ -16,11 +20,6 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use crate::{
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 async fn order<K>(scenario: &Scenario, name: &str, spec: Value)
 where

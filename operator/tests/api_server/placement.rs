@@ -4,14 +4,13 @@ use bizra_operator::{
     api::{Network, condition},
     domain::conditions::find,
 };
-use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::{Api, api::PostParams};
-use serde_json::{Value, json};
-
-use crate::{
+use bizra_test_support::{
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::{Api, api::PostParams};
+use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_or_zone_with_a_third_of_the_power_is_told_of() {

@@ -8,6 +8,10 @@ use bizra_operator::{
     resources::platform::Platform,
     runtime::unknown_fields,
 };
+use bizra_test_support::{
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{
     admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding},
     core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, ResourceQuota, Secret},
@@ -20,11 +24,6 @@ use kube::{
     api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
-
-use crate::{
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 async fn change(scenario: &Scenario, spec: Value) {
     let patch = Patch::Merge(json!({"spec": spec}));
@@ -140,7 +139,7 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
     let _first = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     let network = scenario.wait_for_condition("demo", condition::READY, "True", None).await;
-    assert_eq!(network.status.unwrap().operator.as_deref(), Some(crate::cluster::OPERATOR_NAMESPACE));
+    assert_eq!(network.status.unwrap().operator.as_deref(), Some(bizra_test_support::cluster::OPERATOR_NAMESPACE));
     let state = || async {
         let pods = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
         let pods: BTreeMap<String, Option<String>> = pods.iter().map(|pod| (pod.name_any(), pod.uid())).collect();

@@ -3,6 +3,11 @@
 use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Network, condition};
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{
     ResourceExt,
@@ -10,12 +15,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{
-    cluster::cluster,
-    crash::counting,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
+use crate::crash::counting;
 
 async fn set(scenario: &Scenario, spec: serde_json::Value) {
     let patch = Patch::Merge(json!({"spec": {"networkPolicy": spec}}));

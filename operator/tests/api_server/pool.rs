@@ -6,6 +6,10 @@ use bizra_operator::{
     api::{BizraNode, Network, NodePool, condition},
     domain::conditions::{find, is_true},
 };
+use bizra_test_support::{
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{
     autoscaling::v2::HorizontalPodAutoscaler,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod},
@@ -15,11 +19,6 @@ use kube::{
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
-
-use crate::{
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
     let mut whole = json!({"networkRef": {"name": "demo"}});

@@ -3,6 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{Network, condition};
+use bizra_test_support::{
+    cluster::cluster,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Service, networking::v1::NetworkPolicy};
 use kube::{
     ResourceExt,
@@ -10,11 +14,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::cluster,
-    crash::counting,
-    scenario::{Scenario, eventually},
-};
+use crate::crash::counting;
 
 async fn set(scenario: &Scenario, projections: Value) {
     let patch = Patch::Merge(json!({"spec": {"projections": projections}}));

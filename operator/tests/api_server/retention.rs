@@ -4,6 +4,11 @@ use bizra_operator::{
     api::{BizraNode, Network, StorageSpec, condition},
     resources::{claim, labels},
 };
+use bizra_test_support::{
+    cluster::OPERATOR_NAMESPACE,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
     events::v1::Event,
@@ -13,12 +18,6 @@ use kube::{
     api::{DeleteParams, ListParams, ObjectMeta, PostParams},
 };
 use serde_json::json;
-
-use crate::{
-    cluster::OPERATOR_NAMESPACE,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 async fn gone<K>(scenario: &Scenario, what: &str)
 where

@@ -6,18 +6,17 @@ use bizra_operator::{
     api::{BizraNode, Network, condition},
     runtime::{Write, WriteOutcome, execute},
 };
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::{core::v1::Pod, events::v1::Event, policy::v1::PodDisruptionBudget};
 use kube::{
     ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
-
-use crate::{
-    cluster::cluster,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 /// Name → uid and image of every pod.
 async fn pods(scenario: &Scenario) -> BTreeMap<String, (String, String)> {

@@ -7,18 +7,17 @@ use bizra_operator::{
     certificates::inspect,
     domain::conditions::find,
 };
+use bizra_test_support::{
+    cluster::OPERATOR_NAMESPACE,
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{
     Api, ResourceExt,
     api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
-
-use crate::{
-    cluster::OPERATOR_NAMESPACE,
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 async fn certificates(scenario: &Scenario) -> BTreeMap<String, String> {
     scenario.api::<ConfigMap>().get("demo-certificates").await.unwrap().data.unwrap()

@@ -10,6 +10,11 @@ use bizra_operator::{
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
 };
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::{Kubelet, Stopper},
+    scenario::Scenario,
+};
 use k8s_openapi::api::{
     core::v1::{Namespace, Pod, Secret},
     rbac::v1::{Role, RoleBinding},
@@ -19,12 +24,6 @@ use kube::{
     api::{ListParams, ObjectMeta, PostParams},
 };
 use serde_json::{Value, json};
-
-use crate::{
-    cluster::cluster,
-    kubelet::{Kubelet, Stopper},
-    scenario::Scenario,
-};
 
 const CHART: &str = "../charts/bizra-operator";
 

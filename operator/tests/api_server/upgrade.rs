@@ -7,6 +7,11 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, Network, NodePool, condition, definitions};
+use bizra_test_support::{
+    cluster::{Additions, Cluster, Guarded, OPERATOR_TOKEN, define},
+    kubelet::Kubelet,
+    scenario::{Scenario, eventually},
+};
 use k8s_openapi::{
     api::core::v1::{Namespace, PersistentVolumeClaim, Pod},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -16,12 +21,6 @@ use kube::{
     api::{ListParams, ObjectMeta, PostParams},
 };
 use serde_json::json;
-
-use crate::{
-    cluster::{Additions, Cluster, Guarded, OPERATOR_TOKEN, define},
-    kubelet::Kubelet,
-    scenario::{Scenario, eventually},
-};
 
 fn released_operator(program: &Path, kubeconfig: &Path) -> Guarded {
     let arguments = [

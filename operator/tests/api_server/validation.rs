@@ -6,6 +6,7 @@ use bizra_operator::{
     api::{BizraNode, Network, NodePool, Validator, condition},
     domain::conditions::find,
 };
+use bizra_test_support::{cluster::define, kubelet::Kubelet, scenario::Scenario};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{
     Api,
@@ -14,8 +15,6 @@ use kube::{
 };
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-
-use crate::{cluster::define, kubelet::Kubelet, scenario::Scenario};
 
 fn said(result: Result<Network, kube::Error>) -> String {
     match result {

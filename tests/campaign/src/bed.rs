@@ -16,6 +16,10 @@ use bizra_operator::{
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
 };
+use bizra_test_support::{
+    cluster::{OPERATOR_NAMESPACE, cluster},
+    kubelet::{Kubelet, Stopper},
+};
 use futures::FutureExt as _;
 use k8s_openapi::api::{
     core::v1::Namespace,
@@ -29,8 +33,6 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    cluster::{OPERATOR_NAMESPACE, cluster},
-    kubelet::{Kubelet, Stopper},
     plan::{Mode, Plan},
     proxy::{Former, Proxy},
     reference::Reference,

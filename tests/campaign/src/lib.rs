@@ -17,14 +17,8 @@
 
 mod bed;
 mod campaign;
-#[allow(dead_code, unreachable_pub)]
-#[path = "../../../operator/tests/api_server/cluster.rs"]
-mod cluster;
 #[cfg(feature = "planted")]
 mod hunt;
-#[allow(dead_code, unreachable_pub)]
-#[path = "../../../operator/tests/api_server/kubelet.rs"]
-mod kubelet;
 mod plan;
 mod proxy;
 mod reference;

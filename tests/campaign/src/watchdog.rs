@@ -10,6 +10,7 @@ use std::{
 };
 
 use bizra_operator::domain::quorum::container_runs;
+use bizra_test_support::kubelet::Stopper;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -17,7 +18,7 @@ use kube::{
     runtime::{WatchStreamExt as _, watcher},
 };
 
-use crate::{kubelet::Stopper, run::Run};
+use crate::run::Run;
 
 /// The validators of every workload, and how many of them may be away.
 const VALIDATORS: [&str; 4] = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"];

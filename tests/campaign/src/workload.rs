@@ -1,15 +1,13 @@
 //! What users do to networks, nodes and pools: each workload is brought to rest, then changed once.
 
+use bizra_test_support::kubelet::Kubelet;
 use kube::{
     Client,
     api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
 
-use crate::{
-    kubelet::Kubelet,
-    world::{World, api, condition, is_settled, of, text},
-};
+use crate::world::{World, api, condition, is_settled, of, text};
 
 /// What a user does.
 pub(crate) enum Change {

@@ -27,7 +27,7 @@ struct Person<'a> {
 impl Person<'_> {
     /// Exit code and all that was printed.
     async fn types(&self, command: &str) -> (Option<i32>, String) {
-        let plugin = bizra_edge::named("BIZRA_NODE_BINARY").with_file_name("kubectl-bizra");
+        let plugin = bizra_test_support::named("BIZRA_NODE_BINARY").with_file_name("kubectl-bizra");
         let mut plugin = tokio::process::Command::new(plugin);
         plugin.env("KUBECONFIG", &self.kubeconfig).args(["--namespace", &self.scene.namespace]);
         let output = plugin.args(command.split(' ')).output().await.unwrap();
@@ -73,7 +73,7 @@ async fn status_tells_each_state_within_three_seconds() -> Outcome {
     let scene = Scene::start("status").await?;
     scene.apply(&small_network("status-1")?).await?;
     scene.wait_ready(NETWORK, 120).await?;
-    let admin = Person { scene: &scene, kubeconfig: bizra_edge::named("KUBECONFIG") };
+    let admin = Person { scene: &scene, kubeconfig: bizra_test_support::named("KUBECONFIG") };
     admin.waits_until_all_is_well().await?;
     admin.reads("healthy", 0, &["power in sync 4 of 4"]).await;
 

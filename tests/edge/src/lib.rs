@@ -3,10 +3,8 @@
 
 mod client;
 mod issuer;
-mod process;
 mod stack;
 
 pub use client::{Answer, Client};
 pub use issuer::{Issuer, Key, base64, claims};
-pub use process::{Process, wait};
-pub use stack::{Settings, Stack, named, program};
+pub use stack::{Settings, Stack, program};

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use bizra_bench::processor::cpu_seconds;
 use bizra_edge::{Issuer, Key, Settings, Stack, claims};
+use bizra_test_support::processor::cpu_seconds;
 use clap::Parser;
 use serde_json::{Value, json};
 
@@ -43,8 +43,8 @@ const APPLIED_SHARE_MIN: f64 = 0.999;
 
 /// Processes by what they are.
 fn groups(stack: &Stack) -> [(&'static str, Vec<u32>); 4] {
-    let envoys = stack.envoys.iter().map(bizra_edge::Process::pid).collect();
-    let counters = [&stack.limits, &stack.redis].into_iter().flatten().map(bizra_edge::Process::pid).collect();
+    let envoys = stack.envoys.iter().map(bizra_test_support::Process::pid).collect();
+    let counters = [&stack.limits, &stack.redis].into_iter().flatten().map(bizra_test_support::Process::pid).collect();
     [
         ("validators", (0..4).map(|index| stack.pid(&format!("v{index}"))).collect()),
         ("fullNodes", (0..FULL_NODES).map(|index| stack.pid(&format!("f{index}"))).collect()),

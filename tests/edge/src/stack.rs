@@ -7,20 +7,12 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_bench::http::status;
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_ports::{free_port, hundred_ports};
+use bizra_test_support::{Process, free_port, http::status, hundred_ports, named, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
-
-use crate::process::{Process, wait};
-
-/// What an environment variable names.
-pub fn named(variable: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set; run `make test-edge`")))
-}
 
 /// One of the programs that `tests/edge/build.sh` fetches and builds.
 pub fn program(name: &str) -> PathBuf {

@@ -7,7 +7,8 @@ use std::process::Command;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use bizra_edge::{Answer, Client, Issuer, Key, Settings, Stack, base64, claims, named, program, wait};
+use bizra_edge::{Answer, Client, Issuer, Key, Settings, Stack, base64, claims, program};
+use bizra_test_support::{named, wait};
 use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};

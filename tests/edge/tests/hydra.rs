@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use bizra_edge::{Client, Process, Settings, Stack, named, wait};
-use bizra_ports::free_port;
+use bizra_edge::{Client, Settings, Stack};
+use bizra_test_support::{Process, free_port, named, wait};
 use http::Method;
 use serde_json::{Value, json};
 

@@ -7,9 +7,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_edge::{Process, Settings, Stack, named};
+use bizra_edge::{Settings, Stack};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
+use bizra_test_support::{Process, named};
 use serde_json::json;
 
 const CUTS: usize = 1_000;

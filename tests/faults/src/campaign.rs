@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bizra_test_support::random::Random;
+
 use crate::FaultError;
 use crate::leftovers::Leftovers;
-use crate::random::Random;
 
 /// Findings kept in full; the rest is counted.
 const FINDINGS_MAX: usize = 100;

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use bizra_test_support::random::Random;
 use fuser::{
     BackgroundSession, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
     LockOwner, MountOption, OpenFlags, ReplyAttr, ReplyData, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, Request,
@@ -23,7 +24,6 @@ use fuser::{
 
 use crate::FaultError;
 use crate::leftovers::Leftovers;
-use crate::random::Random;
 
 /// What a drive writes whole or not at all.
 const SECTOR_BYTES: usize = 512;

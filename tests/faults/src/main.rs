@@ -18,7 +18,6 @@ mod layout;
 mod leftovers;
 mod node;
 mod oracle;
-mod random;
 mod record;
 mod report;
 mod scene;

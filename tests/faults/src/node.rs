@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_proto::exit::Termination;
+use bizra_test_support::http;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
+use bizra_test_support::http;
 use tokio::runtime::Runtime;
 
 use crate::campaign::Campaign;

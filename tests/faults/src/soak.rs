@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
-use bizra_bench::signatures::Pace;
 use bizra_node::cli::load;
+use bizra_signature_cost::Pace;
+use bizra_test_support::http;
 use clap::{Args, Parser};
 use serde_json::{Value, json};
 
@@ -151,7 +151,7 @@ impl Devnet {
 
     /// Ids of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
-        bizra_bench::processor::children(self.0.id()).unwrap_or_default()
+        bizra_test_support::processor::children(self.0.id()).unwrap_or_default()
     }
 
     /// Waiting closes its standard input, which stops it.
@@ -344,7 +344,7 @@ impl SoakArgs {
 
 /// What [`CHECKS_PER_MILLE`] comes to here, in hundreds.
 fn usual_rate() -> Result<u32, FaultError> {
-    let microseconds = bizra_bench::signatures::measure().map_err(FaultError::Setup)?.node;
+    let microseconds = bizra_signature_cost::measure().map_err(FaultError::Setup)?.node;
     let check = Duration::from_secs_f64(microseconds / 1e6).as_nanos();
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as u128;
     let checks = CHECKS_PER_MILLE * processors * 1_000_000 / check.max(1);

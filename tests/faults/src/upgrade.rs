@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_node::configuration::Configuration;
 use bizra_proto::exit::ExitReason;
+use bizra_test_support::http;
 use clap::Args;
 use serde_json::{Value, json};
 

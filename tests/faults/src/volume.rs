@@ -7,12 +7,12 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use bizra_test_support::random::Random;
 use clap::ValueEnum;
 
 use crate::FaultError;
 use crate::disk::Disk;
 use crate::leftovers::Leftovers;
-use crate::random::Random;
 
 /// Room of one volume; sparse.
 const VOLUME_BYTES: u64 = 4 << 30;

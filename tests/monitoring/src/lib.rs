@@ -8,9 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
 
-use bizra_bench::http::is_well;
-use bizra_edge::{Process, named, wait};
-use bizra_ports::free_port;
+use bizra_test_support::{Process, free_port, http::is_well, named, wait};
 use serde_json::{Value, json};
 
 /// What the chart brings for Prometheus and Grafana.
@@ -79,7 +77,7 @@ impl Prometheus {
     fn query(&self, what: &str, expression: &str, more: &str) -> Vec<Value> {
         let escaped: Vec<String> = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let path = format!("/api/v1/{what}?query={}{more}", escaped.concat());
-        let (_, answer) = bizra_bench::http::get(self.port, &path).unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.port, &path).unwrap();
         let answer: Value = serde_json::from_str(&answer).unwrap();
         assert_eq!(answer["status"], "success", "{expression}: {answer}");
         answer["data"]["result"].as_array().unwrap().clone()
@@ -119,7 +117,7 @@ impl Jaeger {
 
     /// The spans of a trace, each with the name of its process's node as `node`.
     pub fn spans(&self, trace: &str) -> Vec<Value> {
-        let (_, answer) = bizra_bench::http::get(self.query, &format!("/api/traces/{trace}")).unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.query, &format!("/api/traces/{trace}")).unwrap();
         let answer: Value = serde_json::from_str(&answer).unwrap();
         let trace = &answer["data"][0];
         let tag = |tags: &Value, key: &str| {
@@ -161,7 +159,7 @@ impl Alertmanager {
 
     /// The labels of all alerts that are not over.
     pub fn alerts(&self) -> Vec<Value> {
-        let (_, answer) = bizra_bench::http::get(self.port, "/api/v2/alerts?active=true").unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.port, "/api/v2/alerts?active=true").unwrap();
         let alerts: Vec<Value> = serde_json::from_str(&answer).unwrap();
         alerts.into_iter().map(|mut alert| alert["labels"].take()).collect()
     }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use bizra_edge::wait;
 use bizra_monitoring_tests::{FILES, Prometheus, dashboard, program};
 use bizra_projections::Chain;
+use bizra_test_support::wait;
 use serde_json::Value;
 
 /// The expressions of a dashboard's panels.
@@ -68,7 +68,7 @@ fn every_panel_shows_something_of_a_live_network_and_nothing_alerts() {
     let prometheus = Prometheus::start(&ports);
     let _load = chain.load(600);
     // One that is refused.
-    let refused = bizra_bench::http::post(chain.rest_port(0), "/v1/transactions", b"no transaction").unwrap();
+    let refused = bizra_test_support::http::post(chain.rest_port(0), "/v1/transactions", b"no transaction").unwrap();
     assert_eq!(refused.0, 400, "{refused:?}");
     for expression in ["network", "node"].into_iter().flat_map(expressions) {
         wait(&expression, || (!prometheus.ask(&expression).is_empty()).then_some(()));

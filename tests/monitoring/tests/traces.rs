@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use bizra_edge::{Client, named, wait};
+use bizra_edge::Client;
 use bizra_monitoring_tests::Jaeger;
 use bizra_projections::Chain;
+use bizra_test_support::{named, wait};
 use serde_json::{Value, json};
 
 #[test]

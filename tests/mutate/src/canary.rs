@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bizra_operator::{api::BizraNode, resources::labels};
+use bizra_test_support::scenario::Scenario;
 use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api, ResourceExt as _,
@@ -10,7 +11,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{run::PATIENCE, scenario::Scenario};
+use crate::run::PATIENCE;
 
 const SERVICE: &str = "canary-api";
 const NODE: &str = "canary-v0";

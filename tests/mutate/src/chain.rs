@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use bizra_test_support::random::Random;
 use serde_json::Value;
 
 use crate::{
-    random::Random,
     schema::{Leaf, leaves, specs},
     values::{Candidate, candidates},
 };

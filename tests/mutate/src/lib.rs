@@ -13,20 +13,7 @@
 
 mod canary;
 mod chain;
-// Shared with the operator's tests, which use more of them.
-#[allow(dead_code)]
-#[path = "../../../operator/tests/api_server/cluster.rs"]
-mod cluster;
-#[allow(dead_code)]
-#[path = "../../../operator/tests/api_server/kubelet.rs"]
-mod kubelet;
-#[allow(dead_code)]
-#[path = "../../faults/src/random.rs"]
-mod random;
 mod run;
-#[allow(dead_code)]
-#[path = "../../../operator/tests/api_server/scenario.rs"]
-mod scenario;
 mod schema;
 mod state;
 mod values;

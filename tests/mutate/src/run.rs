@@ -6,6 +6,11 @@ use std::{
 };
 
 use bizra_operator::api::{BizraNode, GROUP, Network, NodePool, VERSION, Validator};
+use bizra_test_support::{
+    kubelet::{Kubelet, Stopper},
+    random::Random,
+    scenario::Scenario,
+};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api,
@@ -17,9 +22,6 @@ use serde_json::{Value, json};
 use crate::{
     canary::Canary,
     chain::{Chain, Deck, Edit, First, Kind},
-    kubelet::{Kubelet, Stopper},
-    random::Random,
-    scenario::Scenario,
     state::{State, capture, differences, forgive},
     values::{Sort, full, minimal, write},
     verdict::{Ending, Word, fault_of, word},

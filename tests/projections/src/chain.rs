@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::process::Command;
 
-use bizra_bench::processor::children;
-use bizra_edge::{Process, named, wait};
-use bizra_ports::{free_port, hundred_ports};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_test_support::{Process, free_port, hundred_ports, named, processor::children, wait};
 
 use crate::beside_node;
 
@@ -58,7 +56,7 @@ impl Chain {
         let chain = Self { folder, base_port, history, _held: held, devnet };
         for node in 0..5 {
             let port = chain.monitoring_port(node);
-            wait("a node", || bizra_bench::http::is_well(port, "/readyz").then_some(()));
+            wait("a node", || bizra_test_support::http::is_well(port, "/readyz").then_some(()));
         }
         chain
     }

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use bizra_edge::{Process, named, wait};
-use bizra_ports::free_port;
 use bizra_proto::v1;
+use bizra_test_support::{Process, free_port, named, wait};
 use prost::Message as _;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::message::{Headers as _, Message as _, OwnedMessage};

@@ -9,7 +9,7 @@ mod servers;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_edge::named;
+use bizra_test_support::named;
 
 pub use chain::{Chain, Log};
 pub use kafka::Kafka;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_projections::{Chain, Kafka, Postgres};
+use bizra_test_support::http;
 use clap::Parser;
 use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
@@ -96,7 +96,7 @@ async fn postgres(chain: &Chain, server: &Postgres, client: &Client, round: usiz
 
 /// Fills the topics and waits until the whole chain is there; seconds.
 fn fill(chain: &Chain, server: &Kafka, height: u64) -> f64 {
-    let monitoring = bizra_ports::free_port();
+    let monitoring = bizra_test_support::free_port();
     let (properties, address) = (server.client(), format!("127.0.0.1:{monitoring}"));
     let begun = Instant::now();
     let _projection = chain.projection_at(&address, &["kafka", "--properties", properties.to_str().unwrap()]);
@@ -140,7 +140,7 @@ async fn kafka(chain: &Chain, height: u64) -> (f64, f64) {
 
 /// The longest that the store is behind, seconds, while the chain is under load.
 async fn live(chain: &Chain, server: &Postgres, rate: u32) -> f64 {
-    let monitoring = bizra_ports::free_port();
+    let monitoring = bizra_test_support::free_port();
     let address = format!("127.0.0.1:{monitoring}");
     let _projection = chain.projection_at(&address, &["postgres", "--database", &plain(server)]);
     let load = chain.load_at(rate, 20);

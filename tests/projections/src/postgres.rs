@@ -7,8 +7,7 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_edge::{Process, named, wait};
-use bizra_ports::free_port;
+use bizra_test_support::{Process, free_port, named, wait};
 
 use crate::kill;
 

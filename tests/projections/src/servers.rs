@@ -4,8 +4,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use bizra_edge::{Process, named, program, wait};
-use bizra_ports::free_port;
+use bizra_test_support::{Process, free_port, named, wait};
 
 use crate::kill;
 
@@ -59,7 +58,7 @@ impl Server {
 /// A Redis that writes down what it is told.
 pub fn redis() -> Server {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
-    let mut command = Command::new(program("redis-server"));
+    let mut command = Command::new(named("BIZRA_EDGE_BIN").join("redis-server"));
     command.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--appendonly", "yes", "--save", "", "--dir"]);
     command.arg(folder.path());
     Server::start(folder, port, command)

@@ -3,9 +3,8 @@
 
 use std::process::Command;
 
-use bizra_bench::http;
-use bizra_edge::{named, wait};
 use bizra_projections::Chain;
+use bizra_test_support::{http, named, wait};
 use serde_json::Value;
 
 /// What somebody wrote who would like others' browsers to do something.

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_projections::{Chain, Postgres, kill, kills};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_test_support::http;
 use serde_json::Value;
 use tokio_postgres::{Client, NoTls};
 

@@ -164,7 +164,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
             Side { subject, seconds, ladder: Ladder::new(rungs(), refinements), runs: Vec::new(), failures: Vec::new() }
         })
         .collect();
-    let check = bizra_bench::signatures::measure().map_err(BenchError::Signatures)?;
+    let check = bizra_signature_cost::measure().map_err(BenchError::Signatures)?;
     println!(
         "four validators each, {} bytes a transaction, {seconds} s a measurement; CPU, bytes and memory are of one validator",
         comet::TRANSACTION_BYTES

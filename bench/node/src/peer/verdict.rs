@@ -8,7 +8,7 @@ use super::{Mode, Side, Subject};
 use crate::cores;
 use crate::devnet::VALIDATORS;
 use crate::load::Run;
-use bizra_bench::signatures::CheckCost;
+use bizra_signature_cost::CheckCost;
 
 /// `signed` finalises so many times what CometBFT does when it checks signatures.
 const SIGNED_MIN: f64 = 6.0;

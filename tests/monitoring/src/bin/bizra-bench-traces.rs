@@ -118,7 +118,7 @@ fn main() {
             let mut pair = throughputs(&chains, &trace);
             pair.rotate_left(start % 2);
             if collector.is_some() {
-                bizra_edge::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
+                bizra_test_support::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
             }
             println!("{:.0} a second without traces, {:.0} on the other chain", pair[0], pair[1]);
             pairs.push(pair);

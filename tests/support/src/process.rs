@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_bench::processor::children;
+use crate::processor::children;
 
 /// Whatever takes longer will not happen, also on a machine that compiles meanwhile.
 const PATIENCE: Duration = Duration::from_mins(2);
@@ -12,6 +12,12 @@ const PATIENCE: Duration = Duration::from_mins(2);
 const GRACE: Duration = Duration::from_secs(20);
 /// Lines of a program's log that a failed test shows.
 const LINES: usize = 20;
+
+/// Returns the path in an environment variable. Panics if the variable is not set.
+pub fn named(variable: &str) -> PathBuf {
+    let value = std::env::var_os(variable).filter(|value| !value.is_empty());
+    value.unwrap_or_else(|| panic!("{variable} is not set; run this through make, which sets it")).into()
+}
 
 /// Looks until there is something.
 pub fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {

@@ -51,7 +51,7 @@ struct Volume {
 }
 
 /// A kubelet for the pods of one namespace.
-pub(crate) struct Kubelet {
+pub struct Kubelet {
     client: Client,
     namespace: String,
     volumes: Mutex<BTreeMap<String, Volume>>,
@@ -79,7 +79,7 @@ pub(crate) struct Kubelet {
 
 /// What is wrong with a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub enum Trouble {
     /// The node ends with it.
     Corrupt,
     /// The node ends, because its keys are gone.
@@ -124,7 +124,8 @@ struct Started {
 }
 
 impl Kubelet {
-    pub(crate) fn start(client: Client, namespace: &str) -> (Arc<Self>, Stopper) {
+    /// Starts a kubelet, which runs until the returned [`Stopper`] is dropped.
+    pub fn start(client: Client, namespace: &str) -> (Arc<Self>, Stopper) {
         let kubelet = Arc::new(Self {
             client,
             namespace: namespace.to_owned(),
@@ -541,7 +542,7 @@ fn prove_key(key: &SigningKey, request: &ProveKeyRequest) -> ProveKeyResponse {
 }
 
 /// Ends a task when dropped.
-pub(crate) struct Stopper(pub JoinHandle<()>);
+pub struct Stopper(pub JoinHandle<()>);
 
 impl Drop for Stopper {
     fn drop(&mut self) {

@@ -11,7 +11,6 @@ use std::{
 };
 
 use bizra_operator::api::definitions;
-use bizra_ports::free_port;
 use k8s_openapi::{
     api::{
         core::v1::Namespace,
@@ -27,13 +26,17 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tonic::codegen::http::Request;
 
+use crate::free_port;
+
 const ADMIN_TOKEN: &str = "admin";
-pub(crate) const OPERATOR_TOKEN: &str = "operator";
-pub(crate) const OPERATOR_NAMESPACE: &str = "bizra-system";
+/// The bearer token of the operator's service account.
+pub const OPERATOR_TOKEN: &str = "operator";
+/// The namespace that the operator is installed in.
+pub const OPERATOR_NAMESPACE: &str = "bizra-system";
 
 /// The running programs. They end when this process does: each is a child of a shell that waits for its standard input
 /// to close.
-pub(crate) struct Cluster {
+pub struct Cluster {
     port: u16,
     folder: PathBuf,
     guards: Vec<Child>,
@@ -41,7 +44,7 @@ pub(crate) struct Cluster {
 
 /// What a cluster has besides what the tests need.
 #[derive(Default)]
-pub(crate) struct Additions {
+pub struct Additions {
     /// Tokens and whose they are; they may do nothing unless somebody binds them a role.
     pub tokens: Vec<(&'static str, &'static str)>,
     /// Writes what it needs into the cluster's folder and returns more arguments for the API server.
@@ -51,38 +54,38 @@ pub(crate) struct Additions {
 static CLUSTER: OnceLock<Cluster> = OnceLock::new();
 
 /// The cluster, started by the first test that asks.
-pub(crate) fn cluster() -> &'static Cluster {
+pub fn cluster() -> &'static Cluster {
     CLUSTER.get_or_init(|| std::thread::spawn(|| Cluster::start(&Additions::default())).join().unwrap())
 }
 
 impl Cluster {
     /// A client that may do everything.
-    pub(crate) fn admin(&self) -> Client {
+    pub fn admin(&self) -> Client {
         Client::try_from(self.config(ADMIN_TOKEN)).unwrap()
     }
 
     /// A client with exactly the operator's rights.
-    pub(crate) fn operator(&self) -> Client {
+    pub fn operator(&self) -> Client {
         Client::try_from(self.operator_config()).unwrap()
     }
 
     /// How the operator connects.
-    pub(crate) fn operator_config(&self) -> Config {
+    pub fn operator_config(&self) -> Config {
         self.config(OPERATOR_TOKEN)
     }
 
     /// Where the logs are; it goes when the cluster does.
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// Text of a kubeconfig for the holder of this token.
-    pub(crate) fn kubeconfig(&self, token: &str) -> String {
+    pub fn kubeconfig(&self, token: &str) -> String {
         kubeconfig(self.port, token)
     }
 
     /// Ends the programs and waits until they are gone.
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         for mut guard in self.guards {
             drop(guard.stdin.take());
             guard.wait().unwrap();
@@ -90,7 +93,7 @@ impl Cluster {
     }
 
     /// A client with exactly the rights of this service account.
-    pub(crate) fn acting_as(&self, user: &str) -> Client {
+    pub fn acting_as(&self, user: &str) -> Client {
         let mut config = self.config(ADMIN_TOKEN);
         config.auth_info.impersonate = Some(user.to_owned());
         config.auth_info.impersonate_groups = Some(vec!["system:serviceaccounts".to_owned()]);
@@ -107,14 +110,13 @@ impl Cluster {
     }
 
     /// Starts a cluster of its own. Must not be called from within an async runtime.
-    pub(crate) fn start(additions: &Additions) -> Self {
+    pub fn start(additions: &Additions) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let binaries = PathBuf::from(std::env::var_os("BIZRA_CLUSTER_BIN").expect(
             "BIZRA_CLUSTER_BIN must name the folder with `etcd` and `kubeplane`; run `make test`, which builds them",
         ));
-        let parent = option_env!("CARGO_TARGET_TMPDIR").map_or_else(std::env::temp_dir, PathBuf::from);
         let number = STARTED.fetch_add(1, Ordering::SeqCst);
-        let folder = parent.join(format!("api-server-{}-{number}", std::process::id()));
+        let folder = std::env::temp_dir().join(format!("api-server-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         let (etcd, etcd_peer, port) = (free_port(), free_port(), free_port());
 
@@ -276,11 +278,11 @@ fn guarded(folder: &Path, name: &str, program: &Path, arguments: &[&str]) -> Chi
 }
 
 /// A program of [`guarded`], which ends when this is dropped, and its folder with it.
-pub(crate) struct Guarded(Child);
+pub struct Guarded(Child);
 
 impl Guarded {
     /// Starts a program with these variables; its log is in the folder.
-    pub(crate) fn start(name: &str, variables: &[(&str, &str)], program: &Path, arguments: &[&str]) -> Self {
+    pub fn start(name: &str, variables: &[(&str, &str)], program: &Path, arguments: &[&str]) -> Self {
         let folder = std::env::temp_dir().join(format!("{name}-{}-{}", std::process::id(), free_port()));
         std::fs::create_dir_all(&folder).unwrap();
         let variables: Vec<String> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -300,7 +302,7 @@ impl Drop for Guarded {
 }
 
 /// Gives the API server a kind of resource, and waits until it serves that.
-pub(crate) async fn define(client: &Client, definition: &CustomResourceDefinition) {
+pub async fn define(client: &Client, definition: &CustomResourceDefinition) {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     let name = definition.metadata.name.clone().unwrap();
     let parameters = PatchParams::apply("test").force();

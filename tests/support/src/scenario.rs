@@ -33,13 +33,16 @@ const PATIENCE: Duration = Duration::from_mins(1);
 const PATIENCE_MAX: Duration = Duration::from_mins(3);
 
 /// A namespace of a test's own.
-pub(crate) struct Scenario {
+pub struct Scenario {
+    /// A client with all permissions.
     pub admin: Client,
+    /// The name of the namespace.
     pub namespace: String,
 }
 
 impl Scenario {
-    pub(crate) async fn new(namespace: &str) -> Self {
+    /// Creates the namespace in the shared cluster.
+    pub async fn new(namespace: &str) -> Self {
         let admin = tokio::task::spawn_blocking(|| cluster().admin()).await.unwrap();
         let object = Namespace {
             metadata: ObjectMeta { name: Some(namespace.to_owned()), ..ObjectMeta::default() },
@@ -49,7 +52,8 @@ impl Scenario {
         Self { admin, namespace: namespace.to_owned() }
     }
 
-    pub(crate) fn api<K>(&self) -> Api<K>
+    /// Returns the API for one kind in this namespace.
+    pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     {
@@ -57,32 +61,33 @@ impl Scenario {
     }
 
     /// True if the API server is of this minor version of Kubernetes 1 or a later one.
-    pub(crate) async fn has_kubernetes(&self, minor: u32) -> bool {
+    pub async fn has_kubernetes(&self, minor: u32) -> bool {
         self.admin.apiserver_version().await.unwrap().minor.parse::<u32>().unwrap() >= minor
     }
 
     /// Runs an operator for this namespace with the operator's own rights.
-    pub(crate) fn operator(&self) -> Stopper {
+    pub fn operator(&self) -> Stopper {
         self.operator_with(cluster().operator())
     }
 
-    pub(crate) fn operator_with(&self, client: Client) -> Stopper {
+    /// Runs an operator that uses this client.
+    pub fn operator_with(&self, client: Client) -> Stopper {
         self.start_operator(client, HealingLimits::default())
     }
 
     /// An operator that loses its patience with nodes sooner.
-    pub(crate) fn impatient_operator(&self, seconds: i64) -> Stopper {
+    pub fn impatient_operator(&self, seconds: i64) -> Stopper {
         let patience = SignedDuration::from_secs(seconds);
         self.start_operator(cluster().operator(), HealingLimits { stuck_after: patience, cool_down: patience })
     }
 
     /// An operator that was installed into another namespace, and may do everything.
-    pub(crate) fn operator_at_home_in(&self, namespace: &str) -> Stopper {
+    pub fn operator_at_home_in(&self, namespace: &str) -> Stopper {
         self.start(self.admin.clone(), HealingLimits::default(), namespace, Platform::default())
     }
 
     /// One that was told the ways of its cluster.
-    pub(crate) fn operator_on(&self, platform: Platform) -> Stopper {
+    pub fn operator_on(&self, platform: Platform) -> Stopper {
         self.start(cluster().operator(), HealingLimits::default(), OPERATOR_NAMESPACE, platform)
     }
 
@@ -109,23 +114,19 @@ impl Scenario {
         }))
     }
 
-    pub(crate) async fn create_network(&self, name: &str, spec: Value) -> Network {
+    /// Creates a Network and panics if the API server rejects it.
+    pub async fn create_network(&self, name: &str, spec: Value) -> Network {
         self.try_create_network(name, spec).await.unwrap()
     }
 
-    pub(crate) async fn try_create_network(&self, name: &str, spec: Value) -> Result<Network, kube::Error> {
+    /// Creates a Network.
+    pub async fn try_create_network(&self, name: &str, spec: Value) -> Result<Network, kube::Error> {
         let network = network(name, &spec);
         self.api::<Network>().create(&PostParams::default(), &network).await
     }
 
     /// Waits until the network has this condition with this status and, if given, reason.
-    pub(crate) async fn wait_for_condition(
-        &self,
-        name: &str,
-        type_: &str,
-        status: &str,
-        reason: Option<&str>,
-    ) -> Network {
+    pub async fn wait_for_condition(&self, name: &str, type_: &str, status: &str, reason: Option<&str>) -> Network {
         eventually(&format!("{name}: {type_}={status} {reason:?}"), || async {
             let network = self.api::<Network>().get_opt(name).await.unwrap().ok_or("no Network")?;
             let told = network.status.clone().unwrap_or_default().conditions;
@@ -140,7 +141,7 @@ impl Scenario {
     }
 
     /// Waits until a roll-out has been stopped; that takes longer than a permit is good for.
-    pub(crate) async fn wait_for_failure(&self, name: &str) -> Network {
+    pub async fn wait_for_failure(&self, name: &str) -> Network {
         for _ in 0..1_200 {
             let network = self.api::<Network>().get(name).await.unwrap();
             if network.status.as_ref().is_some_and(|status| status.failed_revision.is_some()) {
@@ -151,7 +152,8 @@ impl Scenario {
         panic!("no roll-out of {name} was stopped within two minutes");
     }
 
-    pub(crate) async fn wait_for_node(&self, name: &str, type_: &str, status: &str, reason: &str) -> BizraNode {
+    /// Waits until the node has this condition with this status and reason.
+    pub async fn wait_for_node(&self, name: &str, type_: &str, status: &str, reason: &str) -> BizraNode {
         eventually(&format!("{name}: {type_}={status} {reason}"), || async {
             let node = self.api::<BizraNode>().get_opt(name).await.unwrap().ok_or("no BizraNode")?;
             let told = node.status.clone().unwrap_or_default().conditions;
@@ -163,7 +165,8 @@ impl Scenario {
         .await
     }
 
-    pub(crate) async fn genesis(&self, network: &str) -> String {
+    /// Returns the genesis file of a network.
+    pub async fn genesis(&self, network: &str) -> String {
         let map = self.api::<ConfigMap>().get(&format!("{network}-genesis")).await.unwrap();
         map.data.unwrap()["genesis.json"].clone()
     }
@@ -177,7 +180,7 @@ fn network(name: &str, spec: &Value) -> Network {
 }
 
 /// Tries until it succeeds; says what was seen last if it never does.
-pub(crate) async fn eventually<T, E, F>(what: &str, mut attempt: impl FnMut() -> F) -> T
+pub async fn eventually<T, E, F>(what: &str, mut attempt: impl FnMut() -> F) -> T
 where
     F: Future<Output = Result<T, E>>,
     E: Into<String> + Debug,

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 /// `SplitMix64`.
 #[derive(Clone, Debug)]
-pub(crate) struct Random(u64);
+pub struct Random(u64);
 
 impl Random {
-    pub(crate) fn new(seed: u64) -> Self {
+    /// Creates a generator from a seed.
+    pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    pub(crate) fn next(&mut self) -> u64 {
+    /// Returns the next 64 random bits.
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -20,21 +22,23 @@ impl Random {
     }
 
     /// Below `bound`, which is above 0.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.next_u64() % bound.max(1)
     }
 
-    pub(crate) fn milliseconds(&mut self, from: u64, to: u64) -> Duration {
+    /// Returns a duration between `from` and `to` milliseconds.
+    pub fn milliseconds(&mut self, from: u64, to: u64) -> Duration {
         // Microseconds: an instant between two ticks of anything.
         Duration::from_micros(from * 1_000 + self.below((to - from) * 1_000 + 1))
     }
 
-    pub(crate) fn percent(&mut self, chance: u64) -> bool {
+    /// Returns true with a probability of `chance` percent.
+    pub fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }
 
     /// Some of `nodes` validators: mostly one, now and then several or all.
-    pub(crate) fn victims(&mut self, nodes: usize) -> Vec<usize> {
+    pub fn victims(&mut self, nodes: usize) -> Vec<usize> {
         let count = match self.below(100) {
             0..55 => 1,
             55..75 => 2,

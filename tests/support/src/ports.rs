@@ -2,7 +2,6 @@
 //!
 //! A port that the system gives out, and that is let go of, may be any client's a moment later: its connections come from the same range.
 //! These are from below it, in hundreds that belong to one process each.
-#![allow(clippy::expect_used)]
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Mutex;
