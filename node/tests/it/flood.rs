@@ -1,0 +1,88 @@
+//! A validator turned hostile: the right certificate, the right key, and everything it may say said as fast as it can. The
+//! three honest ones go on, and every transfer of their clients is applied.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use bizra_hostile::Hostile;
+use bizra_hostile::frames::{forgeries, questions};
+use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE};
+
+use crate::common::devnet::Devnet;
+use crate::common::patience::wait;
+
+const HONEST: usize = 3;
+/// What the budget of a peer lets through in the consensus lane: so many frames at once, and as many a second.
+const FRAMES: f64 = 2_048.0;
+/// What a pod may hold unless its owner says otherwise.
+const RESIDENT_MAX_KIBIBYTES: u64 = 1 << 20;
+
+/// Every transfer at the honest ones is applied.
+fn pay(devnet: &Devnet) {
+    let arguments = ["--count", "1500", "--rate", "300", "--accounts", "50", "--drain", "100", "--require-all"];
+    let output = devnet.load(HONEST, &arguments).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// Sum of the lines of a node's metrics that begin so.
+fn metric(devnet: &Devnet, node: usize, text: &str) -> f64 {
+    let metrics = wait("metrics", || devnet.metrics(node));
+    let lines = metrics.lines().filter(|line| line.starts_with(text));
+    lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok()).sum()
+}
+
+/// Waits until every honest node has counted something.
+fn counted(devnet: &Devnet, name: &str) {
+    for node in 0..HONEST {
+        wait(&format!("{name} of v{node}"), || (metric(devnet, node, name) > 0.0).then_some(()));
+    }
+}
+
+/// The most memory that a node has held.
+fn resident_kibibytes(devnet: &Devnet, node: usize) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", devnet.pid(node))).unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+}
+
+#[test]
+fn three_honest_validators_go_on_while_the_fourth_floods_them() {
+    let mut devnet = Devnet::make(4, &["--accounts", "50"]);
+    (0..HONEST).for_each(|node| devnet.run(node));
+    devnet.wait_height(0, 2);
+    let hostile = Arc::new(Hostile::load(&devnet.configuration(3), devnet.genesis().hash).unwrap());
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let _guard = runtime.enter();
+
+    let received = "bizra_network_frames_total{direction=\"received\",lane=\"consensus\"}";
+    let start = Instant::now();
+    let before: [f64; HONEST] = std::array::from_fn(|node| metric(&devnet, node, received));
+    let asking = hostile.repeat(CONSENSUS_LANE, questions());
+    counted(&devnet, "bizra_network_frames_delayed_total");
+    counted(&devnet, "bizra_network_questions_refused_total");
+    pay(&devnet);
+    for (node, before) in before.into_iter().enumerate() {
+        let frames = metric(&devnet, node, received) - before;
+        let budget = FRAMES * (1.0 + start.elapsed().as_secs_f64());
+        assert!(frames <= HONEST as f64 * budget, "v{node} took {frames} frames, {budget} may come from a peer");
+        let shut_out = metric(&devnet, node, "bizra_network_peers_shut_out_total");
+        assert!(shut_out < 1.0, "so far it was only too curious");
+    }
+    drop(asking);
+
+    let forging = hostile.repeat(CONSENSUS_LANE, forgeries());
+    let batches = hostile.repeat(DATA_LANE, hostile.batches());
+    counted(&devnet, "bizra_network_peers_shut_out_total");
+    pay(&devnet);
+    drop((forging, batches));
+    drop(runtime);
+
+    pay(&devnet);
+    for node in 0..HONEST {
+        let log = devnet.log(node);
+        let mut shut_out = log.lines().filter(|line| line.contains("a peer is shut out"));
+        assert!(shut_out.all(|line| line.contains("v3")), "an honest peer is shut out:\n{log}");
+        let resident = resident_kibibytes(&devnet, node);
+        assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} held {resident} KiB");
+    }
+}

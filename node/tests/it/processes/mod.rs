@@ -1,0 +1,15 @@
+//! Devnets of real processes with real disks.
+
+mod copied;
+mod fence;
+mod join;
+mod kill;
+mod light;
+mod operator;
+mod peers;
+mod protocol;
+mod recover;
+mod relay;
+mod released;
+mod shell;
+mod stops;

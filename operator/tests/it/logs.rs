@@ -1,0 +1,18 @@
+//! What the operator's program writes, as a collector of logs reads it.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+#[test]
+fn why_it_stops_is_a_line_of_its_log() {
+    let mut operator = Command::new(env!("CARGO_BIN_EXE_bizra-operator"));
+    // No cluster is known.
+    operator.env_clear().env("KUBECONFIG", "/dev/null");
+    let output = operator.arg("run").output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    let said = String::from_utf8(output.stderr).unwrap();
+    let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let last = lines.last().unwrap();
+    assert!(last["level"] == "ERROR" && last["message"].as_str().unwrap().contains("kubeconfig"), "{said}");
+}

@@ -1,0 +1,515 @@
+//! What the gateway of the operator's making does: with a real Envoy, rate-limit service and Redis, in front of real nodes.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::Command;
+use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use bizra_edge::{Answer, Client, Issuer, Key, Settings, Stack, base64, claims, program};
+use bizra_test_support::{named, wait};
+use bytes::Bytes;
+use http::Method;
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+const ISSUER: &str = "https://id.example";
+
+/// What the command line says, to whoever this token is of.
+fn bizra(token: &str, arguments: &[&str]) -> Value {
+    let mut command = Command::new(named("BIZRA_NODE_BINARY"));
+    let output = command.args(arguments).args(["--output", "json"]).env("BIZRA_TOKEN", token).output().unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Gateways of an issuer who has this key.
+struct Edge {
+    stack: Stack,
+    issuer: Issuer,
+    key: Key,
+}
+
+impl Edge {
+    /// On a thread of its own, since tests that await have no other to wait on.
+    fn start(gateways: usize, requests_per_minute: i32) -> Self {
+        std::thread::spawn(move || Self::begin(gateways, requests_per_minute)).join().unwrap()
+    }
+
+    fn begin(gateways: usize, requests_per_minute: i32) -> Self {
+        let key = Key::new("first");
+        let issuer = Issuer::start(&[&key]);
+        let gateway = json!({
+            "authentication": {"issuer": ISSUER, "audiences": ["bizra"], "jwksUri": issuer.jwks_uri, "publicExplorer": true},
+            "rateLimit": {"requestsPerMinute": requests_per_minute},
+        });
+        let stack =
+            Stack::start(&named("BIZRA_NODE_BINARY"), &Settings { gateway, gateways, full_nodes: 2, devnet: &[] });
+        let edge = Self { stack, issuer, key };
+        // The keys are fetched by themselves, and the nodes looked up.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        for index in 0..gateways {
+            wait("the gateway to know the keys", || {
+                let answer = runtime.block_on(edge.client(index, "first").get("/v1/chain"));
+                (answer.status == 200).then_some(())
+            });
+        }
+        edge
+    }
+
+    /// A client of a gateway, with a token of this user.
+    fn client(&self, gateway: usize, user: &str) -> Client {
+        Client::new(self.stack.gateways[gateway], Some(&self.key.sign(&claims(ISSUER, user))))
+    }
+
+    /// Key of the devnet's account with money.
+    fn account_key(&self) -> String {
+        self.stack.devnet().join("account.key").to_str().unwrap().to_owned()
+    }
+}
+
+/// One gateway for all tests that leave it as it is.
+fn shared() -> &'static Edge {
+    static SHARED: OnceLock<Edge> = OnceLock::new();
+    SHARED.get_or_init(|| Edge::start(1, 100_000))
+}
+
+fn changed(claims: &Value, name: &str, value: Value) -> Value {
+    let mut claims = claims.clone();
+    if value.is_null() {
+        claims.as_object_mut().unwrap().remove(name);
+    } else {
+        claims[name] = value;
+    }
+    claims
+}
+
+/// Everything that is no token of the issuer's, or none for here and now.
+fn forgeries(key: &Key) -> Vec<(String, String)> {
+    let good = claims(ISSUER, "mallory");
+    let token = key.sign(&good);
+    let (header, payload, signature) = {
+        let mut parts = token.split('.').map(str::to_owned);
+        (parts.next().unwrap(), parts.next().unwrap(), parts.next().unwrap())
+    };
+    let now = good["iat"].as_u64().unwrap();
+    let mut all: Vec<(String, String)> = Vec::new();
+    let mut add = |what: String, token: String| all.push((what, token));
+
+    let wrong = [
+        (
+            "iss",
+            vec![
+                json!(null),
+                json!(""),
+                json!("https://id.example/"),
+                json!("http://id.example"),
+                json!("HTTPS://ID.EXAMPLE"),
+                json!([ISSUER]),
+            ],
+        ),
+        (
+            "aud",
+            vec![
+                json!(null),
+                json!(""),
+                json!("bizra2"),
+                json!("BIZRA"),
+                json!([]),
+                json!(["other"]),
+                json!({"bizra": 1}),
+            ],
+        ),
+        (
+            "exp",
+            vec![
+                json!(null),
+                json!(now - 31),
+                json!(now - 3_600),
+                json!(0),
+                json!(-1),
+                json!("never"),
+                json!([now + 300]),
+            ],
+        ),
+        ("nbf", vec![json!(now + 60), json!(now + 86_400), json!("soon")]),
+    ];
+    for (name, values) in wrong {
+        for value in values {
+            add(format!("{name} {value}"), key.sign(&changed(&good, name, value)));
+        }
+    }
+    let other = Key::new(&key.id);
+    add("of another key of that name".to_owned(), other.sign(&good));
+    add("of a key nobody published".to_owned(), Key::new("unknown").sign(&good));
+    let own = json!({"alg": "ES256", "kid": "mine", "jwk": other.public(), "jku": "http://127.0.0.1:1/keys"});
+    add("that brings its key along".to_owned(), other.sign_with(&own, &good.to_string()));
+    for algorithm in
+        ["none", "None", "NONE", "", "HS256", "HS384", "HS512", "RS256", "PS256", "ES384", "ES512", "EdDSA", "es256"]
+    {
+        let header = json!({"alg": algorithm, "kid": key.id});
+        add(format!("alg {algorithm:?}"), key.sign_with(&header, &good.to_string()));
+        let bare = format!("{}.{payload}.", base64(header.to_string().as_bytes()));
+        add(format!("alg {algorithm:?} without a signature"), bare);
+    }
+    // Signed with what everybody can read.
+    let public = key.public();
+    for secret in [public["x"].as_str().unwrap().to_owned(), public.to_string(), String::new()] {
+        let signed = format!("{}.{payload}", base64(json!({"alg": "HS256", "kid": key.id}).to_string().as_bytes()));
+        let secret = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, secret.as_bytes());
+        let tag = ring::hmac::sign(&secret, signed.as_bytes());
+        add("HS256 with a public secret".to_owned(), format!("{signed}.{}", base64(tag.as_ref())));
+    }
+    add("without alg".to_owned(), key.sign_with(&json!({"kid": key.id}), &good.to_string()));
+    add("claims that are none".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), "[1]"));
+    add("claims cut short".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), &good.to_string()[..40]));
+    // One letter is another, in every part.
+    let flip = |text: &str, at: usize| {
+        let mut text = text.as_bytes().to_vec();
+        text[at] = if text[at] == b'A' { b'B' } else { b'A' };
+        String::from_utf8(text).unwrap()
+    };
+    for at in (0..80).step_by(10) {
+        add(format!("signature changed at {at}"), format!("{header}.{payload}.{}", flip(&signature, at)));
+        add(format!("claims changed at {at}"), format!("{header}.{}.{signature}", flip(&payload, at)));
+    }
+    for at in (0..30).step_by(10) {
+        add(format!("header changed at {at}"), format!("{}.{payload}.{signature}", flip(&header, at)));
+    }
+    for cut in [1, 2, 43, 85] {
+        add(format!("signature cut by {cut}"), format!("{header}.{payload}.{}", &signature[..signature.len() - cut]));
+    }
+    for odd in [
+        format!("{header}.{payload}"),
+        format!("{header}.{payload}."),
+        format!("{header}.{payload}.{signature}.{signature}"),
+        format!("{payload}.{header}.{signature}"),
+        format!("{header}..{signature}"),
+        format!("..{signature}"),
+        "...".to_owned(),
+        "x".to_owned(),
+    ] {
+        add("parts that are missing or too many".to_owned(), odd);
+    }
+    all
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forged_and_stale_tokens_are_refused_and_reach_no_node() {
+    let edge = shared();
+    let forgeries = forgeries(&edge.key);
+    assert!(forgeries.len() >= 80, "{}", forgeries.len());
+    let mut client = edge.client(0, "first");
+    assert_eq!(client.get("/v1/chain").await.status, 200);
+    for (what, token) in &forgeries {
+        client.set_token(token);
+        let answer = client.get("/v1/chain?forged").await;
+        // Whom it is for is looked at first, and is another answer.
+        let refusals = [(401, "Unauthorized"), (403, "Forbidden")];
+        let refusal = (answer.status, answer.json()["title"].as_str().unwrap_or_default().to_owned());
+        assert!(refusals.contains(&(refusal.0, &refusal.1)), "{what}: {refusal:?} {token}");
+    }
+    // Not in the place where tokens are: then there is none.
+    let good = edge.key.sign(&claims(ISSUER, "mallory"));
+    let mut client = Client::new(edge.stack.gateways[0], None);
+    let (cookie, basic) = (format!("access_token={good}"), format!("Basic {good}"));
+    for headers in [
+        vec![],
+        vec![("cookie", cookie.as_str())],
+        vec![("authorization", basic.as_str())],
+        vec![("x-bizra-user", "first")],
+    ] {
+        let path = format!("/v1/chain?access_token={good}&forged");
+        let answer = client.ask(Method::GET, &path, &headers, Bytes::new()).await.unwrap();
+        assert_eq!(answer.status, 401, "{headers:?}");
+    }
+    let reached =
+        |line: &Value| line["path"].as_str().unwrap_or_default().contains("forged") && !line["node"].is_null();
+    wait("the log", || (edge.stack.log(0).len() > forgeries.len()).then_some(()));
+    assert_eq!(edge.stack.log(0).iter().find(|line| reached(line)), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_is_good_for_what_its_scopes_say_however_they_are_written() {
+    let edge = shared();
+    let good = claims(ISSUER, "reader");
+    for (name, scopes, expected) in [
+        ("scope", json!("read"), [200, 403, 403]),
+        ("scope", json!("events tx:submit"), [403, 200, 400]),
+        ("scp", json!("openid read"), [200, 403, 403]),
+        ("scp", json!(["tx:submit", "read"]), [200, 403, 400]),
+        ("scope", json!("reader"), [403, 403, 403]),
+        ("other", json!("read"), [403, 403, 403]),
+    ] {
+        let token = changed(&changed(&good, "scope", Value::Null), name, scopes.clone());
+        let mut client = Client::new(edge.stack.gateways[0], Some(&edge.key.sign(&token)));
+        let read = client.get("/v1/chain").await.status;
+        let events = client.get("/v1/events?from=1:0&follow=false").await.status;
+        let submitted = client.ask(Method::POST, "/v1/transactions", &[], "x").await.unwrap().status;
+        assert_eq!([read, events, submitted], expected, "{name} {scopes}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn people_see_the_pages_without_a_token_and_nothing_else() {
+    let gateway = shared().stack.gateways[0];
+    for (path, status) in [
+        ("/explorer", 200),
+        ("/explorer/validators", 200),
+        ("/explorer/live.js", 200),
+        ("/v1/chain", 401),
+        ("/explorer/../v1/chain", 401),
+        ("/explorer/..%2f..%2fv1/chain", 400),
+    ] {
+        let answer = Client::new(gateway, None).get(path).await;
+        assert_eq!(answer.status, status, "{path}: {}", answer.body);
+    }
+    // Each address has a budget of its own, and not that of all who have no name.
+    let answer = Client::new(gateway, None).get("/explorer").await;
+    assert!(answer.header("x-ratelimit-limit").starts_with("100000"), "{:?}", answer.headers);
+}
+
+/// Seconds of the clock.
+fn clock() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+}
+
+/// A user's requests through both gateways in turn, one more than he may; says whether the limit was exact.
+async fn exhausts(edge: &Edge, user: usize) {
+    let mut clients = [edge.client(0, &format!("user-{user}")), edge.client(1, &format!("user-{user}"))];
+    let mut statuses = Vec::new();
+    for request in 0..=LIMIT {
+        let answer = clients[request % 2].get("/v1/chain").await;
+        if answer.status == 429 {
+            let (now, told) = (clock(), answer.header("retry-after").parse::<u64>().unwrap());
+            assert!(told.abs_diff(60 - now % 60) <= 1, "told to come back in {told} s at second {}", now % 60);
+            assert_eq!(answer.json()["title"], "TooManyRequests");
+        }
+        statuses.push(answer.status);
+    }
+    assert_eq!(statuses, [vec![200; LIMIT], vec![429]].concat(), "user {user}");
+}
+
+/// Requests a minute and user.
+const LIMIT: usize = 5;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_is_exact_over_two_gateways_and_a_thousand_users() {
+    const USERS: usize = 1_000;
+    let mut edge = Edge::start(2, i32::try_from(LIMIT).unwrap());
+    while clock() % 60 > 10 {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    // Twenty at once. All of it has to fit into a minute of the clock, which a machine that is busy otherwise may not have.
+    let mut served = 0;
+    while served < USERS && clock() % 60 < 50 {
+        futures::future::join_all((served..served + 20).map(|user| exhausts(&edge, user))).await;
+        served += 20;
+    }
+    println!("{served} users in a minute");
+    assert!(served >= 100, "only {served} users");
+
+    // Without counters nobody is refused for what he has not done, and without their service neither.
+    for what in ["Redis", "the rate-limit service"] {
+        if what == "Redis" {
+            drop(edge.stack.redis.take());
+        } else {
+            drop(edge.stack.limits.take());
+        }
+        let mut client = edge.client(0, &format!("without {what}"));
+        for _ in 0..LIMIT {
+            assert_eq!(client.get("/v1/chain").await.status, 200, "without {what}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_are_replaced_under_load_and_nobody_is_refused() {
+    let edge = Edge::start(1, 100_000);
+    let second = Key::new("second");
+    let mut client = edge.client(0, "first");
+    let mut ask = async |seconds: u64, token: Option<String>| {
+        if let Some(token) = token {
+            client.set_token(&token);
+        }
+        let until = Instant::now() + Duration::from_secs(seconds);
+        while Instant::now() < until {
+            let answer: Answer = client.get("/v1/chain").await;
+            assert_eq!(answer.status, 200, "{}", answer.body);
+        }
+    };
+    // As an issuer does it: published first, used when everybody knows it, and the old one withdrawn when its tokens are over.
+    edge.issuer.publish(&[&edge.key, &second]);
+    ask(3, None).await;
+    ask(1, Some(second.sign(&claims(ISSUER, "first")))).await;
+    edge.issuer.publish(&[&second]);
+    ask(3, None).await;
+    assert_eq!(edge.client(0, "first").get("/v1/chain").await.status, 401, "the old key counts no more");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_does_not_answer_is_left_alone_after_five_failures_and_comes_back() {
+    let edge = Edge::start(1, 100_000);
+    let nodes = |from: usize| -> Vec<String> {
+        let log = edge.stack.log(0);
+        log[from..].iter().map(|line| line["node"].as_str().unwrap_or_default().to_owned()).collect()
+    };
+    let hung = edge.stack.full_node(0).to_string();
+    // A user whose requests go to the first node.
+    let mut client = None;
+    for user in 0.. {
+        let mut candidate = edge.client(0, &format!("user-{user}"));
+        let before = edge.stack.log(0).len();
+        // Any one of them may have been late, and answered by another node.
+        for _ in 0..3 {
+            candidate.get("/v1/chain").await;
+        }
+        let chosen = wait("the log", || nodes(before).get(..3).map(<[String]>::to_vec));
+        if chosen.iter().all(|node| *node == hung) {
+            client = Some(candidate);
+            break;
+        }
+    }
+    let mut client = client.unwrap();
+    edge.stack.signal_node(0, "-STOP");
+    let mut slow = 0;
+    for _ in 0..30 {
+        let answer = client.get("/v1/chain").await;
+        assert_eq!(answer.status, 200, "another node answers in its place");
+        slow += usize::from(answer.took > Duration::from_millis(850));
+    }
+    edge.stack.signal_node(0, "-CONT");
+    assert_eq!(slow, 5, "requests that waited for the node");
+    let mut again = || {
+        let before = edge.stack.log(0).len();
+        let runtime = tokio::runtime::Handle::current();
+        tokio::task::block_in_place(|| runtime.block_on(client.get("/v1/chain")));
+        let chosen = wait("the log", || nodes(before).first().cloned());
+        (chosen == hung).then_some(())
+    };
+    wait("the node to be asked again", &mut again);
+}
+
+#[test]
+fn whoever_sends_slowly_is_cut_off_after_three_seconds() {
+    let edge = shared();
+    let token = edge.key.sign(&claims(ISSUER, "slow"));
+    for sent in ["GET /v1/chain HTTP/1.1\r\nHost: x\r\n".to_owned(), {
+        format!(
+            "POST /v1/transactions HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {token}\r\nContent-Length: 100\r\n\r\nhalf"
+        )
+    }] {
+        let mut stream = TcpStream::connect(edge.stack.gateways[0]).unwrap();
+        stream.write_all(sent.as_bytes()).unwrap();
+        let begun = Instant::now();
+        let mut answer = String::new();
+        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        let _ = stream.read_to_string(&mut answer);
+        let took = begun.elapsed().as_secs_f64();
+        assert!((2.5..5.0).contains(&took), "{took} s: {answer}");
+        assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("RequestTimeout"), "{answer}");
+    }
+}
+
+/// The devnet has one account with money: its payments take turns.
+static PAYER: Mutex<()> = Mutex::new(());
+
+/// A payment of that account, signed where no node is: the body of a request.
+fn signed(edge: &Edge, client: &mut Client, runtime: &Runtime, to: &str) -> String {
+    let key = edge.account_key();
+    let mut get = |path: &str| runtime.block_on(client.get(path)).json();
+    let sender = bizra("", &["account", "--key", &key, "--node", &edge.stack.grpc().1[0]]);
+    let (chain, account) = (get("/v1/chain"), get(&format!("/v1/accounts/{}", sender["address"].as_str().unwrap())));
+    let expiry = (chain["finalizedHeight"].as_u64().unwrap() + 1_000).to_string();
+    let nonce = account["nextNonce"].to_string();
+    let terms = ["--chain-id", "devnet", "--nonce", &nonce, "--expiry-height", &expiry];
+    bizra("", &[&["tx", "sign", "--key", &key, "--to", to, "--amount", "1"], &terms[..]].concat()).to_string()
+}
+
+#[test]
+fn a_payment_has_one_id_from_the_gateways_log_to_the_event_in_its_block() {
+    let edge = shared();
+    let _turn = PAYER.lock();
+    let token = edge.key.sign(&claims(ISSUER, "payer"));
+    let gateway = format!("http://{}", edge.stack.gateways[0]);
+    let key = edge.account_key();
+    // With the command line, which speaks gRPC.
+    let to = "07".repeat(32);
+    bizra(&token, &["tx", "send", "--key", &key, "--to", &to, "--amount", "3", "--wait", "--node", &gateway]);
+    assert_eq!(bizra(&token, &["account", &to, "--node", &gateway])["balance"], "3");
+
+    // With nothing but HTTP; the caller has begun the trace.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut client = Client::new(edge.stack.gateways[0], Some(&token));
+    let payment = signed(edge, &mut client, &runtime, &to);
+    let trace = "0af7651916cd43dd8448eb211c80319c";
+    let parent = format!("00-{trace}-b7ad6b7169203331-01");
+    let headers = [("content-type", "application/json"), ("traceparent", parent.as_str())];
+    let answer = runtime.block_on(client.ask(Method::POST, "/v1/transactions", &headers, payment)).unwrap();
+    assert_eq!((answer.status, answer.header("x-trace-id")), (202, trace), "{}", answer.body);
+    let id = answer.json()["id"].as_str().unwrap().to_owned();
+    let found = runtime.block_on(client.get(&format!("/v1/transactions/{id}?waitMilliseconds=5000"))).json();
+    assert_eq!(found["traceId"], trace);
+    let height = found["height"].as_u64().unwrap();
+    let events = runtime.block_on(client.get(&format!("/v1/events?from={height}:0&follow=false"))).body;
+    assert!(events.contains(trace), "{events}");
+    let logged = |line: &Value| line["trace"] == trace && line["user"] == "payer" && line["status"] == 202;
+    wait("the gateway's log", || edge.stack.log(0).iter().any(logged).then_some(()));
+}
+
+#[test]
+fn a_client_made_from_the_interfaces_description_pays() {
+    let edge = shared();
+    let _turn = PAYER.lock();
+    let token = edge.key.sign(&claims(ISSUER, "generated"));
+    let folder = tempfile::tempdir().unwrap();
+    let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut client = Client::new(edge.stack.gateways[0], Some(&token));
+    std::fs::write(file("openapi.json"), runtime.block_on(client.get("/v1/openapi.json")).body).unwrap();
+
+    let generator = program("openapi");
+    let python = |arguments: &[&str]| {
+        let path = std::env::join_paths([generator.as_path(), folder.path()]).unwrap();
+        let programs = std::env::var_os("PATH").unwrap();
+        let programs = std::env::split_paths(&programs).chain([generator.join("bin")]);
+        let mut command = Command::new("python3");
+        command.args(arguments).env("PYTHONPATH", path).env("PATH", std::env::join_paths(programs).unwrap());
+        let output = command.output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{arguments:?}: {said}");
+        (String::from_utf8(output.stdout).unwrap(), said)
+    };
+    let (document, made) = (file("openapi.json"), file("bizra"));
+    let (said, warned) = python(&[
+        "-m",
+        "openapi_python_client",
+        "generate",
+        "--path",
+        &document,
+        "--meta",
+        "none",
+        "--output-path",
+        &made,
+    ]);
+    assert!(!format!("{said}{warned}").contains("arning"), "{said}{warned}");
+
+    std::fs::write(file("payment.json"), signed(edge, &mut client, &runtime, &"08".repeat(32))).unwrap();
+    let gateway = format!("http://{}", edge.stack.gateways[0]);
+    let script = "../../examples/pay.py";
+    let (receipt, _) = python(&[script, &gateway, &token, &file("payment.json")]);
+    let receipt: Value = serde_json::from_str(&receipt).unwrap();
+    assert_eq!(receipt["status"], "Applied", "{receipt}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn paths_that_are_written_otherwise_are_the_same_for_the_rules() {
+    let edge = shared();
+    let token = changed(&claims(ISSUER, "reader"), "scope", json!("read"));
+    let mut client = Client::new(edge.stack.gateways[0], Some(&edge.key.sign(&token)));
+    for path in ["/v1/../v1/events?from=1:0&follow=false", "//v1//events?from=1:0", "/v1/./events", "/v1/%65vents"] {
+        let status = client.get(path).await.status;
+        assert_eq!(status, 403, "{path}");
+    }
+    assert_eq!(client.get("/v1%2fevents").await.status, 400);
+}

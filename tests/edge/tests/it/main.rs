@@ -1,0 +1,6 @@
+//! The gateway in front of real nodes.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod gateway;
+mod hydra;
+mod streams;

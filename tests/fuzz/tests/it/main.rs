@@ -1,0 +1,3 @@
+//! Replays the fuzz corpus.
+
+mod corpus;

@@ -1,0 +1,5 @@
+//! Alerts, dashboards and traces with real monitoring servers.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod prometheus;
+mod traces;

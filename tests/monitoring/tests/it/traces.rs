@@ -1,0 +1,44 @@
+//! What a real Jaeger shows of a payment and of its block.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use bizra_edge::Client;
+use bizra_monitoring_tests::Jaeger;
+use bizra_projections::Chain;
+use bizra_test_support::{named, wait};
+use serde_json::{Value, json};
+
+#[test]
+#[ignore = "needs a Jaeger; `make e2e-traces` has it"]
+fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
+    let jaeger = Jaeger::start();
+    let chain = Chain::start_traced(Some(&jaeger.collector()));
+    let mut sign = Command::new(named("BIZRA_NODE_BINARY"));
+    sign.args(["tx", "sign", "--key", &chain.key(), "--to", &"07".repeat(32), "--amount", "3", "--nonce", "0"]);
+    let signed = sign.args(["--chain-id", "devnet", "--expiry-height", "1000"]).output().unwrap();
+    assert!(signed.status.success(), "{}", String::from_utf8_lossy(&signed.stderr));
+    let signed = json!({"transaction": String::from_utf8(signed.stdout).unwrap().trim()}).to_string();
+
+    // The full node hands it on to a validator.
+    let address = ([127, 0, 0, 1], chain.rest_port(4)).into();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut client = Client::new(address, None);
+    let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
+    let parent = format!("00-{trace}-{span}-01");
+    let headers = [("content-type", "application/json"), ("traceparent", parent.as_str())];
+    let path = "/v1/transactions";
+    let answer = runtime.block_on(client.ask(http::Method::POST, path, &headers, signed)).unwrap();
+    assert_eq!(answer.status, 202, "{}", answer.body);
+
+    let payment = wait("the payment's span", || jaeger.spans(trace).into_iter().next());
+    assert_eq!((&payment["operationName"], &payment["node"]), (&Value::from("transaction"), &Value::from("f0")));
+    let references: Vec<Value> = payment["references"].as_array().unwrap().clone();
+    assert!(references.iter().any(|reference| reference["spanID"] == span), "{references:#?}");
+    let block = references.iter().find(|reference| reference["traceID"] != trace).unwrap();
+    let block = block["traceID"].as_str().unwrap();
+    let spans = wait("the block's spans of all nodes", || Some(jaeger.spans(block)).filter(|spans| spans.len() == 5));
+    let nodes: BTreeSet<&str> = spans.iter().map(|span| span["node"].as_str().unwrap()).collect();
+    assert_eq!(nodes.len(), 5, "{nodes:?}");
+    assert!(spans.iter().all(|span| span["height"] == payment["height"] && span["operationName"] == "block"));
+}

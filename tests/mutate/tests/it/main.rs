@@ -1,0 +1,3 @@
+//! The short form of the mutation test.
+
+mod short;

@@ -1,0 +1,78 @@
+//! The explorer in a real browser.
+
+use std::process::Command;
+
+use bizra_projections::Chain;
+use bizra_test_support::{http, named, wait};
+use serde_json::Value;
+
+/// What somebody wrote who would like others' browsers to do something.
+const MEMO: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";
+
+/// What a browser that runs no page's scripts has in its profile.
+const WITHOUT_SCRIPTS: &str = r#"{"profile": {"default_content_setting_values": {"javascript": 2}}}"#;
+
+/// A page as it is after some seconds of the browser's time, and what the console says.
+fn browse(url: &str, scripts: bool) -> (String, String) {
+    let profile = tempfile::tempdir().unwrap();
+    if !scripts {
+        std::fs::create_dir(profile.path().join("Default")).unwrap();
+        std::fs::write(profile.path().join("Default/Preferences"), WITHOUT_SCRIPTS).unwrap();
+    }
+    let mut browser = Command::new("timeout");
+    browser.args(["60", "chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]);
+    browser.args(["--no-first-run", "--disable-background-networking", "--disable-component-update"]);
+    browser.args(["--disable-extensions", "--enable-logging=stderr", "--virtual-time-budget=3000", "--dump-dom"]);
+    let output = browser.arg(format!("--user-data-dir={}", profile.path().display())).arg(url).output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{url}: {said}");
+    let console = said.lines().filter(|line| line.contains("CONSOLE")).collect::<Vec<_>>().join("\n");
+    (String::from_utf8_lossy(&output.stdout).into_owned(), console)
+}
+
+fn bizra(arguments: &[&str]) -> Value {
+    let output = Command::new(named("BIZRA_NODE_BINARY")).args(arguments).args(["--output", "json"]).output().unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+#[test]
+fn pages_work_with_scripts_and_without_and_foreign_text_stays_text() {
+    // A console that speaks is heard, and a script that may not run says nothing.
+    let script = "data:text/html,<script>console.error('so')</script>";
+    assert!(browse(script, true).1.contains("so") && browse(script, false).1.is_empty());
+
+    let chain = Chain::start();
+    let (node, key) = (chain.grpc(4), chain.key());
+    let recipient = "07".repeat(32);
+    let payment = ["--key", &key, "--node", &node, "--to", &recipient, "--amount", "321", "--memo", MEMO];
+    let sent = bizra(&[&["tx", "send", "--wait"], &payment[..]].concat());
+    let id = sent["id"].as_str().unwrap().to_owned();
+    let height = sent["height"].to_string();
+
+    let explorer = format!("{}/explorer", chain.rest(4));
+    for (path, shown) in [
+        (String::new(), "As of block"),
+        (format!("/blocks/{height}"), &id),
+        (format!("/transactions/{id}"), "&lt;img src=x onerror=alert(1)&gt;&lt;script&gt;"),
+        (format!("/accounts/{recipient}"), "321"),
+        ("/validators".to_owned(), "Validators of epoch"),
+        ("/parameters".to_owned(), "devnet"),
+    ] {
+        for scripts in [true, false] {
+            let (page, console) = browse(&format!("{explorer}{path}"), scripts);
+            assert!(page.contains(shown) && !page.contains("<img"), "{path}, scripts {scripts}: {page}");
+            assert_eq!(console, "", "{path}, scripts {scripts}");
+        }
+    }
+
+    chain.ask_for_the_most();
+    let (most, port) = ("9223372036854775807", chain.rest_port(4));
+    let events = wait("the event", || {
+        let (_, events) = http::get(port, "/v1/events?from=1:0&types=TransactionFailed&follow=false")?;
+        events.contains(most).then_some(events)
+    });
+    let height = events.split("id: ").nth(1).unwrap().split(':').next().unwrap();
+    let (page, _) = browse(&format!("{explorer}/blocks/{height}"), true);
+    assert!(page.contains(most), "{page}");
+}

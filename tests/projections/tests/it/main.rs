@@ -1,0 +1,8 @@
+//! Read models and the explorer beside a real chain.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod browser;
+mod postgres;
+mod retention;
+mod stores;
+mod topics;

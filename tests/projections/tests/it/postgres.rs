@@ -1,0 +1,224 @@
+//! Real databases under a real chain.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bizra_projections::{Chain, Postgres, kill, kills};
+use bizra_proto::v1;
+use bizra_proto::v1::events_client::EventsClient;
+use bizra_proto::v1::ledger_client::LedgerClient;
+use bizra_test_support::http;
+use serde_json::Value;
+use tokio_postgres::{Client, NoTls};
+
+async fn client(postgres: &Postgres) -> Client {
+    let (client, connection) = tokio_postgres::connect(&postgres.url(), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
+}
+
+async fn watermark(client: &Client) -> i64 {
+    client.query_one("SELECT height FROM bizra.watermark", &[]).await.unwrap().get(0)
+}
+
+/// Waits until the store has this height.
+async fn reach(client: &Client, height: i64) {
+    let started = Instant::now();
+    while watermark(client).await < height {
+        assert!(started.elapsed() < Duration::from_mins(1), "the store does not reach height {height}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Everything that the store has of transactions must be what the node's own log says, one by one.
+async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
+    let height = watermark(client).await;
+    let request = v1::SubscribeRequest {
+        from: Some(v1::EventPosition { height: 1, index: 0 }),
+        types: ["TransactionSubmitted", "TransactionFailed", "BlockFinalized"].map(str::to_owned).to_vec(),
+        history_only: true,
+        ..Default::default()
+    };
+    let mut events = EventsClient::connect(chain.grpc(4)).await.unwrap().subscribe(request).await.unwrap().into_inner();
+    let (mut told, mut blocks) = (BTreeMap::new(), BTreeMap::new());
+    while let Some(event) = events.message().await.unwrap() {
+        if event.height > height.cast_unsigned() {
+            break;
+        }
+        let key = (event.height.cast_signed(), event.transaction_index.unwrap_or_default().cast_signed());
+        match event.r#type.as_str() {
+            "TransactionSubmitted" => {
+                let amount = event.amount.map(|amount| amount.to_string());
+                let recipient = Some(event.recipient).filter(|recipient| !recipient.is_empty());
+                told.insert(key, (event.transaction_id, event.account, event.kind, recipient, amount, None));
+            }
+            "TransactionFailed" => told.get_mut(&key).unwrap().5 = Some(event.failure),
+            _ => drop(blocks.insert(key.0, (event.block_hash, event.transactions.unwrap().cast_signed()))),
+        }
+    }
+    let sql = "SELECT height, index, id, sender, kind, recipient, amount::text, failure FROM bizra.transactions";
+    let rows = client.query(sql, &[]).await.unwrap();
+    let stored: BTreeMap<_, _> = rows
+        .iter()
+        .map(|row| ((row.get(0), row.get(1)), (row.get(2), row.get(3), row.get(4), row.get(5), row.get(6), row.get(7))))
+        .collect();
+    assert_eq!(rows.len(), stored.len());
+    assert!(stored == told, "{} transactions are stored, and {} were told of", stored.len(), told.len());
+    let rows = client.query("SELECT height, hash, transactions FROM bizra.blocks", &[]).await.unwrap();
+    let stored: BTreeMap<i64, (Vec<u8>, i32)> = rows.iter().map(|row| (row.get(0), (row.get(1), row.get(2)))).collect();
+    assert!(stored == blocks, "{} blocks are stored, and {} were told of", stored.len(), blocks.len());
+    told.len()
+}
+
+/// Every account must have the figures that the node gives for the same height.
+async fn compare_accounts(chain: &Chain, client: &Client) -> usize {
+    let height = watermark(client).await.cast_unsigned();
+    let mut ledger = LedgerClient::connect(chain.grpc(4)).await.unwrap();
+    let rows = client.query("SELECT address, balance, nonce, staked FROM bizra.accounts", &[]).await.unwrap();
+    for row in &rows {
+        let address: Vec<u8> = row.get(0);
+        let request = v1::GetAccountRequest { address: address.clone(), height };
+        let account = ledger.get_account(request).await.unwrap().into_inner();
+        let stored = (row.get::<_, i64>(1).cast_unsigned(), row.get::<_, i64>(2).cast_unsigned());
+        assert_eq!(stored, (account.balance, account.nonce), "{}", hex::encode(&address));
+        let owner =
+            ledger.get_validator(v1::GetValidatorRequest { owner: address, height }).await.unwrap().into_inner();
+        let staked = owner.reserved_stake + owner.unbonding.iter().map(|part| part.amount).sum::<u64>();
+        assert_eq!(row.get::<_, i64>(3).cast_unsigned(), staked);
+    }
+    rows.len()
+}
+
+/// Goes through the history of the account with money, page by page, as clients of a node do, and looks at the explorer. Returns the pages.
+fn compare_history(chain: &Chain) -> usize {
+    let port = chain.rest_port(4);
+    let ask = |path: &str| http::get(port, path).unwrap();
+    let events = ask("/v1/events?from=1:0&types=TransactionSubmitted&follow=false").1;
+    let events: Vec<Value> = events
+        .lines()
+        .filter_map(|line| line.strip_prefix("data: "))
+        .map(|json| serde_json::from_str(json).unwrap())
+        .collect();
+    let owner = events.iter().find(|event| event["kind"] == "ReserveStake").unwrap()["account"].as_str().unwrap();
+    let is_its = |event: &&Value| event["account"] == owner || event["recipient"] == owner;
+    let mut told: Vec<&str> =
+        events.iter().filter(is_its).map(|event| event["transactionId"].as_str().unwrap()).collect();
+    told.reverse();
+    let (mut found, mut pages, mut before) = (Vec::new(), 0, String::new());
+    loop {
+        let (status, answer) = ask(&format!("/v1/accounts/{owner}/transactions?limit=3{before}"));
+        let answer: Value = serde_json::from_str(&answer).unwrap();
+        assert_eq!(status, 200, "{answer}");
+        found.extend(
+            answer["transactions"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap().to_owned()),
+        );
+        pages += 1;
+        let Some(next) = answer["before"].as_str() else { break };
+        before = format!("&before={next}");
+    }
+    assert_eq!(found, told);
+    let (_, page) = ask(&format!("/explorer/accounts/{owner}"));
+    assert!(page.contains("ReserveStake") && page.contains("Up to block"), "{page}");
+    pages
+}
+
+/// Runs every query that the manual shows, for the account with the most transactions.
+async fn run_the_manual(client: &Client) -> usize {
+    let manual = std::fs::read_to_string("../../docs/projections/postgresql.md").unwrap();
+    let busiest =
+        "SELECT encode(account, 'hex') FROM bizra.account_transactions GROUP BY account ORDER BY count(*) DESC LIMIT 1";
+    let account: String = client.query_one(busiest, &[]).await.unwrap().get(0);
+    let blocks = manual.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let queries: Vec<String> = blocks.flat_map(|block| block.split(";\n")).map(str::to_owned).collect();
+    let queries: Vec<&String> = queries.iter().filter(|query| !query.trim().is_empty()).collect();
+    for query in &queries {
+        let sql = query.replace(":'account'", &format!("'\\x{account}'"));
+        let rows = client.query(&sql, &[]).await;
+        let rows = rows.unwrap_or_else(|error| panic!("{query}: {error:?}"));
+        // Nothing failed in this chain, and this account has no stake.
+        let may_be_empty =
+            ["failure IS NOT NULL", "turns_missed > 0", "owner ="].iter().any(|word| query.contains(word));
+        assert!(may_be_empty || !rows.is_empty(), "{query} finds nothing");
+    }
+    queries.len()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_half_seen() {
+    let (chain, mut postgres) = (Chain::start(), Postgres::start());
+    let kills = kills(12);
+    let load = chain.load(3 * kills / 2 + 10);
+    let (url, ca) = (format!("{}?sslmode=require", postgres.url()), postgres.ca().display().to_string());
+    let projection = |command: &str| chain.projection(&[command, "--database", &url, "--ca", &ca]);
+    chain.owner(&["stake", "reserve", "5000"]);
+    chain.owner(&["stake", "release", "2000"]);
+    chain.owner(&["validator", "register", "newcomer"]);
+    chain.ask_for_the_most();
+    for round in 1..=kills {
+        // Two at once: one of them finds that the other was there first.
+        let projections = [projection("postgres"), projection("postgres")];
+        tokio::time::sleep(Duration::from_millis(300 + 137 * round % 900)).await;
+        if round % 4 == 0 {
+            postgres.kill();
+            postgres.resume();
+            tokio::time::sleep(Duration::from_millis(1_500)).await;
+        }
+        for projection in &projections {
+            kill("-KILL", &projection.pid().to_string());
+        }
+    }
+
+    let client = client(&postgres).await;
+    // As the first version left it.
+    client
+        .batch_execute(
+            "DROP VIEW bizra.blocks; ALTER TABLE bizra_1.blocks DROP COLUMN signalled_version; DROP TABLE bizra_1.migrations;
+             CREATE VIEW bizra.blocks AS SELECT * FROM bizra_1.blocks",
+        )
+        .await
+        .unwrap();
+    let height = watermark(&client).await;
+    let writer = chain.projection(&["postgres", "--database", &url, "--ca", &ca, "--listen", chain.history()]);
+    reach(&client, height + 2).await;
+    let unknown = "SELECT max(height) FROM bizra.blocks WHERE signalled_version IS NULL";
+    assert_eq!(client.query_one(unknown, &[]).await.unwrap().get::<_, i64>(0), height);
+    // Readers see a whole chain all the time, while it is written anew.
+    let before = watermark(&client).await;
+    let tables = "SELECT current FROM bizra.generations";
+    assert_eq!(client.query_one(tables, &[]).await.unwrap().get::<_, i32>(0), 1);
+    client
+        .batch_execute(
+            "CREATE ROLE reader; GRANT USAGE ON SCHEMA bizra TO reader; GRANT SELECT ON bizra.blocks TO reader",
+        )
+        .await
+        .unwrap();
+    let _rebuild = projection("rebuild");
+    let started = Instant::now();
+    while client.query_one(tables, &[]).await.unwrap().get::<_, i32>(0) == 1 {
+        let whole = "SELECT count(*), (SELECT height FROM bizra.watermark) FROM bizra.blocks";
+        let row = client.query_one(whole, &[]).await.unwrap();
+        let (blocks, height): (i64, i64) = (row.get(0), row.get(1));
+        assert!(blocks == height && height >= before, "{blocks} blocks at height {height}");
+        assert!(started.elapsed() < Duration::from_mins(1));
+    }
+    client.batch_execute("SET ROLE reader; SELECT * FROM bizra.blocks LIMIT 1; RESET ROLE").await.unwrap();
+
+    // The writer has noticed, and goes on in the new tables.
+    drop(load);
+    reach(&client, chain.height().await.cast_signed() + 2).await;
+    let pages = tokio::task::block_in_place(|| compare_history(&chain));
+    assert!(pages > 1, "{pages} pages");
+    drop(writer);
+    let (transactions, accounts) =
+        (compare_transactions(&chain, &client).await, compare_accounts(&chain, &client).await);
+    assert!(transactions > 3_000 && accounts > 100, "{transactions} transactions, {accounts} accounts");
+    assert_eq!(run_the_manual(&client).await, 10);
+    let most =
+        "SELECT count(*) FROM bizra.transactions WHERE amount = 9223372036854775807 AND failure = 'InsufficientStake'";
+    assert_eq!(client.query_one(most, &[]).await.unwrap().get::<_, i64>(0), 1);
+    let row = "SELECT name, status FROM bizra.validators WHERE name = 'newcomer'";
+    assert_eq!(client.query_one(row, &[]).await.unwrap().get::<_, &str>(1), "Inactive");
+    let epochs =
+        "SELECT count(*) FROM bizra.epochs JOIN bizra.epoch_members USING (epoch) WHERE first_height IS NOT NULL";
+    assert!(client.query_one(epochs, &[]).await.unwrap().get::<_, i64>(0) >= 8);
+}

@@ -1,0 +1,92 @@
+//! PostgreSQL's partitions: they are made once, and those of the oldest transactions go while blocks and balances stay.
+
+use bizra_ledger::events::{BlockRecord, WholeBlock};
+use bizra_projection::postgres::{Generation, Postgres as Store, PostgresSink};
+use bizra_projection::sink::{Sink as _, SinkError, Tip};
+use bizra_projections::Postgres;
+use bizra_proto::ceremony::Genesis;
+use bizra_simplex::Block;
+use bizra_simplex::types::{Digest, Height};
+use tokio_postgres::{Client, NoTls};
+
+const GENESIS: Digest = Digest([7; 32]);
+
+/// An empty block, far above the last one: each is in a partition of its own.
+async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkError> {
+    let block = Block { height: Height(height), ..Block::genesis(GENESIS, 1) };
+    let (hash, record) = (Digest([1; 32]), BlockRecord::default());
+    let whole = WholeBlock { block, hash, view: 0, record, batches: Vec::new(), finalized_height: height };
+    let rows = PostgresSink::rows("chain", std::slice::from_ref(&whole)).unwrap();
+    sink.write(rows, Tip::from(&whole)).await
+}
+
+/// Heights that have transactions, how many blocks there are, and the height from which on readers may count on transactions.
+async fn stored(client: &Client) -> (Vec<i64>, i64, i64) {
+    let heights = client.query("SELECT DISTINCT height FROM bizra.transactions ORDER BY 1", &[]).await.unwrap();
+    let rest = "SELECT count(*), (SELECT oldest_height FROM bizra.watermark) FROM bizra.blocks";
+    let rest = client.query_one(rest, &[]).await.unwrap();
+    (heights.iter().map(|row| row.get(0)).collect(), rest.get(0), rest.get(1))
+}
+
+fn store(server: &Postgres) -> Store {
+    let genesis = Genesis {
+        version: 1,
+        chain_id: "chain".to_owned(),
+        time_milliseconds: 1,
+        validators: Vec::new(),
+        accounts: Vec::new(),
+        parameters: bizra_proto::parameters::Parameters::default(),
+    };
+    let url = format!("{}?sslmode=disable", server.url());
+    Store::new(&url, None, genesis, GENESIS, 4 << 20).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_that_begin_a_partition_at_once_one_writes_and_the_other_goes_on_behind_it() {
+    let server = Postgres::start();
+    let store = store(&server);
+    for height in (0..10).map(|number| number * 200_000 + 1) {
+        let mut one = store.open(Generation::Current).await.unwrap();
+        let mut other = store.open(Generation::Current).await.unwrap();
+        let results = tokio::join!(write_block(&mut one, height), write_block(&mut other, height));
+        assert!(
+            matches!(results, (Ok(_), Err(SinkError::Overtaken)) | (Err(SinkError::Overtaken), Ok(_))),
+            "{results:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them() {
+    let server = Postgres::start();
+    let mut sink = store(&server).open(Generation::Current).await.unwrap();
+    let (mut client, connection) = tokio_postgres::connect(&server.url(), NoTls).await.unwrap();
+    tokio::spawn(connection);
+    let heights = [1, 100_001, 200_001];
+    for height in heights {
+        write_block(&mut sink, height).await.unwrap();
+        // Two of them are more than is to be kept.
+        let fill = "INSERT INTO bizra_1.transactions SELECT $1, n, decode(md5(n::text), 'hex'), '', 1, 'Transfer', NULL, NULL, 1, 1,
+             decode(repeat(md5(n::text), 4), 'hex'), 1, NULL FROM generate_series(1, 20000) n";
+        client.execute(fill, &[&height.cast_signed()]).await.unwrap();
+    }
+    let all = heights.map(u64::cast_signed).to_vec();
+    assert_eq!(stored(&client).await, (all.clone(), 3, 0));
+
+    // First readers are told.
+    sink.maintain().await.unwrap();
+    assert_eq!(stored(&client).await, (all.clone(), 3, 200_000));
+    // Whoever still reads is not disturbed.
+    let reading = client.transaction().await.unwrap();
+    reading.query("SELECT count(*) FROM bizra.transactions", &[]).await.unwrap();
+    sink.maintain().await.unwrap();
+    reading.commit().await.unwrap();
+    assert_eq!(stored(&client).await.0, all);
+
+    sink.maintain().await.unwrap();
+    assert_eq!(stored(&client).await, (vec![200_001], 3, 200_000));
+    // Nothing more: the partition that is written stays, and the chain goes on.
+    sink.maintain().await.unwrap();
+    write_block(&mut sink, 200_002).await.unwrap();
+    assert_eq!(stored(&client).await, (vec![200_001], 4, 200_000));
+}

@@ -1,0 +1,70 @@
+//! Events on a real Kafka, under a real chain.
+
+use std::time::{Duration, Instant};
+
+use bizra_projections::{Chain, Kafka, Log, kill, kills};
+use bizra_proto::v1;
+use prost::Message as _;
+
+/// What a reader has who leaves out what is not above the last position of its partition, and how often it had to.
+fn once(kafka: &Kafka) -> (Log, usize) {
+    let (mut events, mut again) = (Log::new(), 0);
+    let partitions = (0..12).map(|partition| ("transactions", partition)).chain([("blocks", 0)]);
+    for (topic, partition) in partitions {
+        let mut last = None;
+        for (id, payload) in kafka.read(topic, partition) {
+            let record = v1::EventRecord::decode(&*payload).unwrap();
+            let position = (record.events[0].height, record.events[0].index);
+            assert_eq!(id, format!("{}:{}", position.0, position.1));
+            if last >= Some(position) {
+                again += 1;
+                continue;
+            }
+            last = Some(position);
+            for event in record.events {
+                let position = (event.height, event.index);
+                assert!(events.insert(position, event).is_none(), "{position:?} is there twice");
+            }
+        }
+    }
+    (events, again)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_that_goes_by_positions_has_every_event_once_whoever_is_killed() {
+    let (chain, mut kafka) = (Chain::start(), Kafka::start("devnet"));
+    let properties = kafka.client_with_tls();
+    let projection = || chain.projection(&["kafka", "--properties", properties.to_str().unwrap()]);
+    let kills = kills(8);
+    let load = chain.load(2 * kills + 14);
+    chain.ask_for_the_most();
+    // One in the middle of a write at least, which is a matter of chance.
+    for round in 0..kills + 12 {
+        if round >= kills && tokio::task::block_in_place(|| once(&kafka)).1 > 0 {
+            break;
+        }
+        let running = projection();
+        tokio::time::sleep(Duration::from_millis(900 + 237 * round % 900)).await;
+        if round == kills / 2 {
+            kafka.kill();
+            kafka.resume();
+        }
+        kill("-KILL", &running.pid().to_string());
+    }
+
+    let _last = projection();
+    drop(load);
+    let height = chain.height().await;
+    let started = Instant::now();
+    while tokio::task::block_in_place(|| kafka.progress()) < height {
+        assert!(started.elapsed() < Duration::from_mins(1), "the topics do not reach height {height}");
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    let (mut events, again) = tokio::task::block_in_place(|| once(&kafka));
+    events.retain(|(at, _), _| *at <= height);
+    let told = chain.log(height).await;
+    assert!(told.values().any(|event| event.amount == Some(i64::MAX.cast_unsigned())));
+    assert!(again > 0, "no projection was killed in the middle of a write");
+    assert!(events == told, "{} events are on the topics, and {} were told of", events.len(), told.len());
+    assert!(events.len() > 10_000, "{} events", events.len());
+}
