@@ -4,5 +4,6 @@
 mod browser;
 mod postgres;
 mod retention;
+#[cfg(feature = "all-stores")]
 mod stores;
 mod topics;
