@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_test_support::http::{is_well, metric};
+use bizra_test_support::{Metrics, http::is_ok};
 
 use crate::usage::{Syncs, Watch, children};
 use crate::{BenchError, Mode};
@@ -61,7 +61,7 @@ impl Devnet {
     }
 
     fn is_ready(&self) -> bool {
-        monitoring_ports(self.base_port).all(|port| is_well(port, "/readyz"))
+        monitoring_ports(self.base_port).all(|port| is_ok(port, "/readyz"))
     }
 
     pub(crate) fn targets(&self) -> Vec<String> {
@@ -71,7 +71,9 @@ impl Devnet {
     pub(crate) fn watch(&self) -> Result<Watch, BenchError> {
         let base_port = self.base_port;
         let syncs: Syncs = Box::new(move || {
-            let sum = |name: &str| monitoring_ports(base_port).map(|port| metric(port, name)).sum::<Option<f64>>();
+            let sum = |name: &str| {
+                monitoring_ports(base_port).map(|port| Metrics::scrape(port)?.value(name)).sum::<Option<f64>>()
+            };
             Some(sum("bizra_consensus_syncs_total")? + sum("bizra_consensus_record_syncs_total")?)
         });
         Watch::start(children(self.child.id())?, Some(syncs))

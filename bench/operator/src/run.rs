@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_test_support::cluster::{Additions, Cluster, OPERATOR_TOKEN};
+use bizra_test_support::{
+    Metrics,
+    cluster::{Additions, Cluster, OPERATOR_TOKEN},
+};
 use k8s_openapi::{
     api::rbac::v1::{ClusterRoleBinding, RoleRef, Subject as Bound},
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -23,7 +26,7 @@ use crate::{
     fleet::{self, Progress},
     kubelet::Kubelet,
     nodes::Nodes,
-    process::{Metrics, Operator},
+    process::Operator,
 };
 
 const PEER_TOKEN: &str = "peer";

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bizra_projections::{Chain, Kafka, Postgres};
-use bizra_test_support::http;
+use bizra_test_support::{Metrics, http};
 use clap::Parser;
 use rdkafka::ClientConfig;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
@@ -44,6 +44,10 @@ const TABLES: [&str; 3] = ["blocks", "transactions", "account_transactions"];
 fn spread(mut seconds: Vec<f64>) -> [f64; 3] {
     seconds.sort_by(f64::total_cmp);
     [seconds[0], seconds[seconds.len() / 2], seconds[seconds.len() - 1]]
+}
+
+fn metric(port: u16, name: &str) -> Option<f64> {
+    Metrics::scrape(port)?.value(name)
 }
 
 /// The server without TLS, as `COPY` is measured.
@@ -100,7 +104,7 @@ fn fill(chain: &Chain, server: &Kafka, height: u64) -> f64 {
     let (properties, address) = (server.client(), format!("127.0.0.1:{monitoring}"));
     let begun = Instant::now();
     let _projection = chain.projection_at(&address, &["kafka", "--properties", properties.to_str().unwrap()]);
-    while http::metric(monitoring, "bizra_projection_height").is_none_or(|written| written < height as f64) {
+    while metric(monitoring, "bizra_projection_height").is_none_or(|written| written < height as f64) {
         std::thread::sleep(Duration::from_millis(20));
     }
     begun.elapsed().as_secs_f64()
@@ -150,7 +154,7 @@ async fn live(chain: &Chain, server: &Postgres, rate: u32) -> f64 {
         tokio::time::sleep(Duration::from_millis(200)).await;
         // The first blocks are those that came before.
         if begun.elapsed() > Duration::from_secs(5) {
-            lag = lag.max(http::metric(monitoring, "bizra_projection_lag_seconds").unwrap_or(f64::INFINITY));
+            lag = lag.max(metric(monitoring, "bizra_projection_lag_seconds").unwrap_or(f64::INFINITY));
         }
     }
     drop(load);

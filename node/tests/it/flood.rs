@@ -24,17 +24,15 @@ fn pay(devnet: &Devnet) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Sum of the lines of a node's metrics that begin so.
-fn metric(devnet: &Devnet, node: usize, text: &str) -> f64 {
-    let metrics = wait("metrics", || devnet.metrics(node));
-    let lines = metrics.lines().filter(|line| line.starts_with(text));
-    lines.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok()).sum()
+/// Returns the sum of a node's series that have all these labels.
+fn metric(devnet: &Devnet, node: usize, name: &str, labels: &[&str]) -> f64 {
+    wait("metrics", || devnet.metrics(node)).sum(name, labels)
 }
 
 /// Waits until every honest node has counted something.
 fn counted(devnet: &Devnet, name: &str) {
     for node in 0..HONEST {
-        wait(&format!("{name} of v{node}"), || (metric(devnet, node, name) > 0.0).then_some(()));
+        wait(&format!("{name} of v{node}"), || (metric(devnet, node, name, &[]) > 0.0).then_some(()));
     }
 }
 
@@ -54,18 +52,19 @@ fn three_honest_validators_go_on_while_the_fourth_floods_them() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let _guard = runtime.enter();
 
-    let received = "bizra_network_frames_total{direction=\"received\",lane=\"consensus\"}";
+    let received =
+        |node| metric(&devnet, node, "bizra_network_frames_total", &["direction=\"received\"", "lane=\"consensus\""]);
     let start = Instant::now();
-    let before: [f64; HONEST] = std::array::from_fn(|node| metric(&devnet, node, received));
+    let before: [f64; HONEST] = std::array::from_fn(received);
     let asking = hostile.repeat(CONSENSUS_LANE, questions());
     counted(&devnet, "bizra_network_frames_delayed_total");
     counted(&devnet, "bizra_network_questions_refused_total");
     pay(&devnet);
     for (node, before) in before.into_iter().enumerate() {
-        let frames = metric(&devnet, node, received) - before;
+        let frames = received(node) - before;
         let budget = FRAMES * (1.0 + start.elapsed().as_secs_f64());
         assert!(frames <= HONEST as f64 * budget, "v{node} took {frames} frames, {budget} may come from a peer");
-        let shut_out = metric(&devnet, node, "bizra_network_peers_shut_out_total");
+        let shut_out = metric(&devnet, node, "bizra_network_peers_shut_out_total", &[]);
         assert!(shut_out < 1.0, "so far it was only too curious");
     }
     drop(asking);

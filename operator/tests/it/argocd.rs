@@ -7,7 +7,8 @@ use std::{
 
 use bizra_operator::api::{Network, condition};
 use bizra_test_support::{
-    cluster::{Cluster, Guarded, OPERATOR_NAMESPACE, define},
+    Process,
+    cluster::{Cluster, OPERATOR_NAMESPACE, define, start_addon},
     free_port,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
@@ -60,7 +61,7 @@ fn application(repository: &Repository, path: &str, namespace: &str) -> Value {
 }
 
 /// Starts Argo CD with what it needs, as far as that is there without pods.
-async fn install(own: &Cluster, folder: &Path) -> Vec<Guarded> {
+async fn install(own: &Cluster, folder: &Path) -> Vec<Process> {
     let (client, programs) = (own.admin(), program("BIZRA_ARGOCD"));
     for file in std::fs::read_dir(programs.join("crds")).unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
@@ -131,13 +132,13 @@ async fn install(own: &Cluster, folder: &Path) -> Vec<Guarded> {
     let (at_redis, at_repository) = (format!("127.0.0.1:{redis}"), format!("127.0.0.1:{repository}"));
     let argocd = programs.join("argocd");
     vec![
-        Guarded::start(
+        start_addon(
             "argocd-redis",
             &[],
             &program("BIZRA_EDGE_BIN").join("redis-server"),
             &["--port", &redis, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"],
         ),
-        Guarded::start(
+        start_addon(
             "argocd-repo-server",
             &variables("argocd-repo-server"),
             &argocd,
@@ -156,7 +157,7 @@ async fn install(own: &Cluster, folder: &Path) -> Vec<Guarded> {
                 &at_redis,
             ],
         ),
-        Guarded::start(
+        start_addon(
             "argocd-application-controller",
             &variables("argocd-application-controller"),
             &argocd,

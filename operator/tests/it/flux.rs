@@ -8,7 +8,8 @@ use std::{
 
 use axum::{Router, body::Bytes, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing};
 use bizra_test_support::{
-    cluster::{Cluster, Guarded, define},
+    Process,
+    cluster::{Cluster, define, start_addon},
     free_port,
     scenario::eventually,
 };
@@ -73,7 +74,7 @@ async fn create(client: &Client, kind: &str, spec: Value) {
 }
 
 /// Starts Flux's source controller, which keeps what it packs in this folder.
-async fn install(own: &Cluster, folder: &Path) -> Guarded {
+async fn install(own: &Cluster, folder: &Path) -> Process {
     let programs = PathBuf::from(std::env::var_os("BIZRA_FLUX").expect("BIZRA_FLUX is set by `make e2e-flux`"));
     for file in std::fs::read_dir(programs.join("crds")).unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
@@ -87,7 +88,7 @@ async fn install(own: &Cluster, folder: &Path) -> Guarded {
     let mut arguments: Vec<&str> = flags.iter().map(String::as_str).collect();
     arguments.extend(["--storage-adv-addr=127.0.0.1", "--storage-path", &folder]);
     let variables = [("KUBECONFIG", kubeconfig.as_str()), ("RUNTIME_NAMESPACE", HOME), ("TMPDIR", &folder)];
-    Guarded::start("flux", &variables, &programs.join("source-controller"), &arguments)
+    start_addon("flux", &variables, &programs.join("source-controller"), &arguments)
 }
 
 /// The chart of the newest commit, once Flux has packed it.

@@ -8,7 +8,8 @@ use std::{
 
 use bizra_operator::api::{BizraNode, Network, NodePool, condition, definitions};
 use bizra_test_support::{
-    cluster::{Additions, Cluster, Guarded, OPERATOR_TOKEN, define},
+    Process,
+    cluster::{Additions, Cluster, OPERATOR_TOKEN, define, start_addon},
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
@@ -22,7 +23,7 @@ use kube::{
 };
 use serde_json::json;
 
-fn released_operator(program: &Path, kubeconfig: &Path) -> Guarded {
+fn released_operator(program: &Path, kubeconfig: &Path) -> Process {
     let arguments = [
         "run",
         "--namespaces=upgrade",
@@ -31,7 +32,7 @@ fn released_operator(program: &Path, kubeconfig: &Path) -> Guarded {
         "--probe-interval-seconds=1",
     ];
     let kubeconfig = kubeconfig.display().to_string();
-    Guarded::start("released-operator", &[("KUBECONFIG", &kubeconfig)], program, &arguments)
+    start_addon("released-operator", &[("KUBECONFIG", &kubeconfig)], program, &arguments)
 }
 
 /// Pods and volumes, and which they are.

@@ -10,7 +10,7 @@ use std::process::Command;
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_test_support::{Process, free_port, http::status, hundred_ports, named, wait};
+use bizra_test_support::{Process, free_port, http, hundred_ports, named, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
@@ -88,7 +88,7 @@ impl Stack {
         }
         // On a cluster gateways know of no others.
         for port in (0..VALIDATORS + settings.full_nodes).map(|node| stack.port(node, 4)) {
-            wait("every node to be ready", || (status(port, "/readyz")? == 200).then_some(()));
+            wait("every node to be ready", || http::is_ok(port, "/readyz").then_some(()));
         }
         stack
     }
@@ -157,7 +157,7 @@ impl Stack {
         command.envs([("HOST", "127.0.0.1"), ("GRPC_HOST", "127.0.0.1")]);
         command.env("REDIS_URL", format!("127.0.0.1:{redis}")).env("RUNTIME_ROOT", &root);
         self.limits = Some(Process::start(&command, &self.folder.path().join("limits.log")));
-        wait("the rate-limit service", || (status(health, "/healthcheck")? == 200).then_some(()));
+        wait("the rate-limit service", || http::is_ok(health, "/healthcheck").then_some(()));
         grpc
     }
 
@@ -196,7 +196,7 @@ impl Stack {
             "1",
         ]);
         self.envoys.push(Process::start(&command, &self.folder.path().join(format!("envoy-{number}.log"))));
-        wait("Envoy", || (status(monitoring, "/ready")? == 200).then_some(()));
+        wait("Envoy", || http::is_ok(monitoring, "/ready").then_some(()));
         self.gateways.push((Ipv4Addr::LOCALHOST, edge).into());
     }
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bizra_proto::exit::Termination;
-use bizra_test_support::http;
+use bizra_test_support::{Metrics, http};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
@@ -112,7 +112,7 @@ impl Node {
     }
 
     pub(crate) fn metric(&self, name: &str) -> Option<f64> {
-        http::metric(self.files.configuration.listen.monitoring.port(), name)
+        Metrics::scrape(self.files.configuration.listen.monitoring.port())?.value(name)
     }
 
     /// A file about its process in `/proc`.

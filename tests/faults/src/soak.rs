@@ -137,7 +137,7 @@ impl Devnet {
             .map_err(|error| FaultError::Io(arguments.node.display().to_string(), error))?;
         let mut network = Self(child);
         let deadline = Instant::now() + START;
-        let ready = |port| http::is_well(port, "/readyz");
+        let ready = |port| http::is_ok(port, "/readyz");
         while !arguments.ports(4).all(ready) {
             if Instant::now() > deadline || network.0.try_wait().is_ok_and(|status| status.is_some()) {
                 let log = arguments.work.join("v0").join("node.log");
@@ -304,7 +304,7 @@ impl SoakArgs {
         // Which process is which validator does not matter: the most is what counts.
         let resident = processes.iter().map(|process| resident_bytes(*process)).collect::<Option<Vec<f64>>>();
         let stopped = || FaultError::Setup("a validator stopped by itself; see its log".to_owned());
-        let alive = self.ports(4).all(|port| http::get(port, "/livez").is_some());
+        let alive = self.ports(4).all(|port| http::get_within(port, "/livez", Duration::from_secs(5)).is_some());
         let resident_bytes = resident.filter(|_| alive).ok_or_else(stopped)?;
         let disk_bytes = (0..VALIDATORS).map(|index| disk_bytes(&self.work.join(format!("v{index}")).join("database")));
         Ok(Sample {

@@ -283,7 +283,7 @@ impl Upgrade {
 }
 
 fn is_ready(node: &Node) -> bool {
-    http::is_well(node.files.configuration.listen.monitoring.port(), "/readyz")
+    http::is_ok(node.files.configuration.listen.monitoring.port(), "/readyz")
 }
 
 fn height(node: &Node) -> Option<u64> {

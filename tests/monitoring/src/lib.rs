@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
 
-use bizra_test_support::{Process, free_port, http::is_well, named, wait};
+use bizra_test_support::{Process, free_port, http::is_ok, named, wait};
 use serde_json::{Value, json};
 
 /// What the chart brings for Prometheus and Grafana.
@@ -58,7 +58,7 @@ impl Prometheus {
         command.arg("--config.file").arg(file).arg("--storage.tsdb.path").arg(folder.path().join("data"));
         command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
         let process = Process::start(&command, &folder.path().join("prometheus.log"));
-        wait("Prometheus", || is_well(port, "/-/ready").then_some(()));
+        wait("Prometheus", || is_ok(port, "/-/ready").then_some(()));
         Self { port, _folder: folder, _process: process }
     }
 
@@ -106,7 +106,7 @@ impl Jaeger {
         }
         command.args(["--memory.max-traces=5000", "--log-level=warn"]);
         let process = Process::start(&command, &folder.path().join("jaeger.log"));
-        wait("Jaeger", || is_well(admin, "/").then_some(()));
+        wait("Jaeger", || is_ok(admin, "/").then_some(()));
         Self { query, otlp, _folder: folder, _process: process }
     }
 
@@ -153,7 +153,7 @@ impl Alertmanager {
         command.arg("--config.file").arg(file).arg("--storage.path").arg(folder.path().join("data"));
         command.arg(format!("--web.listen-address=127.0.0.1:{port}")).arg("--cluster.listen-address=");
         let process = Process::start(&command, &folder.path().join("alertmanager.log"));
-        wait("Alertmanager", || is_well(port, "/-/ready").then_some(()));
+        wait("Alertmanager", || is_ok(port, "/-/ready").then_some(()));
         Self { port, _folder: folder, _process: process }
     }
 

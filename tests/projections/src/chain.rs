@@ -56,7 +56,7 @@ impl Chain {
         let chain = Self { folder, base_port, history, _held: held, devnet };
         for node in 0..5 {
             let port = chain.monitoring_port(node);
-            wait("a node", || bizra_test_support::http::is_well(port, "/readyz").then_some(()));
+            wait("a node", || bizra_test_support::http::is_ok(port, "/readyz").then_some(()));
         }
         chain
     }

@@ -1,8 +1,10 @@
 //! Starts etcd, kube-apiserver and kube-controller-manager from `BIZRA_CLUSTER_BIN`, once for all tests.
+//!
+//! `BIZRA_KUBERNETES` overrides the directory of the two Kubernetes programs, to test another version.
 
 use std::{
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::Command,
     sync::{
         OnceLock,
         atomic::{AtomicUsize, Ordering},
@@ -26,7 +28,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tonic::codegen::http::Request;
 
-use crate::free_port;
+use crate::{HANG_TIMEOUT, Process, free_port, named};
 
 const ADMIN_TOKEN: &str = "admin";
 /// The bearer token of the operator's service account.
@@ -39,7 +41,7 @@ pub const OPERATOR_NAMESPACE: &str = "bizra-system";
 pub struct Cluster {
     port: u16,
     folder: PathBuf,
-    guards: Vec<Child>,
+    guards: Vec<Process>,
 }
 
 /// What a cluster has besides what the tests need.
@@ -86,10 +88,7 @@ impl Cluster {
 
     /// Ends the programs and waits until they are gone.
     pub fn stop(self) {
-        for mut guard in self.guards {
-            drop(guard.stdin.take());
-            guard.wait().unwrap();
-        }
+        drop(self.guards);
     }
 
     /// A client with exactly the rights of this service account.
@@ -112,9 +111,9 @@ impl Cluster {
     /// Starts a cluster of its own. Must not be called from within an async runtime.
     pub fn start(additions: &Additions) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
-        let binaries = PathBuf::from(std::env::var_os("BIZRA_CLUSTER_BIN").expect(
-            "BIZRA_CLUSTER_BIN must name the folder with `etcd` and `kubeplane`; run `make test`, which builds them",
-        ));
+        let binaries = named("BIZRA_CLUSTER_BIN");
+        let other_version = std::env::var_os("BIZRA_KUBERNETES").filter(|directory| !directory.is_empty());
+        let kubernetes = other_version.map_or_else(|| binaries.clone(), PathBuf::from);
         let number = STARTED.fetch_add(1, Ordering::SeqCst);
         let folder = std::env::temp_dir().join(format!("api-server-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
@@ -132,10 +131,10 @@ impl Cluster {
         std::fs::write(folder.join("service-account.pub"), key.public_key_pem()).unwrap();
         std::fs::write(folder.join("kubeconfig"), kubeconfig(port, ADMIN_TOKEN)).unwrap();
 
-        let mut guards = vec![guarded(
+        let mut guards = vec![start_program(
             &folder,
+            &binaries,
             "etcd",
-            &binaries.join("etcd"),
             &[
                 &format!("--data-dir={}/etcd", folder.display()),
                 &format!("--listen-client-urls=http://127.0.0.1:{etcd}"),
@@ -164,14 +163,12 @@ impl Cluster {
         ];
         arguments.extend(additions.api_server.map(|more| more(&folder)).unwrap_or_default());
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        guards.push(kubernetes(&folder, &binaries, "kube-apiserver", &arguments));
+        guards.push(start_program(&folder, &kubernetes, "kube-apiserver", &arguments));
         let mut cluster = Self { port, folder, guards };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(cluster.prepare());
         let folder = cluster.folder.clone();
-        cluster.guards.push(kubernetes(
-            &folder,
-            &binaries,
+        cluster.guards.push(start_program(&folder, &kubernetes,
             "kube-controller-manager",
             &[
                 &format!("--kubeconfig={}/kubeconfig", folder.display()),
@@ -194,7 +191,7 @@ impl Cluster {
         // The controller manager ends if the server is not healthy within ten seconds, and nobody starts it again.
         while !is_healthy(&client).await {
             assert!(
-                started.elapsed() < Duration::from_mins(2),
+                started.elapsed() < HANG_TIMEOUT,
                 "the API server did not start; see the logs in {}",
                 folder.display()
             );
@@ -207,7 +204,7 @@ impl Cluster {
             ..Namespace::default()
         };
         while namespaces.create(&PostParams::default(), &namespace).await.is_err() {
-            assert!(started.elapsed() < Duration::from_mins(2), "no namespace could be created");
+            assert!(started.elapsed() < HANG_TIMEOUT, "no namespace could be created");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         for definition in definitions().unwrap() {
@@ -249,56 +246,20 @@ fn kubeconfig(port: u16, token: &str) -> String {
     )
 }
 
-/// Starts a part of Kubernetes: the one in the folder `BIZRA_KUBERNETES`, if that is set, which may be another version than ours.
-fn kubernetes(folder: &Path, binaries: &Path, part: &str, arguments: &[&str]) -> Child {
-    match std::env::var_os("BIZRA_KUBERNETES") {
-        Some(other) => guarded(folder, part, &PathBuf::from(other).join(part), arguments),
-        None => guarded(folder, part, &binaries.join("kubeplane"), &[&[part], arguments].concat()),
-    }
+/// Starts the program `name` from the directory `binaries`. Its log is in `folder`, which is removed when it ends.
+fn start_program(folder: &Path, binaries: &Path, name: &str, arguments: &[&str]) -> Process {
+    let program = binaries.join(name);
+    assert!(program.exists(), "{} is missing; run `make test`, which provides it", program.display());
+    Process::start_disposable(Command::new(program).args(arguments), &folder.join(format!("{name}.log")), folder)
 }
 
-/// Starts a program that ends with this process, however that ends: the shell's standard input closes then. A key that interrupts
-/// them all must not end the shell before that.
-fn guarded(folder: &Path, name: &str, program: &Path, arguments: &[&str]) -> Child {
-    assert!(program.exists(), "{} is missing; run `make test`, which builds it", program.display());
-    let log = std::fs::File::create(folder.join(format!("{name}.log"))).unwrap();
-    Command::new("sh")
-        .arg("-c")
-        .arg("trap '' INT TERM HUP; log=$1; folder=$2; shift 2; \"$@\" </dev/null & cat >/dev/null; kill -9 $!; wait $!; rm -rf \"$folder\"")
-        .arg("sh")
-        .arg(name)
-        .arg(folder)
-        .arg(program)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(log.try_clone().unwrap())
-        .stderr(log)
-        .spawn()
-        .unwrap()
-}
-
-/// A program of [`guarded`], which ends when this is dropped, and its folder with it.
-pub struct Guarded(Child);
-
-impl Guarded {
-    /// Starts a program with these variables; its log is in the folder.
-    pub fn start(name: &str, variables: &[(&str, &str)], program: &Path, arguments: &[&str]) -> Self {
-        let folder = std::env::temp_dir().join(format!("{name}-{}-{}", std::process::id(), free_port()));
-        std::fs::create_dir_all(&folder).unwrap();
-        let variables: Vec<String> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let program = program.display().to_string();
-        let mut all: Vec<&str> = variables.iter().map(String::as_str).collect();
-        all.push(&program);
-        all.extend(arguments);
-        Self(guarded(&folder, name, Path::new("/usr/bin/env"), &all))
-    }
-}
-
-impl Drop for Guarded {
-    fn drop(&mut self) {
-        drop(self.0.stdin.take());
-        let _ = self.0.wait();
-    }
+/// Starts a program that uses the cluster, such as another controller. Its log is in a temporary directory.
+pub fn start_addon(name: &str, variables: &[(&str, &str)], program: &Path, arguments: &[&str]) -> Process {
+    let folder = std::env::temp_dir().join(format!("{name}-{}-{}", std::process::id(), free_port()));
+    std::fs::create_dir_all(&folder).unwrap();
+    let mut command = Command::new(program);
+    command.args(arguments).envs(variables.iter().copied());
+    Process::start_disposable(&command, &folder.join(format!("{name}.log")), &folder)
 }
 
 /// Gives the API server a kind of resource, and waits until it serves that.

@@ -10,12 +10,16 @@ pub mod cluster;
 pub mod http;
 #[cfg(feature = "kubernetes")]
 pub mod kubelet;
+mod metrics;
 mod ports;
 mod process;
 pub mod processor;
+mod progress;
 pub mod random;
 #[cfg(feature = "kubernetes")]
 pub mod scenario;
 
+pub use metrics::Metrics;
 pub use ports::{free_port, hundred_ports};
-pub use process::{Process, named, wait};
+pub use process::{KillOnDrop, Process, named};
+pub use progress::{HANG_TIMEOUT, Progress, wait, wait_for_count};

@@ -5,9 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::processor::children;
+use crate::wait;
 
-/// Whatever takes longer will not happen, also on a machine that compiles meanwhile.
-const PATIENCE: Duration = Duration::from_mins(2);
 /// Time a program has to end by itself. PostgreSQL waits for its last client.
 const GRACE: Duration = Duration::from_secs(20);
 /// Lines of a program's log that a failed test shows.
@@ -19,15 +18,15 @@ pub fn named(variable: &str) -> PathBuf {
     value.unwrap_or_else(|| panic!("{variable} is not set; run this through make, which sets it")).into()
 }
 
-/// Looks until there is something.
-pub fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(20));
+/// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
+/// pipes of the child, and [`Process`] otherwise.
+#[derive(Debug)]
+pub struct KillOnDrop(pub Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
@@ -42,12 +41,23 @@ pub struct Process {
 impl Process {
     /// Starts a program that writes to this file.
     pub fn start(command: &Command, log: &Path) -> Self {
+        Self::supervise(command, log, "kill $!; wait $!", Path::new(""))
+    }
+
+    /// Starts a program whose data is not needed afterward. It ends with SIGKILL, and then `folder` is removed.
+    pub fn start_disposable(command: &Command, log: &Path, folder: &Path) -> Self {
+        Self::supervise(command, log, "kill -9 $!; wait $!; rm -rf \"$folder\"", folder)
+    }
+
+    /// Runs the program under a shell, which executes `cleanup` when its standard input closes.
+    fn supervise(command: &Command, log: &Path, cleanup: &str, folder: &Path) -> Self {
         let output = std::fs::File::create(log).unwrap();
         let mut guard = Command::new("sh");
-        // What the shell ignores its children would ignore, too.
-        let script =
-            "trap '' INT TERM HUP; (trap - INT TERM HUP; exec \"$@\") </dev/null & cat >/dev/null; kill $!; wait $!";
-        guard.args(["-c", script, "sh"]);
+        // The shell must survive Ctrl-C to clean up. The subshell restores the signals for the program.
+        let script = format!(
+            "folder=$1; shift; trap '' INT TERM HUP; (trap - INT TERM HUP; exec \"$@\") </dev/null & cat >/dev/null; {cleanup}"
+        );
+        guard.args(["-c", &script, "sh"]).arg(folder);
         guard.arg(command.get_program()).args(command.get_args());
         guard.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         guard.stdin(Stdio::piped()).stdout(output.try_clone().unwrap()).stderr(output);
@@ -57,7 +67,7 @@ impl Process {
     /// Number of the program's own process.
     pub fn pid(&self) -> u32 {
         // Before the `cat` that waits beside it.
-        children(self.shell.id()).unwrap()[0]
+        wait("the shell to start the program", || children(self.shell.id()).unwrap().first().copied())
     }
 
     /// True once the program has ended: its shell has reaped it, and only the `cat` is left.

@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::process::Command;
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
+use bizra_test_support::{Metrics, http, hundred_ports, wait, wait_for_count};
 
-use super::http;
-use super::patience::wait;
 use super::process::{Process, command, run};
 
 const PEERS: u16 = 0;
@@ -40,7 +39,7 @@ impl Devnet {
 
     /// As [`Self::make`], or the one that the folder holds, moved there.
     pub(crate) fn in_folder(folder: tempfile::TempDir, validators: u16, arguments: &[&str]) -> Self {
-        let (base_port, ports) = bizra_test_support::hundred_ports();
+        let (base_port, ports) = hundred_ports();
         let (count, port) = (validators.to_string(), base_port.to_string());
         let general = ["devnet", "--validators", &count, "--duration", "1", "--base-port", &port, "--dir"];
         run(&[&general[..], &[folder.path().to_str().unwrap()], arguments].concat()).unwrap();
@@ -125,7 +124,7 @@ impl Devnet {
 
     /// Status and answer of a POST to its REST interface.
     pub(crate) fn post(&self, node: usize, path: &str, body: &str) -> Option<(u16, String)> {
-        http::post(self.port(node, HTTP), path, body)
+        http::post(self.port(node, HTTP), path, &[("Content-Type", "application/json")], body.as_bytes())
     }
 
     /// A document of its REST interface.
@@ -133,8 +132,13 @@ impl Devnet {
         serde_json::from_str(&self.get(node, path)?.1).ok()
     }
 
-    pub(crate) fn metrics(&self, node: usize) -> Option<String> {
-        Some(http::get(self.port(node, MONITORING), "/metrics")?.1)
+    pub(crate) fn metrics(&self, node: usize) -> Option<Metrics> {
+        Metrics::scrape(self.port(node, MONITORING))
+    }
+
+    /// Returns the sum of all series of a counter or gauge, or `None` if the node does not respond.
+    pub(crate) fn count(&self, node: usize, metric: &str) -> Option<u64> {
+        Some(self.metrics(node)?.count(metric, &[]))
     }
 
     /// What a node has finalised; none before it answers.
@@ -143,13 +147,14 @@ impl Devnet {
     }
 
     pub(crate) fn wait_height(&self, node: usize, height: u64) -> u64 {
-        wait(&format!("v{node} at height {height}"), || self.height(node).filter(|at| *at >= height))
+        wait_for_count(&format!("the height of {}", self.name(node)), height, || self.height(node))
     }
 
     /// Until then a node takes no transactions.
     pub(crate) fn wait_ready(&self, node: usize) {
-        let ready = || http::get(self.port(node, MONITORING), "/readyz").filter(|(status, _)| *status == 200);
-        wait(&format!("{} to be ready", self.name(node)), || ready().map(drop));
+        wait(&format!("{} to be ready", self.name(node)), || {
+            http::is_ok(self.port(node, MONITORING), "/readyz").then_some(())
+        });
     }
 
     /// Transfers at the first nodes.

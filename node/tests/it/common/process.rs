@@ -1,6 +1,8 @@
 //! The binary, run.
 
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
+
+use bizra_test_support::KillOnDrop;
 
 /// The binary with these arguments.
 pub(crate) fn command(arguments: &[&str]) -> Command {
@@ -23,35 +25,28 @@ pub(crate) fn json(arguments: &[&str]) -> serde_json::Value {
 }
 
 /// Killed at the latest when it is dropped.
-pub(crate) struct Process(Child);
+pub(crate) struct Process(KillOnDrop);
 
 impl Process {
     /// Runs without an output.
     pub(crate) fn quiet(command: &mut Command) -> Self {
-        Self(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+        Self(KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()))
     }
 
     /// Runs with standard error appended to a file.
     pub(crate) fn logged(command: &mut Command, file: &str) -> Self {
         let log = std::fs::OpenOptions::new().append(true).create(true).open(file).unwrap();
-        Self(command.stdout(Stdio::null()).stderr(log).spawn().unwrap())
+        Self(KillOnDrop(command.stdout(Stdio::null()).stderr(log).spawn().unwrap()))
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.0.id()
+        self.0.0.id()
     }
 
     /// Asks it to stop, which it must do cleanly.
     pub(crate) fn stop(mut self) {
-        assert!(Command::new("kill").arg(self.0.id().to_string()).status().unwrap().success());
-        let status = self.0.wait().unwrap();
+        assert!(Command::new("kill").arg(self.0.0.id().to_string()).status().unwrap().success());
+        let status = self.0.0.wait().unwrap();
         assert!(status.success(), "it did not stop cleanly: {status}");
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }

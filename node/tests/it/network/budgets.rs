@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 use bizra_hostile::raw::{CONSENSUS_LANE, frame};
 use bizra_node::identity::ConsensusKey;
 use bizra_node::p2p::{NetworkEvent, PeerId};
+use bizra_test_support::HANG_TIMEOUT;
 use bytes::Bytes;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
-use super::world::{Node, PATIENCE, World, free_address, honest};
+use super::world::{Node, World, free_address, honest};
 
 #[tokio::test]
 async fn a_slow_reader_loses_old_batches_and_holds_up_nobody() {
@@ -122,7 +123,7 @@ async fn a_silent_peer_is_found_by_pings_while_nothing_is_sent() {
     let start = Instant::now();
     // Five seconds to the ping, five for its answer.
     let lost = async { while !matches!(alpha.events.recv().await, Some(NetworkEvent::Disconnected(PeerId(0)))) {} };
-    tokio::time::timeout(PATIENCE, lost).await.expect("a silent peer is noticed");
+    tokio::time::timeout(HANG_TIMEOUT, lost).await.expect("a silent peer is noticed");
     assert!(start.elapsed() > Duration::from_secs(4), "not for another reason: {:?}", start.elapsed());
 }
 

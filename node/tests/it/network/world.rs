@@ -13,13 +13,12 @@ use bizra_node::identity::{Authority, CertificateFiles, ConsensusKey, TlsKey};
 use bizra_node::p2p::{Inbound, Network, NetworkConfig, NetworkEvent, PeerId, TlsMaterial};
 use bizra_proto::v1::Frame;
 use bizra_simplex::types::Digest;
+use bizra_test_support::HANG_TIMEOUT;
 use bytes::Bytes;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 pub(crate) const GENESIS: Digest = Digest([7; 32]);
-/// Whatever takes longer will not happen.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Authorities and a folder for the certificates they sign.
 pub(crate) struct World {
@@ -133,7 +132,10 @@ impl Node {
     }
 
     pub(crate) async fn next(&mut self) -> NetworkEvent {
-        tokio::time::timeout(PATIENCE, self.events.recv()).await.expect("an event in time").expect("a running network")
+        tokio::time::timeout(HANG_TIMEOUT, self.events.recv())
+            .await
+            .expect("an event in time")
+            .expect("a running network")
     }
 
     pub(crate) async fn next_inbound(&mut self) -> Inbound {
@@ -178,7 +180,7 @@ impl Node {
 
     /// Waits for a counter.
     pub(crate) async fn counted(&self, metric: &str, labels: &[&str], at_least: u64) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         while self.count(metric, labels) < at_least {
             assert!(Instant::now() < deadline, "{metric} {labels:?} is {}", self.count(metric, labels));
             tokio::time::sleep(Duration::from_millis(20)).await;

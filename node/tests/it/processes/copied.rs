@@ -16,15 +16,9 @@ const VALIDATOR: usize = 3;
 /// Who holds the copy; its own key is lost. The other four of five are a quorum.
 const COPY: usize = 4;
 
-fn number(devnet: &Devnet, node: usize, metric: &str) -> Option<u64> {
-    let metrics = devnet.metrics(node)?;
-    let line = metrics.lines().find(|line| line.split(' ').next() == Some(metric))?;
-    line.split(' ').nth(1)?.parse().ok()
-}
-
 /// Pairs of conflicting signatures that the other nodes have seen.
 fn conflicts(devnet: &Devnet) -> u64 {
-    (0..VALIDATOR).filter_map(|node| number(devnet, node, "bizra_consensus_evidence_total")).sum()
+    (0..VALIDATOR).filter_map(|node| devnet.count(node, "bizra_consensus_evidence_total")).sum()
 }
 
 /// As somebody does who can write to the volume: the other key, and a record that has never signed.
@@ -40,7 +34,7 @@ fn a_copied_key_beside_the_running_validator_signs_nothing() {
     let mut devnet = Devnet::make(5, &[]);
     forge(&devnet);
     (0..=VALIDATOR).for_each(|node| devnet.run(node));
-    wait("the validator votes", || number(&devnet, VALIDATOR, "bizra_last_voted_height").filter(|height| *height > 0));
+    wait("the validator votes", || devnet.count(VALIDATOR, "bizra_last_voted_height").filter(|height| *height > 0));
     assert_eq!(conflicts(&devnet), 0);
     if cfg!(feature = "planted") {
         devnet.run(COPY);
@@ -52,6 +46,6 @@ fn a_copied_key_beside_the_running_validator_signs_nothing() {
     let height = devnet.height(0).unwrap();
     devnet.wait_height(0, height + 20);
     assert_eq!(conflicts(&devnet), 0);
-    let voted = number(&devnet, VALIDATOR, "bizra_last_voted_height");
+    let voted = devnet.count(VALIDATOR, "bizra_last_voted_height");
     assert!(voted.is_some_and(|voted| voted > height), "the validator goes on: {voted:?}");
 }

@@ -5,12 +5,6 @@ use crate::common::patience::wait;
 
 const FENCED: usize = 3;
 
-fn number(devnet: &Devnet, metric: &str) -> Option<u64> {
-    let metrics = devnet.metrics(FENCED)?;
-    let line = metrics.lines().find(|line| line.split(' ').next() == Some(metric))?;
-    line.split(' ').nth(1)?.parse().ok()
-}
-
 fn order(devnet: &Devnet, signing: &str) {
     let file = devnet.configuration_file(FENCED);
     let text = std::fs::read_to_string(&file).unwrap();
@@ -20,15 +14,16 @@ fn order(devnet: &Devnet, signing: &str) {
 
 /// In sync, not ready, and silent: none of the blocks that are final meanwhile has its vote.
 fn is_fenced(devnet: &Devnet) -> Option<()> {
-    let state = ["bizra_in_sync", "bizra_ready", "bizra_last_voted_height"].map(|metric| number(devnet, metric));
-    (state == [Some(1), Some(0), Some(0)]).then_some(())
+    let metrics = devnet.metrics(FENCED)?;
+    let state = ["bizra_in_sync", "bizra_ready", "bizra_last_voted_height"].map(|metric| metrics.value(metric));
+    (state == [Some(1.0), Some(0.0), Some(0.0)]).then_some(())
 }
 
 #[test]
 fn a_fenced_validator_follows_and_signs_nothing_also_after_it_was_killed() {
     let mut devnet = Devnet::make(4, &[]);
     (0..4).for_each(|node| devnet.run(node));
-    wait("the validator votes", || number(&devnet, "bizra_last_voted_height").filter(|height| *height > 0));
+    wait("the validator votes", || devnet.count(FENCED, "bizra_last_voted_height").filter(|height| *height > 0));
 
     order(&devnet, "fenced");
     wait("the fence is taken up", || is_fenced(&devnet));
@@ -44,6 +39,6 @@ fn a_fenced_validator_follows_and_signs_nothing_also_after_it_was_killed() {
     assert_eq!(is_fenced(&devnet), Some(()));
 
     order(&devnet, "allowed");
-    wait("it votes again", || number(&devnet, "bizra_last_voted_height").filter(|height| *height > 0));
-    wait("it is ready again", || number(&devnet, "bizra_ready").filter(|ready| *ready == 1));
+    wait("it votes again", || devnet.count(FENCED, "bizra_last_voted_height").filter(|height| *height > 0));
+    wait("it is ready again", || devnet.count(FENCED, "bizra_ready").filter(|ready| *ready == 1));
 }

@@ -10,11 +10,12 @@ use bizra_node::storage::Database;
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Protocol, SignedVote, Vote, VoteKind};
+use bizra_test_support::HANG_TIMEOUT;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::{PATIENCE, wait};
+use crate::common::patience::wait;
 use crate::common::process::Process;
 
 /// Transfers at the first three validators until the load is dropped: blocks come as fast as they may.
@@ -47,7 +48,7 @@ impl InProcess {
 
     /// Waits until it ends by itself.
     async fn termination(self) -> Termination {
-        let ended = tokio::time::timeout(PATIENCE, self.ended).await.expect("it goes on").unwrap();
+        let ended = tokio::time::timeout(HANG_TIMEOUT, self.ended).await.expect("it goes on").unwrap();
         drop(self.stop);
         ended.unwrap_err()
     }
@@ -71,7 +72,7 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
 
     // It says beforehand that it will need an upgrade.
     let warned = old.status.wait_for(|status| status.newer_protocol_power == 3);
-    let warned = tokio::time::timeout(PATIENCE, warned).await.expect("the others signal");
+    let warned = tokio::time::timeout(HANG_TIMEOUT, warned).await.expect("the others signal");
     assert_eq!((warned.protocol_version, warned.supported_protocol_version, warned.total_power), (1, 1, 4));
     let termination = old.termination().await;
     assert_eq!(termination.reason, ExitReason::UpgradeRequired, "{termination:?}");
@@ -81,7 +82,7 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
     let (epoch, version) = latest_set(&devnet, 0).unwrap();
     assert!(epoch >= 1 && version == u64::from(latest.0));
     let metric = format!("\nbizra_consensus_protocol_version {latest}\n");
-    wait("the metric", || devnet.metrics(0)?.contains(&metric).then_some(()));
+    wait("the metric", || devnet.metrics(0)?.0.contains(&metric).then_some(()));
     // Started again it says the same, at once.
     let again = InProcess::start(&devnet, Protocol::V1).await;
     assert_eq!(again.termination().await.reason, ExitReason::UpgradeRequired);

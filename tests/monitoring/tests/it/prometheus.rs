@@ -67,7 +67,9 @@ fn every_panel_shows_something_of_a_live_network_and_nothing_alerts() {
     let prometheus = Prometheus::start(&ports);
     let _load = chain.load(600);
     // One that is refused.
-    let refused = bizra_test_support::http::post(chain.rest_port(0), "/v1/transactions", b"no transaction").unwrap();
+    let headers = [("Content-Type", "application/octet-stream")];
+    let refused =
+        bizra_test_support::http::post(chain.rest_port(0), "/v1/transactions", &headers, b"no transaction").unwrap();
     assert_eq!(refused.0, 400, "{refused:?}");
     for expression in ["network", "node"].into_iter().flat_map(expressions) {
         wait(&expression, || (!prometheus.ask(&expression).is_empty()).then_some(()));

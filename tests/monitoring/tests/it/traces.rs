@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use bizra_edge::Client;
 use bizra_monitoring_tests::Jaeger;
 use bizra_projections::Chain;
-use bizra_test_support::{named, wait};
+use bizra_test_support::{http, named, wait};
 use serde_json::{Value, json};
 
 #[test]
@@ -21,15 +20,11 @@ fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
     let signed = json!({"transaction": String::from_utf8(signed.stdout).unwrap().trim()}).to_string();
 
     // The full node hands it on to a validator.
-    let address = ([127, 0, 0, 1], chain.rest_port(4)).into();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut client = Client::new(address, None);
     let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
     let parent = format!("00-{trace}-{span}-01");
     let headers = [("content-type", "application/json"), ("traceparent", parent.as_str())];
-    let path = "/v1/transactions";
-    let answer = runtime.block_on(client.ask(http::Method::POST, path, &headers, signed)).unwrap();
-    assert_eq!(answer.status, 202, "{}", answer.body);
+    let (status, body) = http::post(chain.rest_port(4), "/v1/transactions", &headers, signed.as_bytes()).unwrap();
+    assert_eq!(status, 202, "{body}");
 
     let payment = wait("the payment's span", || jaeger.spans(trace).into_iter().next());
     assert_eq!((&payment["operationName"], &payment["node"]), (&Value::from("transaction"), &Value::from("f0")));

@@ -1,0 +1,77 @@
+//! A parser for the Prometheus text format.
+
+use crate::http;
+
+/// A page of metrics.
+#[derive(Debug, Default)]
+pub struct Metrics(pub String);
+
+impl Metrics {
+    /// Reads `/metrics` on a loopback port. Returns `None` if the server does not respond.
+    pub fn scrape(port: u16) -> Option<Self> {
+        http::get(port, "/metrics").map(|(_, text)| Self(text))
+    }
+
+    /// Returns the value of a metric without labels.
+    pub fn value(&self, name: &str) -> Option<f64> {
+        self.samples(name).find(|(labels, _)| labels.is_empty()).map(|(_, value)| value)
+    }
+
+    /// Returns [`Self::sum`] as an integer, for counters and for gauges that count.
+    #[expect(clippy::cast_sign_loss, reason = "counts are not negative")]
+    pub fn count(&self, name: &str, labels: &[&str]) -> u64 {
+        self.sum(name, labels) as u64
+    }
+
+    fn samples<'a>(&'a self, name: &'a str) -> impl Iterator<Item = (&'a str, f64)> {
+        self.0.lines().filter_map(move |line| {
+            let rest = line.strip_prefix(name)?;
+            let (labels, value) = rest.rsplit_once(' ')?;
+            (labels.is_empty() || labels.starts_with('{')).then_some((labels, value.parse().ok()?))
+        })
+    }
+
+    /// Sum of all samples of this name whose labels contain all of `labels`.
+    pub fn sum(&self, name: &str, labels: &[&str]) -> f64 {
+        let matching = self.samples(name).filter(|(found, _)| labels.iter().all(|label| found.contains(label)));
+        matching.map(|(_, value)| value).sum()
+    }
+
+    /// The upper bound of the bucket that holds this share of a histogram's observations; zero if there is none.
+    pub fn quantile(&self, name: &str, labels: &[&str], share: f64) -> f64 {
+        let name = format!("{name}_bucket");
+        let mut buckets: Vec<(f64, f64)> = Vec::new();
+        for (found, count) in self.samples(&name).filter(|(found, _)| labels.iter().all(|label| found.contains(label)))
+        {
+            let Some((_, rest)) = found.split_once("le=\"") else { continue };
+            let bound = rest.split('"').next().unwrap_or_default();
+            let bound = if bound == "+Inf" { f64::INFINITY } else { bound.parse().unwrap_or(f64::INFINITY) };
+            match buckets.iter_mut().find(|(known, _)| known.total_cmp(&bound).is_eq()) {
+                Some((_, sum)) => *sum += count,
+                None => buckets.push((bound, count)),
+            }
+        }
+        buckets.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let total = buckets.last().map_or(0.0, |(_, count)| *count);
+        buckets.iter().find(|(_, count)| total > 0.0 && *count >= total * share).map_or(0.0, |(bound, _)| *bound)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quantile_is_the_bound_of_its_bucket_over_all_series() {
+        let metrics = Metrics(
+            "t_bucket{kind=\"A\",le=\"0.1\"} 90\nt_bucket{kind=\"A\",le=\"1\"} 99\nt_bucket{kind=\"A\",le=\"+Inf\"} 100\n\
+             t_bucket{kind=\"B\",le=\"0.1\"} 0\nt_bucket{kind=\"B\",le=\"1\"} 0\nt_bucket{kind=\"B\",le=\"+Inf\"} 100\n\
+             t_count{kind=\"A\"} 100\n"
+                .to_owned(),
+        );
+        assert!((metrics.quantile("t", &["kind=\"A\""], 0.99) - 1.0).abs() < 1e-9);
+        assert!(metrics.quantile("t", &[], 0.99).is_infinite());
+        assert!((metrics.sum("t_count", &[]) - 100.0).abs() < 1e-9);
+        assert!(metrics.quantile("absent", &[], 0.5).abs() < 1e-9);
+    }
+}
