@@ -1,9 +1,6 @@
 //! A real Argo CD with the scripts of `config/argocd`: operator and network come from a Git repository, and what holds data outlives both.
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 use bizra_operator::api::{Network, condition};
 use bizra_test_support::{
@@ -197,7 +194,7 @@ async fn synced(applications: &Api<DynamicObject>, name: &str, health: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make e2e-argocd"]
+#[ignore = "needs Argo CD; make test-all runs it"]
 async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() {
     let own = bare_cluster().await;
     let admin = own.admin();
@@ -227,7 +224,7 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     create(&applications, "Application", "networks", &cascade, networks).await;
     let spaces: Api<Namespace> = Api::all(admin.clone());
     eventually("the namespace", || async { spaces.get_opt(CHAINS).await.unwrap().ok_or("none") }).await;
-    let scenario = Scenario { admin: admin.clone(), namespace: CHAINS.to_owned() };
+    let scenario = Scenario::in_namespace(admin.clone(), CHAINS);
     let (_kubelet, _kubelet_task) = Kubelet::start(admin.clone(), CHAINS);
     let _operator = scenario.operator_with(own.operator());
     synced(&applications, "networks", "Healthy").await;
@@ -253,17 +250,28 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
         if network.spec.update_deadline_seconds == 200 { Ok(network) } else { Err("not yet") }
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(15)).await;
+    for _ in 0..3 {
+        scenario.reconcile("demo").await;
+        synced(&applications, "networks", "Healthy").await;
+    }
     let later = scenario.api::<Network>().get("demo").await.unwrap();
     assert_eq!(later.metadata.generation, healed.metadata.generation, "somebody goes on changing it");
 
     // A chart that does not bring the definitions any more takes none away.
     let without = json!({"spec": {"source": {"helm": {"valuesObject": {"crds": {"install": false}}}}}});
     applications.patch("operator", &PatchParams::default(), &Patch::Merge(without)).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    let look = json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "hard"}}});
-    applications.patch("operator", &PatchParams::default(), &Patch::Merge(look)).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(15)).await;
+    // Argo CD requests an automatic sync before it removes the refresh annotation, and clears the request afterward.
+    for _ in 0..3 {
+        let refresh = json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "hard"}}});
+        applications.patch("operator", &PatchParams::default(), &Patch::Merge(refresh)).await.unwrap();
+        eventually("Argo CD has compared and synced the changed chart", || async {
+            let application = applications.get("operator").await.unwrap();
+            let is_refreshed = !application.annotations().contains_key("argocd.argoproj.io/refresh");
+            let operation = &application.data["operation"];
+            if is_refreshed && operation.is_null() { Ok(()) } else { Err(format!("{is_refreshed} {operation}")) }
+        })
+        .await;
+    }
     assert_eq!(there().await, 4);
 
     // With the applications go network and operator, and nothing that holds data.

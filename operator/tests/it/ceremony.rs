@@ -1,6 +1,6 @@
 //! From one Network to a chain whose nodes say that they are in sync.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::sync::atomic::Ordering;
 
 use bizra_operator::api::{BizraNode, Network, condition};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
@@ -70,18 +70,24 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     .await;
     assert!(!told.is_empty());
 
-    // Nothing is written at rest. What remains to be written after readiness is done soon: Validators that wait for the chain are looked at
-    // again after six seconds at the latest.
-    tokio::time::sleep(Duration::from_secs(7)).await;
-    let before = ledger.writes.load(Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(ledger.written.lock().unwrap()[before..], [""; 0], "writes at rest");
+    // The operator stops writing. Some writes follow readiness, so the first periods may still contain one.
+    for period in 1.. {
+        let before = ledger.writes.load(Ordering::SeqCst);
+        // 30 rounds take at least six seconds, which covers the requeue interval of a Validator.
+        tokio::join!(scenario.wait_for_probes(4, 30), scenario.reconcile("demo"));
+        let written = ledger.written.lock().unwrap()[before..].to_vec();
+        if written.is_empty() {
+            break;
+        }
+        assert!(period < 4, "writes at rest: {written:?}");
+    }
 
     // Nor by an operator that has just started and knows nothing yet: no status is shaken.
     drop(operator);
     let (client, ledger) = counting(cluster().operator());
     let _operator = scenario.operator_with(client);
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    scenario.wait_for_probes(4, 5).await;
+    scenario.reconcile("demo").await;
     assert_eq!(*ledger.written.lock().unwrap(), Vec::<String>::new(), "writes of a new operator");
 
     // A deleted pod comes back on its volume, with its key.

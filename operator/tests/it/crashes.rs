@@ -1,6 +1,9 @@
 //! The operator may die after any write; whoever comes next converges to the same.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::atomic::Ordering,
+    time::{Duration, Instant},
+};
 
 use bizra_operator::api::{BizraNode, condition};
 use bizra_test_support::{cluster::cluster, kubelet::Kubelet, scenario::Scenario};
@@ -10,16 +13,18 @@ use serde_json::json;
 
 use crate::crash::crashing;
 
+/// Shorter than the periodic reconcile, which would hide a missed watch event.
+const STALL_TIMEOUT: Duration = Duration::from_secs(55);
+
 /// Runs operators that die after `writes` writes each, until the network is ready; returns how many died.
 async fn converge_with_crashes(scenario: &Scenario, writes: usize) -> usize {
     let mut deaths = 0;
     loop {
         let (client, ledger) = crashing(cluster().operator(), writes);
         let operator = scenario.operator_with(client);
-        for _ in 0..600 {
-            if ledger.crashed.load(Ordering::SeqCst) {
-                break;
-            }
+        let started = Instant::now();
+        while !ledger.crashed.load(Ordering::SeqCst) {
+            assert!(started.elapsed() < STALL_TIMEOUT, "the network is not ready and the operator has stopped writing");
             let network = scenario.api::<bizra_operator::api::Network>().get("demo").await.unwrap();
             let told = network.status.unwrap_or_default().conditions;
             if bizra_operator::domain::conditions::is_true(&told, condition::READY) {
@@ -27,7 +32,6 @@ async fn converge_with_crashes(scenario: &Scenario, writes: usize) -> usize {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        assert!(ledger.crashed.load(Ordering::SeqCst), "neither ready nor crashed within 12 s");
         drop(operator);
         deaths += 1;
         assert!(deaths < 400, "no progress");
@@ -48,7 +52,7 @@ async fn crash_after_every(namespace: &str, writes: usize) {
     let pods = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
     assert_eq!((nodes.len(), claims.len(), pods.len()), (4, 4, 4));
     let _operator = scenario.operator();
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert_eq!(scenario.genesis("demo").await, genesis);
     let mut before: Vec<_> = pods.iter().map(ResourceExt::uid).collect();

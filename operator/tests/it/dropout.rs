@@ -6,7 +6,6 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
-    time::Duration,
 };
 
 use bizra_operator::api::{BizraNode, Network, condition};
@@ -109,7 +108,8 @@ async fn a_permit_is_not_used_once_another_node_has_stopped_answering() {
     .await;
     assert!(kubelet.silent.lock().unwrap().contains("demo-v2"));
     scenario.wait_for_node("demo-v2", condition::READY, "Unknown", "Unreachable").await;
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    scenario.wait_for_probes(4, 10).await;
+    scenario.reconcile("demo").await;
     assert_eq!(*evictions.lock().unwrap(), Vec::<String>::new(), "three of four would not have been left");
     let held = networks.get("demo").await.unwrap().status.unwrap().permit;
     assert_eq!(held.as_ref(), Some(&permitted), "the permit was there to be used all the time");

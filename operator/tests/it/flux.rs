@@ -107,7 +107,7 @@ async fn packed(client: &Client, repository: &Repository, folder: &Path) -> Path
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make e2e-flux"]
+#[ignore = "needs Flux; make test-all runs it"]
 async fn the_chart_is_installed_and_upgraded_as_flux_packs_it() {
     let own = bare_cluster().await;
     let admin = own.admin();

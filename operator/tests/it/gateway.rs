@@ -54,11 +54,11 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
     assert_eq!(behind_the_service(&scenario).await, "bizra-node", "nobody is sent to a gateway that does not serve");
 
     // What the API server made of it is what was asked for: nothing is written at rest.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let poke = Patch::Merge(json!({"metadata": {"labels": {"example.org/poke": "1"}}}));
     deployments.patch("demo-gateway", &PatchParams::default(), &poke).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let written = ledger.written.lock().unwrap()[before..].to_vec();
     assert!(written.iter().all(|write| !write.contains("deployments")), "{written:?}");
 

@@ -7,6 +7,7 @@ use bizra_operator::{
     domain::conditions::find,
 };
 use bizra_test_support::{
+    Progress,
     kubelet::{Kubelet, Trouble},
     scenario::{Scenario, eventually},
 };
@@ -79,7 +80,7 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
     };
     assert_eq!(*kubelet.resets.lock().unwrap(), [("watcher".to_owned(), order(&watcher))]);
 
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    scenario.reconcile("demo").await;
     let now = (pod_uid(&scenario, "demo-v1").await.unwrap(), pod_uid(&scenario, "demo-v2").await.unwrap());
     assert_eq!(now, before, "neither was given up");
     assert_eq!(scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().permit, None);
@@ -126,7 +127,9 @@ async fn a_stuck_validator_is_restarted_and_then_fetches_its_database_anew() {
     let mut seen: Vec<(i32, RepairAction)> = Vec::new();
     let mut before = pod_uid(&scenario, "demo-v1").await.unwrap();
     let mut replaced = 0;
-    for _ in 0..1_200 {
+    let mut progress = Progress::new("the database to be reset");
+    loop {
+        progress.observe(seen.len());
         let node = scenario.api::<BizraNode>().get("demo-v1").await.unwrap();
         if let Some(repair) = node.status.unwrap_or_default().repair
             && seen.last().is_none_or(|(attempt, _)| *attempt != repair.attempt)
@@ -168,7 +171,7 @@ async fn a_crash_loop_is_told_with_the_last_words_and_is_the_kubelets() {
     let told = node.status.unwrap().conditions;
     assert!(find(&told, condition::DEGRADED).unwrap().message.contains("thread 'main' panicked"));
     let uid = pod_uid(&scenario, "demo-v1").await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(pod_uid(&scenario, "demo-v1").await, uid);
 }
 
@@ -201,7 +204,7 @@ async fn keys_that_are_gone_are_replaced_of_a_full_node_and_not_of_a_validator_t
     assert_ne!(key().await, before.0);
     assert_eq!(claim().await, before.1, "on the same volume");
     scenario.wait_for_node("demo-v1", condition::READY, "False", "SigningRecordRefused").await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(pod_uid(&scenario, "demo-v1").await, validator);
     assert_eq!(kubelet.resets.lock().unwrap().len(), 1);
 }
@@ -239,7 +242,7 @@ async fn a_full_node_whose_volume_is_deleted_gets_a_new_one_and_a_validator_goes
     let (claim, pod) = (claims.get("demo-v2-data").await.unwrap().uid(), pod_uid(&scenario, "demo-v2").await);
     claims.delete("demo-v2-data", &DeleteParams::default()).await.unwrap();
     scenario.wait_for_node("demo-v2", condition::READY, "False", "VolumeTerminating").await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(claims.get("demo-v2-data").await.unwrap().uid(), claim);
     assert_eq!(pod_uid(&scenario, "demo-v2").await, pod, "its pod, and so its volume, is not touched");
 }
@@ -349,7 +352,7 @@ async fn a_volume_that_fills_up_is_grown_by_steps_to_its_limit_and_one_that_cann
         // Wakes the controller; it would look by itself a minute later.
         let note = json!({"metadata": {"annotations": {"test": "look"}}});
         let nodes = scenario.api::<BizraNode>();
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        scenario.wait_for_probes(5, 3).await;
         nodes.patch(name, &PatchParams::default(), &Patch::Merge(note)).await.unwrap();
     }
     let claims = scenario.api::<PersistentVolumeClaim>();
@@ -358,7 +361,9 @@ async fn a_volume_that_fills_up_is_grown_by_steps_to_its_limit_and_one_that_cann
         claim.spec.unwrap().resources.unwrap().requests.unwrap()["storage"].0.clone()
     };
     let mut sizes = vec!["1Gi".to_owned()];
-    for _ in 0..900 {
+    let mut progress = Progress::new("the volume to grow");
+    loop {
+        progress.observe(sizes.len());
         let now = requested().await;
         if sizes.last() != Some(&now) {
             sizes.push(now);

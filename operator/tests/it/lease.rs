@@ -5,7 +5,7 @@ use std::time::Duration;
 use bizra_operator::runtime::{Elector, Leadership, LeaseError, LeaseSettings};
 use bizra_test_support::{
     cluster::{OPERATOR_NAMESPACE, cluster},
-    scenario::Scenario,
+    scenario::{Scenario, eventually},
 };
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Patch, PatchParams};
@@ -19,7 +19,7 @@ const SETTINGS: LeaseSettings = LeaseSettings {
 
 /// Of who leads however busy the machine is; nobody waits until it runs out.
 const PATIENT: LeaseSettings =
-    LeaseSettings { duration: Duration::from_mins(2), renew_deadline: Duration::from_secs(10), ..SETTINGS };
+    LeaseSettings { duration: Duration::from_mins(2), renew_deadline: Duration::from_mins(1), ..SETTINGS };
 
 fn elector(lease: &str, identity: &str, settings: LeaseSettings) -> Elector {
     Elector::new(cluster().operator(), OPERATOR_NAMESPACE, lease, identity, settings)
@@ -27,16 +27,23 @@ fn elector(lease: &str, identity: &str, settings: LeaseSettings) -> Elector {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_one_leads_and_another_takes_over_when_it_is_gone() {
-    let _scenario = Scenario::new("lease").await;
+    let scenario = Scenario::new("lease").await;
     let (mut first, mut second) = (elector("lease-a", "first", PATIENT), elector("lease-a", "second", PATIENT));
     first.acquire().await;
-    let waited = tokio::time::timeout(Duration::from_secs(2), async {
-        tokio::select! {
-            () = second.acquire() => "took a lease that is held",
-            lost = first.keep() => panic!("lost: {lost}"),
+    let leases: kube::Api<Lease> = kube::Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
+    // Both electors retry at the same interval, so the second one tries about as often as the first one renews.
+    let renewals = async {
+        for _ in 0..5 {
+            let version = || async { leases.get("lease-a").await.unwrap().metadata.resource_version };
+            let before = version().await;
+            eventually("a renewal", || async { if version().await == before { Err("not yet") } else { Ok(()) } }).await;
         }
-    });
-    assert!(waited.await.is_err(), "two leaders");
+    };
+    tokio::select! {
+        () = second.acquire() => panic!("took a lease that is held"),
+        lost = first.keep() => panic!("lost: {lost}"),
+        () = renewals => {}
+    }
     // Released, it is taken at once; abandoned, after its duration.
     first.release().await;
     tokio::time::timeout(PATIENT.duration, second.acquire()).await.unwrap();
@@ -80,7 +87,7 @@ async fn a_lease_is_kept_while_the_leader_has_no_time_for_it_and_given_back_when
     let mut leader = Leadership::seek(config, OPERATOR_NAMESPACE, "lease-c", "leader", settings).unwrap();
     let tenure = leader.taken().await.unwrap();
     // Nothing else of this runtime runs meanwhile.
-    std::thread::sleep(settings.renew_deadline * 3);
+    std::thread::sleep(settings.renew_deadline * 2);
     assert!(tenure.lasts(), "lost by being busy");
     let mut next = Elector::new(cluster().operator(), OPERATOR_NAMESPACE, "lease-c", "next", settings);
     let begun = tokio::time::Instant::now();

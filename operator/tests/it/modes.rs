@@ -1,6 +1,6 @@
 //! Orders besides the desired state: paused, fenced, hibernated.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use bizra_operator::{
     api::{BizraNode, Network, condition},
@@ -67,7 +67,7 @@ async fn a_paused_network_is_reported_and_left_alone_until_it_is_resumed() {
     scenario.wait_for_node("demo-v1", condition::READY, "False", "PodMissing").await;
     scenario.wait_for_condition("demo", condition::READY, "False", Some("ValidatorsNotReady")).await;
     scenario.wait_for_condition("demo", condition::RECONCILING, "False", Some("Paused")).await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(scenario.api::<Pod>().get_opt("demo-v1").await.unwrap(), None);
     assert_eq!(scenario.api::<Service>().get_opt("demo-api").await.unwrap(), None);
     let tags = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
@@ -135,7 +135,7 @@ async fn a_hibernated_network_has_no_pods_and_goes_on_where_it_was() {
     // A changed template waits, and no permit is given or failed for it.
     order::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "False", Some("Hibernated")).await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(uids::<Pod>(&scenario).await, BTreeMap::new());
     assert_eq!(uids::<PersistentVolumeClaim>(&scenario).await, claims);
     assert_eq!(scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().permit, None);

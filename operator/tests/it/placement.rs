@@ -39,7 +39,7 @@ async fn a_host_or_zone_with_a_third_of_the_power_is_told_of() {
     bind("demo-v0", "placement-a").await;
     bind("demo-v1", "placement-b").await;
     bind("demo-v2", "placement-c").await;
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    scenario.reconcile("demo").await;
     let network = scenario.api::<Network>().get("demo").await.unwrap();
     assert_eq!(find(&network.status.unwrap().conditions, condition::POWER_CONCENTRATED), None, "a quarter each");
 

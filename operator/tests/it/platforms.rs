@@ -1,6 +1,6 @@
 //! What people and platform teams do to a cluster: quotas, tidied manifests, mistakes that are taken back, a second operator.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use bizra_operator::{
     api::{BizraNode, Network, NodePool, condition, definitions},
@@ -159,7 +159,7 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
         if reasons.iter().any(|reason| reason == "OperatedElsewhere") { Ok(()) } else { Err(reasons.join(", ")) }
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(state().await, before);
     let secrets = Api::<Secret>::namespaced(scenario.admin.clone(), elsewhere).list(&ListParams::default()).await;
     assert!(secrets.unwrap().items.is_empty(), "it has made an authority of its own");

@@ -36,11 +36,11 @@ async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_no
     assert_eq!(spec.policy_types.as_deref(), Some(&["Ingress".to_owned(), "Egress".to_owned()][..]));
 
     // What the API server made of it is what was asked for: nothing is written at rest.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let poke = Patch::Merge(json!({"metadata": {"labels": {"example.org/poke": "1"}}}));
     policies.patch("demo-nodes", &PatchParams::default(), &poke).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let written = ledger.written.lock().unwrap()[before..].to_vec();
     assert!(written.iter().all(|write| !write.contains("networkpolicies")), "{written:?}");
 

@@ -46,12 +46,12 @@ async fn projections_come_one_by_one_and_go_again() {
     scenario.wait_for_condition("demo", condition::PROJECTIONS_READY, "False", Some("NoFullNode")).await;
 
     // What the API server made of them is what was asked for: nothing is written at rest.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let deployments = scenario.api::<Deployment>();
     let poke = Patch::Merge(json!({"metadata": {"labels": {"example.org/poke": "1"}}}));
     deployments.patch("demo-projection-sql", &PatchParams::default(), &poke).await.unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    scenario.reconcile("demo").await;
     let written = ledger.written.lock().unwrap()[before..].to_vec();
     assert!(written.iter().all(|write| !write.contains("deployments")), "{written:?}");
 

@@ -1,6 +1,6 @@
 //! Planned changes: one node at a time, with a permit, and back if it does not work.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use bizra_operator::{
     api::{BizraNode, Network, condition},
@@ -109,7 +109,7 @@ async fn a_full_node_that_claims_all_power_neither_allows_nor_stops_a_change() {
     let before = pods(&scenario).await;
     set_tag(&scenario, "next").await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "False", Some("WaitingForQuorum")).await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    scenario.reconcile("demo").await;
     assert_eq!(pods(&scenario).await, before);
     kubelet.silent.lock().unwrap().clear();
     let network = scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", Some("RevisionCurrent")).await;
@@ -121,7 +121,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
     let scenario = Scenario::new("roll").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
-    scenario.create_network("demo", json!({"chainId": "demo-1", "updateDeadlineSeconds": 10})).await;
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let before = pods(&scenario).await;
 
@@ -154,6 +154,10 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
     assert!(before.iter().all(|(name, (uid, _))| after[name].0 != *uid), "every pod was made anew");
 
     // An image that cannot be pulled.
+    // The short deadline applies only to this image, so that a slow machine does not roll back a working one.
+    let deadline = Patch::Merge(json!({"spec": {"updateDeadlineSeconds": 10}}));
+    let networks = scenario.api::<Network>();
+    networks.patch("demo", &PatchParams::default(), &deadline).await.unwrap();
     set_tag(&scenario, "broken").await;
     let stopped = {
         let stopped = scenario.wait_for_failure("demo").await;

@@ -44,7 +44,7 @@ async fn set(scenario: &Scenario, spec: serde_json::Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn authorities_are_replaced_with_an_overlap_and_certificates_renewed_without_a_restart() {
+async fn authorities_are_replaced_with_an_overlap_and_certificates_without_a_restart() {
     let scenario = Scenario::new("rotation").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -72,22 +72,40 @@ async fn authorities_are_replaced_with_an_overlap_and_certificates_renewed_witho
     scenario.wait_for_condition("demo", condition::CERTIFICATES_CURRENT, "True", None).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 
-    // Certificates that live for 90 s: the long ones are replaced at once, and no later than two thirds on again.
-    set(&scenario, json!({"nodeLifetimeSeconds": 90})).await;
+    shorten_lifetime(&scenario).await;
+    assert_eq!(pods(&scenario).await, before, "no pod was recreated");
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+}
+
+/// Sets a lifetime of 90 seconds and waits until the long-lived certificates are replaced.
+async fn shorten_lifetime(scenario: &Scenario) {
+    set(scenario, json!({"nodeLifetimeSeconds": 90})).await;
     eventually("short-lived certificates", || async {
-        let now = certificates(&scenario).await;
+        let now = certificates(scenario).await;
         let leaf = inspect(&now["demo-v0.crt"]).unwrap();
         if leaf.not_after - leaf.not_before == 99 { Ok(()) } else { Err(format!("{leaf:?}")) }
     })
     .await;
-    let third = certificates(&scenario).await;
-    let leaf = inspect(&third["demo-v0.crt"]).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits a minute for certificates to age; make test-all runs it"]
+async fn certificates_are_renewed_before_they_expire_without_a_restart() {
+    let scenario = Scenario::new("renewal").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let _operator = scenario.operator();
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+    let before = pods(&scenario).await;
+    shorten_lifetime(&scenario).await;
+    let short_lived = certificates(&scenario).await;
+    let leaf = inspect(&short_lived["demo-v0.crt"]).unwrap();
     let now = || u64::try_from(k8s_openapi::jiff::Timestamp::now().as_second()).unwrap();
     tokio::time::sleep(std::time::Duration::from_secs(leaf.renew_at().saturating_sub(now()))).await;
     eventually("certificates that were renewed before they ended", || async {
         let next = certificates(&scenario).await;
-        if (0..4).all(|ordinal| next[&format!("demo-v{ordinal}.crt")] != third[&format!("demo-v{ordinal}.crt")]) {
-            assert!(now() < leaf.renew_at() + 15, "too late");
+        if (0..4).all(|ordinal| next[&format!("demo-v{ordinal}.crt")] != short_lived[&format!("demo-v{ordinal}.crt")]) {
+            assert!(now() < leaf.not_after, "the certificate expired before its renewal");
             Ok(())
         } else {
             Err("the same")

@@ -3,13 +3,13 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use bizra_operator::api::{BizraNode, Network, NodePool, condition, definitions};
 use bizra_test_support::{
-    Process,
+    Metrics, Process,
     cluster::{Additions, Cluster, OPERATOR_TOKEN, define, start_addon},
+    free_port,
     kubelet::Kubelet,
     scenario::{Scenario, eventually},
 };
@@ -23,14 +23,9 @@ use kube::{
 };
 use serde_json::json;
 
-fn released_operator(program: &Path, kubeconfig: &Path) -> Process {
-    let arguments = [
-        "run",
-        "--namespaces=upgrade",
-        "--leader-election=false",
-        "--http-addr=127.0.0.1:0",
-        "--probe-interval-seconds=1",
-    ];
+fn released_operator(program: &Path, kubeconfig: &Path, port: u16) -> Process {
+    let address = format!("--http-addr=127.0.0.1:{port}");
+    let arguments = ["run", "--namespaces=upgrade", "--leader-election=false", &address, "--probe-interval-seconds=1"];
     let kubeconfig = kubeconfig.display().to_string();
     start_addon("released-operator", &[("KUBECONFIG", &kubeconfig)], program, &arguments)
 }
@@ -44,18 +39,25 @@ async fn state(scenario: &Scenario) -> BTreeMap<String, Option<String>> {
 }
 
 /// Every node has been reported on by whoever is at work now.
-async fn all_are_well(scenario: &Scenario) {
+async fn all_are_well(scenario: &Scenario, metrics: impl Fn() -> Metrics) {
     for name in ["demo-v0", "demo-v1", "demo-v2", "demo-v3", "readers-0"] {
         scenario.wait_for_node(name, condition::READY, "True", "InSync").await;
         scenario.wait_for_node(name, condition::UP_TO_DATE, "True", "RevisionCurrent").await;
     }
-    // Time to do what should not be done.
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    // A replacement needs the status of the nodes, a permit and an eviction, each in a reconcile of its own.
+    eventually("the operator has polled the nodes", || async {
+        let probes = metrics().count("bizra_operator_probes_total", &[]);
+        if probes >= 25 { Ok(()) } else { Err(probes.to_string()) }
+    })
+    .await;
+    for _ in 0..3 {
+        scenario.reconcile_with("demo", &metrics).await;
+    }
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make upgrade-operator"]
+#[ignore = "needs the released operator; make test-all runs it"]
 async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_one_again() {
     let released =
         PathBuf::from(std::env::var_os("BIZRA_RELEASED").expect("BIZRA_RELEASED is set; run `make upgrade-operator`"));
@@ -72,13 +74,14 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
     let namespace = ObjectMeta { name: Some("upgrade".to_owned()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata: namespace, ..Namespace::default() };
     Api::<Namespace>::all(admin.clone()).create(&PostParams::default(), &namespace).await.unwrap();
-    let scenario = Scenario { admin, namespace: "upgrade".to_owned() };
+    let scenario = Scenario::in_namespace(admin, "upgrade");
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let kubeconfig = own.folder().join("operator.kubeconfig");
     std::fs::write(&kubeconfig, own.kubeconfig(OPERATOR_TOKEN)).unwrap();
-    let program = released.join("bizra-operator");
+    let (program, port) = (released.join("bizra-operator"), free_port());
+    let released_metrics = || Metrics::scrape(port).unwrap_or_default();
 
-    let former = released_operator(&program, &kubeconfig);
+    let former = released_operator(&program, &kubeconfig, port);
     // As people write them: amounts in more than one way, defaults left out.
     let resources = json!({"requests": {"cpu": "0.5"}, "limits": {"memory": "1024Mi"}});
     scenario
@@ -90,7 +93,7 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
     });
     let pools = scenario.api::<NodePool>();
     pools.create(&PostParams::default(), &serde_json::from_value(pool).unwrap()).await.unwrap();
-    all_are_well(&scenario).await;
+    all_are_well(&scenario, released_metrics).await;
     let before = state(&scenario).await;
     let specs = || async {
         let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
@@ -108,13 +111,13 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
         if network.status.unwrap().operator.is_some() { Ok(()) } else { Err("not yet") }
     })
     .await;
-    all_are_well(&scenario).await;
+    all_are_well(&scenario, || scenario.operator_metrics()).await;
     assert_eq!(state(&scenario).await, before, "the next operator has replaced something");
     assert_eq!(specs().await, spec_before);
     drop(next);
 
-    let former = released_operator(&program, &kubeconfig);
-    all_are_well(&scenario).await;
+    let former = released_operator(&program, &kubeconfig, port);
+    all_are_well(&scenario, released_metrics).await;
     assert_eq!(state(&scenario).await, before, "the former operator has replaced something");
     drop(former);
     tokio::task::spawn_blocking(|| own.stop()).await.unwrap();

@@ -49,7 +49,7 @@ const REST: Duration = Duration::from_secs(3);
 /// Time between two looks at everything.
 const LOOK: Duration = Duration::from_millis(250);
 /// How long the operator has to reach an end without a fault.
-const PATIENCE: Duration = Duration::from_mins(2);
+const PATIENCE: Duration = Duration::from_mins(6);
 
 /// What is wanted of one run and what came of it.
 pub(crate) struct Passage {

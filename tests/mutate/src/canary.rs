@@ -11,23 +11,22 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::run::PATIENCE;
-
 const SERVICE: &str = "canary-api";
 const NODE: &str = "canary-v0";
 
 pub(crate) struct Canary {
     services: Api<Service>,
     nodes: Api<BizraNode>,
+    response_limit: Duration,
 }
 
 impl Canary {
     /// It hibernates, so it costs no pods; that its Service is there is seen from a watch, and that its nodes are as they should
     /// be by live reads of all nodes of the namespace.
-    pub(crate) async fn create(scenario: &Scenario) -> Result<Self, String> {
+    pub(crate) async fn create(scenario: &Scenario, response_limit: Duration) -> Result<Self, String> {
         let spec = json!({"chainId": "canary-1", "activity": "Hibernated"});
         scenario.try_create_network("canary", spec).await.map_err(|error| format!("no canary: {error}"))?;
-        let canary = Self { services: scenario.api(), nodes: scenario.api() };
+        let canary = Self { services: scenario.api(), nodes: scenario.api(), response_limit };
         canary.wait_until_whole("").await?;
         Ok(canary)
     }
@@ -54,8 +53,8 @@ impl Canary {
             if has_service && has_label {
                 return Ok(());
             }
-            if started.elapsed() > PATIENCE {
-                let seconds = PATIENCE.as_secs();
+            if started.elapsed() > self.response_limit {
+                let seconds = self.response_limit.as_secs();
                 return Err(format!(
                     "the untouched network was not looked after for {seconds} s (Service: {has_service}, label of its node: {has_label})"
                 ));

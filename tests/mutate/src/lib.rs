@@ -50,14 +50,16 @@ pub struct Outcome {
 }
 
 /// Runs chains, some at the same time, each in a namespace and with an operator of its own.
-pub async fn mutate(seeds: Range<u64>, at_once: usize) -> Outcome {
+///
+/// The operator must respond to each edit within `response_limit`.
+pub async fn mutate(seeds: Range<u64>, at_once: usize, response_limit: Duration) -> Outcome {
     let started = Instant::now();
     let deck = Arc::new(Deck::new());
     let count = seeds.end - seeds.start;
     let talk = if count == 1 { Talk::Edits } else { Talk::Failures };
     let runs = stream::iter(seeds).map(|seed| {
         let deck = Arc::clone(&deck);
-        tokio::spawn(async move { run::run(&deck, &deck.chain(seed), talk).await })
+        tokio::spawn(async move { run::run(&deck, &deck.chain(seed), talk, response_limit).await })
     });
     let mut runs = runs.buffer_unordered(at_once);
     let mut records = Vec::new();

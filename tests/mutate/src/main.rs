@@ -33,7 +33,7 @@ async fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let all = arguments.from..arguments.from + chains_for(arguments.transitions);
     let seeds = arguments.seed.map_or(all, |seed| seed..seed + 1);
-    let outcome = mutate(seeds, arguments.at_once).await;
+    let outcome = mutate(seeds, arguments.at_once, std::time::Duration::from_secs(30)).await;
     if let Some(folder) = arguments.out.parent() {
         std::fs::create_dir_all(folder).expect("the folder of the results can be made");
     }

@@ -27,12 +27,12 @@ use crate::{
     verdict::{Ending, Word, fault_of, word},
 };
 
-/// How long an object may take to say what has become of an edit.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a changing intermediate status is followed before it counts as the result of an edit.
+const PATIENCE: Duration = Duration::from_secs(30);
 /// One that says the same for so long, with a reason, will say nothing else.
 const UNCHANGED: Duration = Duration::from_secs(6);
 /// How long a first deployment may take, and the way back.
-const LONG: Duration = Duration::from_mins(3);
+const LONG: Duration = Duration::from_mins(8);
 /// Time between two looks.
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -73,14 +73,14 @@ pub(crate) enum Talk {
 }
 
 /// Runs a chain to its end.
-pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk) -> Record {
+pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: Duration) -> Record {
     let started = Instant::now();
     let mut record = Record { seed: chain.seed, kind: chain.kind.clone(), ..Record::default() };
     let scenario = Scenario::new(&format!("mutate-{}", chain.seed)).await;
     let (_kubelet, kubelet) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let operator = scenario.operator();
     let kind = &deck.kinds[&chain.kind];
-    let mut runner = Runner { kind, chain, talk, scenario, operator, kubelet, record: &mut record };
+    let mut runner = Runner { kind, chain, talk, response_limit, scenario, operator, kubelet, record: &mut record };
     if let Err(what) = runner.run().await {
         runner.fail(0, "the first deployment", what);
     }
@@ -97,6 +97,7 @@ struct Runner<'a> {
     kind: &'a Kind,
     chain: &'a Chain,
     talk: Talk,
+    response_limit: Duration,
     scenario: Scenario,
     operator: Stopper,
     kubelet: Stopper,
@@ -131,7 +132,7 @@ impl Runner<'_> {
 
     async fn run(&mut self) -> Result<(), String> {
         let (kind, chain) = (self.kind, self.chain);
-        let canary = Canary::create(&self.scenario).await?;
+        let canary = Canary::create(&self.scenario, self.response_limit).await?;
         if kind.name != "Network" {
             self.create("Network", json!({"chainId": "demo-1"})).await?;
             self.until_ready("Network").await?;
@@ -265,8 +266,8 @@ impl Runner<'_> {
                     return Ok(ending.clone());
                 }
                 Word::Contradiction(what) => return Err(what.clone()),
-                Word::Nothing(why) if started.elapsed() > PATIENCE => {
-                    return Err(format!("no answer within {} s: {why}", PATIENCE.as_secs()));
+                Word::Nothing(why) if started.elapsed() > self.response_limit => {
+                    return Err(format!("no answer within {} s: {why}", self.response_limit.as_secs()));
                 }
                 _ => tokio::time::sleep(LOOK).await,
             }

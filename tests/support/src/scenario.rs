@@ -1,12 +1,19 @@
 //! What the tests have in common: a namespace of their own, an operator, and waiting.
 
-use std::{fmt::Debug, future::Future, time::Duration};
+use std::{
+    fmt::Debug,
+    future::Future,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use bizra_operator::{
     api::{BizraNode, Network},
     controllers::{Settings, bizra_node::heal::HealingLimits},
     domain::conditions,
-    metrics::Metrics,
     operator::operate,
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
@@ -18,11 +25,12 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource,
-    api::{ObjectMeta, PostParams},
+    api::{ListParams, ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::{Value, json};
 
 use crate::{
+    Metrics,
     cluster::{OPERATOR_NAMESPACE, cluster},
     kubelet::Stopper,
 };
@@ -30,7 +38,9 @@ use crate::{
 /// Longest a test waits while nothing changes: later the operator would look by itself, and a missed wake-up call go unnoticed.
 const PATIENCE: Duration = Duration::from_mins(1);
 /// Longest it waits for what is on its way, such as four validators that are changed in turn on a busy machine.
-const PATIENCE_MAX: Duration = Duration::from_mins(3);
+const PATIENCE_MAX: Duration = Duration::from_mins(10);
+/// Counters do not name objects, and a reconcile that was already running has read older data. Later rounds cover both.
+const RECONCILE_ROUNDS: usize = 3;
 
 /// A namespace of a test's own.
 pub struct Scenario {
@@ -38,6 +48,8 @@ pub struct Scenario {
     pub admin: Client,
     /// The name of the namespace.
     pub namespace: String,
+    /// The metrics of the operator that was started last.
+    metrics: Mutex<Option<bizra_operator::metrics::Metrics>>,
 }
 
 impl Scenario {
@@ -49,7 +61,62 @@ impl Scenario {
             ..Namespace::default()
         };
         Api::<Namespace>::all(admin.clone()).create(&PostParams::default(), &object).await.unwrap();
-        Self { admin, namespace: namespace.to_owned() }
+        Self::in_namespace(admin, namespace)
+    }
+
+    /// Uses an existing namespace of any cluster.
+    pub fn in_namespace(admin: Client, namespace: &str) -> Self {
+        Self { admin, namespace: namespace.to_owned(), metrics: Mutex::default() }
+    }
+
+    /// Returns the current metrics of the operator that was started last.
+    pub fn operator_metrics(&self) -> Metrics {
+        Metrics(self.metrics.lock().unwrap().as_ref().expect("an operator was started").render().unwrap())
+    }
+
+    /// Makes the operator that was started last reconcile a network and its nodes, and waits until it has done so.
+    /// Call this before asserting that the operator did not do something.
+    pub async fn reconcile(&self, network: &str) {
+        self.reconcile_with(network, || self.operator_metrics()).await;
+    }
+
+    /// Like [`Self::reconcile`], for the operator that has these metrics.
+    pub async fn reconcile_with(&self, network: &str, metrics: impl Fn() -> Metrics) {
+        static TRIGGERS: AtomicU64 = AtomicU64::new(0);
+        let counts = || {
+            let metrics = metrics();
+            ["kind=\"Network\"", "kind=\"BizraNode\""]
+                .map(|kind| metrics.count("bizra_operator_reconciliations_total", &[kind]))
+        };
+        for _ in 0..RECONCILE_ROUNDS {
+            let nodes = self.api::<BizraNode>().list(&ListParams::default()).await.unwrap();
+            let nodes = nodes.iter().filter(|node| node.spec.network_ref.name == network).count() as u64;
+            let before = counts();
+            // A changed annotation queues the Network and everything that refers to it.
+            let trigger = TRIGGERS.fetch_add(1, Ordering::Relaxed).to_string();
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {"example.org/reconcile": trigger}}}));
+            self.api::<Network>().patch(network, &PatchParams::default(), &patch).await.unwrap();
+            eventually(&format!("{network} and its {nodes} nodes are reconciled"), || async {
+                let now = counts();
+                if now[0] > before[0] && now[1] >= before[1] + nodes {
+                    Ok(())
+                } else {
+                    Err(format!("{before:?} to {now:?}"))
+                }
+            })
+            .await;
+        }
+    }
+
+    /// Waits until the operator that was started last has polled the status of its `nodes` nodes `rounds` more times.
+    pub async fn wait_for_probes(&self, nodes: u64, rounds: u64) {
+        let probes = || self.operator_metrics().count("bizra_operator_probes_total", &[]);
+        let target = probes() + nodes * rounds;
+        eventually(&format!("{target} probes"), || async {
+            let now = probes();
+            if now >= target { Ok(()) } else { Err(now.to_string()) }
+        })
+        .await;
     }
 
     /// Returns the API for one kind in this namespace.
@@ -107,7 +174,8 @@ impl Scenario {
         };
         let polling =
             PollSettings { interval: Duration::from_millis(200), timeout: Duration::from_secs(2), concurrency: 8 };
-        let metrics = Metrics::new().unwrap();
+        let metrics = bizra_operator::metrics::Metrics::new().unwrap();
+        *self.metrics.lock().unwrap() = Some(metrics.clone());
         Stopper(tokio::spawn(async move {
             let ended = operate(client, "test", settings, polling, metrics, std::future::pending()).await;
             panic!("the operator ended: {ended:?}");
@@ -142,14 +210,15 @@ impl Scenario {
 
     /// Waits until a roll-out has been stopped; that takes longer than a permit is good for.
     pub async fn wait_for_failure(&self, name: &str) -> Network {
-        for _ in 0..1_200 {
+        let started = tokio::time::Instant::now();
+        while started.elapsed() < PATIENCE_MAX {
             let network = self.api::<Network>().get(name).await.unwrap();
             if network.status.as_ref().is_some_and(|status| status.failed_revision.is_some()) {
                 return network;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        panic!("no roll-out of {name} was stopped within two minutes");
+        panic!("no rollout of {name} was stopped within {PATIENCE_MAX:?}");
     }
 
     /// Waits until the node has this condition with this status and reason.

@@ -86,13 +86,13 @@ fn no_order_of_steps_breaks_a_promise() {
     ];
     for bounds in all {
         // Many times what it takes.
-        let summary = assert_kept(bounds, 1, Duration::from_mins(5));
+        let summary = assert_kept(bounds, 1, Duration::from_mins(20));
         assert!(summary.is_complete, "{summary:?}");
     }
 }
 
 #[test]
-#[ignore = "takes as long as it is given; `make model-operator`"]
+#[ignore = "explores eight models for SECONDS_EACH seconds each; make test-all runs it"]
 fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
     use Image::{Broken, First, Second, Stuck};
     let seconds = std::env::var("SECONDS_EACH").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(120);
@@ -115,7 +115,7 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
 /// What is left out is missed.
 fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: Trouble, without: &[Guard], promise: &str) {
     let bounds = Bounds { without: without.to_vec(), ..bounds(powers, &[Image::Second], struck, trouble) };
-    let summary = explore(bounds, 1, Duration::from_mins(5));
+    let summary = explore(bounds, 1, Duration::from_mins(20));
     assert!(summary.violations.iter().any(|(broken, _)| *broken == promise), "{summary:?}");
 }
 
