@@ -283,9 +283,11 @@ mod tests {
         let _first = TcpStream::connect(address).await.unwrap();
         let _held = clients.accept().await;
         let mut second = TcpStream::connect(address).await.unwrap();
-        let refused = tokio::time::timeout(Duration::from_millis(200), clients.accept()).await;
-        assert!(refused.is_err());
-        assert_eq!(second.read(&mut [0]).await.unwrap_or_default(), 0);
+        let mut buffer = [0];
+        tokio::select! {
+            _ = clients.accept() => unreachable!("the address has no free slot"),
+            read = second.read(&mut buffer) => assert_eq!(read.unwrap_or_default(), 0),
+        }
         assert_eq!(metrics.0.with_label_values(&["http"]).get(), 1);
     }
 }

@@ -40,6 +40,9 @@ struct Arguments {
 /// The tables that grow with every transaction.
 const TABLES: [&str; 3] = ["blocks", "transactions", "account_transactions"];
 
+/// The time limit for one page of the explorer.
+const PAGE_MILLISECONDS_MAX: f64 = 1_000.0;
+
 /// Lowest, middle and highest.
 fn spread(mut seconds: Vec<f64>) -> [f64; 3] {
     seconds.sort_by(f64::total_cmp);
@@ -210,6 +213,7 @@ async fn main() -> ExitCode {
     for (path, [low, middle, high]) in &pages {
         println!("{path:>24}: {low:.1} {middle:.1} {high:.1} ms");
     }
+    let has_slow_page = pages.iter().any(|(_, [_, _, slowest])| *slowest >= PAGE_MILLISECONDS_MAX);
     let pages: Vec<Value> = pages.iter().map(|(path, took)| json!({"path": path, "milliseconds": took})).collect();
     figures.extend([
         ("transactions".to_owned(), json!(count)),
@@ -219,5 +223,9 @@ async fn main() -> ExitCode {
     std::fs::create_dir_all(arguments.out.parent().unwrap()).unwrap();
     std::fs::write(&arguments.out, Value::from(figures).to_string()).unwrap();
     println!("{}", arguments.out.display());
+    if has_slow_page {
+        eprintln!("an explorer page took {PAGE_MILLISECONDS_MAX} ms or longer");
+        return ExitCode::FAILURE;
+    }
     ExitCode::SUCCESS
 }

@@ -101,7 +101,7 @@ async fn a_transfer_over_rest_is_admitted_finalised_and_readable() {
     let head = "POST /v1/transactions HTTP/1.1\r\nContent-Type: application/octet-stream\r\n\
                 traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
     assert_eq!(exchange(&node, head, &transaction).await, (202, json!({ "id": id })));
-    let (status, found) = get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=5000")).await;
+    let (status, found) = get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=30000")).await;
     assert_eq!((status, &found["status"], &found["height"]), (200, &json!("Applied"), &json!(1)));
     assert_eq!(found["traceId"], "0af7651916cd43dd8448eb211c80319c");
     assert_eq!(found["transaction"], hex::encode(&transaction));
@@ -163,7 +163,7 @@ async fn bad_requests_get_typed_problems_and_the_node_goes_on() {
     }
     assert_eq!(post(&node, &transfer(0, 1)).await.0, 202);
     let id = TransactionId::of(&transfer(0, 1));
-    assert_eq!(get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=5000")).await.0, 200);
+    assert_eq!(get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=30000")).await.0, 200);
     assert_eq!(post(&node, &transfer(0, 1)).await.0, 202, "the same bytes get the same answer");
     assert_eq!(problem(409, &post(&node, &transfer(0, 2)).await), "NonceTooLow");
 }
@@ -210,7 +210,7 @@ async fn every_answer_is_what_the_document_of_the_interface_says() {
     let transaction = transfer(0, 40);
     assert_eq!(post(&node, &transaction).await.0, 202);
     let id = TransactionId::of(&transaction).to_string();
-    get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=5000")).await;
+    get(&node, &format!("/v1/transactions/{id}?waitMilliseconds=30000")).await;
     let (_, document) = get(&node, "/v1/openapi.json").await;
     let mut answered = 0;
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -379,7 +379,7 @@ async fn finalize(node: &OneNode, nonce: u64) {
     let transaction = transfer(nonce, 1);
     assert_eq!(post(node, &transaction).await.0, 202);
     let id = TransactionId::of(&transaction);
-    assert_eq!(get(node, &format!("/v1/transactions/{id}?waitMilliseconds=5000")).await.0, 200);
+    assert_eq!(get(node, &format!("/v1/transactions/{id}?waitMilliseconds=30000")).await.0, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -263,15 +263,18 @@ async fn whoever_submits_again_while_the_transaction_becomes_final_hears_the_sam
 async fn a_stream_is_held_and_never_told_that_the_node_is_busy() {
     let mut world = world(1);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
-    for nonce in 0..20 {
+    // The first batch fills the channel and the second one waits inside the pool. The stream is held from then on.
+    for nonce in 0..2 {
+        assert_eq!(reasons(&world.pool, vec![transfer(1, nonce, 1, 99)]).await, [""]);
+    }
+    for nonce in 2..20 {
         submitter.submit(vec![transfer(1, nonce, 1, 99)]).await.unwrap();
-        tokio::time::sleep(Duration::from_millis(15)).await;
     }
     assert_eq!(reasons(&world.pool, vec![transfer(1, 20, 1, 99)]).await, ["Busy"]);
     assert_eq!(ordered(&mut world, 20).await, (0..20).collect::<Vec<_>>());
     drop(submitter);
     let mut admitted = 0;
-    while admitted < 20 {
+    while admitted < 18 {
         let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else { unreachable!("nothing is final") };
         assert!(answers.iter().all(|(_, answer)| answer.result.is_ok()), "{answers:?}");
         admitted += answers.len();

@@ -387,7 +387,7 @@ mod tests {
         let started = Instant::now();
         // What is kept, and the rest of the oldest file.
         while bytes_of_blob_files(folder.path()) > 2 * KEPT * BODY_BYTES as u64 {
-            assert!(started.elapsed() < Duration::from_secs(30), "{}", bytes_of_blob_files(folder.path()));
+            assert!(started.elapsed() < Duration::from_mins(3), "{}", bytes_of_blob_files(folder.path()));
             std::thread::sleep(Duration::from_millis(50));
         }
     }

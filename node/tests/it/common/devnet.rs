@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::process::Command;
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
-use bizra_test_support::{Metrics, http, hundred_ports, wait, wait_for_count};
+use bizra_test_support::{HANG_TIMEOUT, Metrics, http, hundred_ports, wait, wait_for_count};
 
 use super::process::{Process, command, run};
 
@@ -150,6 +150,12 @@ impl Devnet {
         wait_for_count(&format!("the height of {}", self.name(node)), height, || self.height(node))
     }
 
+    /// Waits until a node has executed `count` transactions since it started.
+    pub(crate) fn wait_executed(&self, node: usize, count: u64) -> u64 {
+        let what = format!("the receipts of {}", self.name(node));
+        wait_for_count(&what, count, || self.count(node, "bizra_ledger_receipts_total"))
+    }
+
     /// Until then a node takes no transactions.
     pub(crate) fn wait_ready(&self, node: usize) {
         wait(&format!("{} to be ready", self.name(node)), || {
@@ -166,6 +172,10 @@ impl Devnet {
     pub(crate) fn load_at(&self, nodes: Range<usize>, arguments: &[&str]) -> Command {
         let mut command = command(&["load"]);
         command.args(arguments);
+        if arguments.contains(&"--require-all") && !arguments.contains(&"--drain") {
+            // The load ends with the last receipt, so this limit only detects a hang.
+            command.args(["--drain", &HANG_TIMEOUT.as_secs().to_string()]);
+        }
         nodes.for_each(|node| {
             command.args(["--target", &self.url(node)]);
         });

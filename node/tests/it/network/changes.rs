@@ -9,6 +9,7 @@ use bizra_hostile::raw::{self, CONSENSUS_LANE, frame};
 use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, ConsensusKey, TlsKey};
 use bizra_node::p2p::{NetworkEvent, PeerId, TlsMaterial};
+use bizra_test_support::Progress;
 use bytes::Bytes;
 
 use super::world::{Node, Setup, World, free_address, honest};
@@ -60,13 +61,18 @@ async fn certificates_change_under_living_streams_and_new_connections_use_the_ne
     let both = format!("{}{}", world.nodes.certificate_pem(), new.certificate_pem());
     for (step, trusted) in [both.as_str(), new.certificate_pem()].into_iter().enumerate() {
         issue(&new, trusted);
-        for number in 0..20_u8 {
+        let mut progress = Progress::new("the new certificate to be presented and its CA to be trusted");
+        for number in (0..=u8::MAX).cycle() {
+            // The old CA is trusted until it is removed in the second step.
+            let is_reloaded = welcome(a, &new, &new).await && welcome(a, &world.nodes, &new).await == (step == 0);
             alpha.network.handle().send(PeerId(0), Bytes::from(vec![number]));
             assert_eq!(beta.next_frame().await, [number].as_slice());
-            tokio::time::sleep(A_WHILE / 20).await;
+            if is_reloaded {
+                break;
+            }
+            progress.observe(());
+            tokio::time::sleep(INTERVAL).await;
         }
-        assert!(welcome(a, &new, &new).await, "the new certificate is shown, and its authority trusted");
-        assert_eq!(welcome(a, &world.nodes, &new).await, step == 0, "the old authority is trusted until it is gone");
     }
     alpha.quiet(INTERVAL, |event| matches!(event, NetworkEvent::Disconnected(PeerId(0)))).await;
     beta.quiet(INTERVAL, |event| matches!(event, NetworkEvent::Disconnected(_))).await;
@@ -94,7 +100,8 @@ async fn peers_come_and_go_with_the_configuration_file() {
     let mut beta = Node::start(&world, "beta", b, &[("alpha", a)]).await;
     let mut gamma = Node::start(&world, "gamma", c, &[("alpha", a)]).await;
     alpha.connected(0).await;
-    gamma.quiet(A_WHILE, |_| true).await;
+    alpha.counted("bizra_network_streams_refused_total", &["unknown_name"], 1).await;
+    gamma.quiet(INTERVAL, |_| true).await;
 
     write(&file, &[("gamma", c), ("beta", b)]);
     alpha.connected(1).await;

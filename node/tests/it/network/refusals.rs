@@ -33,7 +33,9 @@ async fn a_node_of_another_chain_is_refused_with_both_hashes() {
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
     let other = Digest([8; 32]);
     let beta = Setup { genesis_hash: other, ..Setup::new(&world, "beta", b) }.start(&[("alpha", a)]).await;
-    alpha.quiet(Duration::from_secs(2), |_| true).await;
+    alpha.counted(REFUSED, &["wrong_chain"], 2).await;
+    beta.counted(REFUSED, &["wrong_chain"], 2).await;
+    alpha.quiet(Duration::from_millis(100), |_| true).await;
     drop(beta);
 
     let mut caller = world.caller("beta", a, "alpha").await;
@@ -42,7 +44,7 @@ async fn a_node_of_another_chain_is_refused_with_both_hashes() {
     let refusal = caller.send(vec![first]).await.unwrap_err();
     assert!(refusal.message().contains(&GENESIS.to_string()), "{refusal}");
     assert!(refusal.message().contains(&other.to_string()), "{refusal}");
-    assert!(alpha.count(REFUSED, &["wrong_chain"]) > 1);
+    assert!(alpha.count(REFUSED, &["wrong_chain"]) > 2);
 }
 
 #[tokio::test]
@@ -136,10 +138,11 @@ async fn a_copy_of_the_own_key_is_refused_by_both_ends() {
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
     let copy = Setup { key: Arc::clone(&alpha.key), ..Setup::new(&world, "beta", b) };
     let beta = copy.start(&[("alpha", a)]).await;
-    alpha.quiet(Duration::from_secs(1), |_| true).await;
+    alpha.counted(REFUSED, &["own_key"], 2).await;
+    beta.counted(REFUSED, &["own_key"], 2).await;
+    alpha.quiet(Duration::from_millis(100), |_| true).await;
     for node in [&alpha, &beta] {
         assert!(node.network.handle().connected().is_empty());
-        assert!(node.count(REFUSED, &["own_key"]) > 0);
     }
 }
 

@@ -1,7 +1,6 @@
 //! A whole network of processes: load, a killed validator, and every database checked afterwards.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use crate::common::devnet::Devnet;
 use crate::common::process;
@@ -34,11 +33,11 @@ fn a_validator_killed_under_load_catches_up_and_every_database_verifies() {
     // Not at v3: it is the one that is killed.
     let mut load = devnet.load(3, &["--count", "4000", "--rate", "400", "--accounts", "50", "--require-all"]);
     let load = load.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    std::thread::sleep(Duration::from_secs(2));
+    let executed = devnet.wait_executed(3, 500);
     devnet.kill(3);
     // Without it the chain goes on.
     let without = devnet.wait_height(0, start + 20);
-    std::thread::sleep(Duration::from_secs(2));
+    devnet.wait_executed(0, (executed + 800).min(4_000));
     devnet.run(3);
     let output = load.wait_with_output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 use crate::common::process::run;
 use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, SignerFolder};
+use bizra_test_support::wait_for_count;
 
 /// The fourth validator runs under another name than the genesis gives it, as one that joined later has none there.
 const RENAMED: &str = "newcomer";
@@ -50,13 +50,15 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
         devnet.run(node);
     }
     let alone = wait("the start of v0", || devnet.height(0));
-    std::thread::sleep(Duration::from_secs(4));
-    assert_eq!(devnet.height(0), Some(alone), "two of four validators are no quorum, and the third is unknown");
+    wait_for_count("the peers of v0", 1, || devnet.count(0, "bizra_network_connected_peers"));
+    let refusals = || Some(devnet.metrics(0)?.count("bizra_network_streams_refused_total", &["unknown_name"]));
+    wait_for_count("the refusals of the unknown validator", 3, refusals);
     // Whoever sends a transaction meanwhile is told in time that it may still be executed, and how not to send it twice.
     let (key, recipient, node) = (devnet.path("v0/owner.key"), "07".repeat(32), devnet.url(0));
     let send = ["tx", "send", "--amount", "0", "--to", &recipient, "--key", &key, "--wait", "1", "--node", &node];
     let error = run(&send).unwrap_err();
     assert!(error.contains("may still be executed") && error.contains("--nonce 0"), "{error}");
+    assert_eq!(devnet.height(0), Some(alone), "two of four validators are no quorum, and the third is unknown");
 
     (0..2).for_each(|node| write(&devnet.configuration_file(node), &complete[node]));
     devnet.wait_height(0, alone + 20);

@@ -14,6 +14,7 @@ use bizra_node::recovery;
 use bizra_operator::chain::Mark;
 use bizra_proto::ceremony::decode_hex;
 use bizra_simplex::types::{Digest, Epoch};
+use bizra_test_support::wait_for_count;
 use serde_json::Value;
 
 /// What a node says is final: height and hash.
@@ -123,6 +124,8 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     let output = { acknowledged }.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
+    let executed = devnet.wait_executed(0, 500);
+
     // Under load, two are gone from one moment to the next. What each has told clients to be final must stay.
     let mut load = devnet.load(4, &["--count", "4000", "--rate", "400", "--accounts", "50"]);
     let mut load = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
@@ -140,13 +143,15 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
             })
         };
         let watching: Vec<_> = (0..4).map(watch).collect();
-        std::thread::sleep(Duration::from_secs(3));
+        // A failed wait must not unwind here: the scope would wait for the watching threads forever.
+        let loaded = scope.spawn(|| devnet.wait_executed(0, executed + 800)).join();
         let pids: Vec<u32> = [2, 3].map(|node| devnet.pid(node)).to_vec();
         for pid in pids {
             assert!(std::process::Command::new("kill").args(["-9", &pid.to_string()]).status().unwrap().success());
         }
         std::thread::sleep(Duration::from_millis(500));
         gone.store(true, Ordering::Relaxed);
+        loaded.unwrap();
         watching.into_iter().flat_map(|watching| watching.join().unwrap()).collect()
     });
     for node in [2, 3] {
@@ -155,8 +160,11 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     let _ = load.kill();
     let _ = load.wait();
     let highest = told.iter().map(|(height, _)| *height).max().unwrap();
+    // The node counts the seconds in which no validator finalizes a block.
+    let stalled_seconds = || devnet.count(0, "bizra_consensus_stalled_seconds_total");
+    let seconds = wait_for_count("the stall", stalled_seconds().unwrap() + 1, stalled_seconds);
     let stalled = devnet.height(0).unwrap();
-    std::thread::sleep(Duration::from_secs(3));
+    wait_for_count("the stall", seconds + 1, stalled_seconds);
     assert!(devnet.height(0).unwrap() <= stalled + 1, "half of the power finalises nothing");
     for node in [2, 3] {
         destroy(&devnet, node);

@@ -1,7 +1,6 @@
 //! Payments at full nodes, which order nothing: validators get them, and one of those is killed.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
@@ -35,9 +34,9 @@ fn what_full_nodes_take_becomes_final_though_a_validator_is_killed() {
     let arguments = ["--count", "4000", "--rate", "400", "--accounts", "50", "--require-all"];
     let mut load = devnet.load_at(4..6, &arguments);
     let load = load.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    std::thread::sleep(Duration::from_secs(3));
+    let executed = devnet.wait_executed(3, 800);
     devnet.kill(3);
-    std::thread::sleep(Duration::from_secs(3));
+    devnet.wait_executed(0, (executed + 800).min(4_000));
     devnet.run(3);
     let output = load.wait_with_output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
