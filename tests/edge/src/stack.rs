@@ -10,7 +10,7 @@ use std::process::Command;
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_test_support::{Process, free_port, http, hundred_ports, named, wait};
+use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
@@ -42,6 +42,7 @@ pub struct Stack {
     pub limits: Option<Process>,
     /// Its Redis.
     pub redis: Option<Process>,
+    monitoring_ports: Vec<u16>,
     base_port: u16,
     full_nodes: u16,
     _held: TcpListener,
@@ -72,6 +73,7 @@ impl Stack {
         let mut stack = Self {
             gateways: Vec::new(),
             envoys: Vec::new(),
+            monitoring_ports: Vec::new(),
             limits: None,
             redis: None,
             base_port,
@@ -112,6 +114,16 @@ impl Stack {
     pub fn log(&self, gateway: usize) -> Vec<Value> {
         let text = std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.log"))).unwrap();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// Returns the current metrics of a gateway.
+    pub fn metrics(&self, gateway: usize) -> Metrics {
+        Metrics(http::get(self.monitoring_ports[gateway], "/stats/prometheus").unwrap().1)
+    }
+
+    /// Returns the configuration file of a gateway.
+    pub fn configuration(&self, gateway: usize) -> String {
+        std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.json"))).unwrap()
     }
 
     /// Number of a node's process: `v0` is the first validator, `f0` the first full node.
@@ -192,11 +204,15 @@ impl Stack {
             "--disable-hot-restart",
             "--log-level",
             "warning",
+            // By default, the access log is written every ten seconds.
+            "--file-flush-interval-msec",
+            "100",
             "--concurrency",
             "1",
         ]);
         self.envoys.push(Process::start(&command, &self.folder.path().join(format!("envoy-{number}.log"))));
         wait("Envoy", || http::is_ok(monitoring, "/ready").then_some(()));
+        self.monitoring_ports.push(monitoring);
         self.gateways.push((Ipv4Addr::LOCALHOST, edge).into());
     }
 }

@@ -4,14 +4,16 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 use std::sync::{Mutex, OnceLock};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bizra_edge::{Answer, Client, Issuer, Key, Settings, Stack, base64, claims, program};
-use bizra_test_support::{named, wait};
+use bizra_test_support::{HANG_TIMEOUT, Progress, named, wait, wait_for_count};
 use bytes::Bytes;
 use http::Method;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
+
+use crate::keys::request_until_keys_are_fetched;
 
 const ISSUER: &str = "https://id.example";
 
@@ -225,7 +227,9 @@ async fn forged_and_stale_tokens_are_refused_and_reach_no_node() {
     }
     let reached =
         |line: &Value| line["path"].as_str().unwrap_or_default().contains("forged") && !line["node"].is_null();
-    wait("the log", || (edge.stack.log(0).len() > forgeries.len()).then_some(()));
+    let is_forged = |line: &&Value| line["path"].as_str().unwrap_or_default().contains("forged");
+    let logged = || Some(edge.stack.log(0).iter().filter(is_forged).count() as u64);
+    wait_for_count("the logged forgeries", forgeries.len() as u64 + 4, logged);
     assert_eq!(edge.stack.log(0).iter().find(|line| reached(line)), None);
 }
 
@@ -274,20 +278,26 @@ fn clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
 
-/// A user's requests through both gateways in turn, one more than he may; says whether the limit was exact.
-async fn exhausts(edge: &Edge, user: usize) {
+/// Sends one request more than the limit allows, to both gateways in turn. Returns each response with the clock before
+/// and after it.
+async fn exhaust(edge: &Edge, user: usize) -> Vec<(u64, Answer, u64)> {
     let mut clients = [edge.client(0, &format!("user-{user}")), edge.client(1, &format!("user-{user}"))];
-    let mut statuses = Vec::new();
+    let mut responses = Vec::new();
     for request in 0..=LIMIT {
-        let answer = clients[request % 2].get("/v1/chain").await;
-        if answer.status == 429 {
-            let (now, told) = (clock(), answer.header("retry-after").parse::<u64>().unwrap());
-            assert!(told.abs_diff(60 - now % 60) <= 1, "told to come back in {told} s at second {}", now % 60);
-            assert_eq!(answer.json()["title"], "TooManyRequests");
-        }
-        statuses.push(answer.status);
+        responses.push((clock(), clients[request % 2].get("/v1/chain").await, clock()));
     }
-    assert_eq!(statuses, [vec![200; LIMIT], vec![429]].concat(), "user {user}");
+    responses
+}
+
+/// Checks the result of [`exhaust`], which must be from one clock minute.
+fn assert_exact_limit(responses: &[(u64, Answer, u64)]) {
+    let statuses: Vec<u16> = responses.iter().map(|(_, response, _)| response.status).collect();
+    assert_eq!(statuses, [vec![200; LIMIT], vec![429]].concat());
+    let (before, refusal, after) = &responses[LIMIT];
+    let retry_after: u64 = refusal.header("retry-after").parse().unwrap();
+    let rest_of_minute = 59 - after % 60..=61 - before % 60;
+    assert!(rest_of_minute.contains(&retry_after), "Retry-After is {retry_after}, expected {rest_of_minute:?}");
+    assert_eq!(refusal.json()["title"], "TooManyRequests");
 }
 
 /// Requests a minute and user.
@@ -297,17 +307,26 @@ const LIMIT: usize = 5;
 async fn the_limit_is_exact_over_two_gateways_and_a_thousand_users() {
     const USERS: usize = 1_000;
     let mut edge = Edge::start(2, i32::try_from(LIMIT).unwrap());
-    while clock() % 60 > 10 {
-        tokio::time::sleep(Duration::from_millis(200)).await;
+    // The limit applies per clock minute, and a request passes uncounted when the rate-limit service times out.
+    // A group of users that meets either case proves nothing and is replaced by new users.
+    let conditions = || {
+        let errors = [0, 1].map(|gateway| edge.stack.metrics(gateway).count("envoy_cluster_ratelimit_error", &[]));
+        (clock() / 60, errors)
+    };
+    let mut progress = Progress::new("users whose requests were all counted");
+    let (mut next_user, mut checked) = (0, 0);
+    while checked < USERS {
+        progress.observe(checked);
+        let before = conditions();
+        let group = futures::future::join_all((next_user..next_user + 20).map(|user| exhaust(&edge, user))).await;
+        next_user += group.len();
+        if conditions() == before {
+            for responses in &group {
+                assert_exact_limit(responses);
+            }
+            checked += group.len();
+        }
     }
-    // Twenty at once. All of it has to fit into a minute of the clock, which a machine that is busy otherwise may not have.
-    let mut served = 0;
-    while served < USERS && clock() % 60 < 50 {
-        futures::future::join_all((served..served + 20).map(|user| exhausts(&edge, user))).await;
-        served += 20;
-    }
-    println!("{served} users in a minute");
-    assert!(served >= 100, "only {served} users");
 
     // Without counters nobody is refused for what he has not done, and without their service neither.
     for what in ["Redis", "the rate-limit service"] {
@@ -328,71 +347,79 @@ async fn keys_are_replaced_under_load_and_nobody_is_refused() {
     let edge = Edge::start(1, 100_000);
     let second = Key::new("second");
     let mut client = edge.client(0, "first");
-    let mut ask = async |seconds: u64, token: Option<String>| {
-        if let Some(token) = token {
-            client.set_token(&token);
-        }
-        let until = Instant::now() + Duration::from_secs(seconds);
-        while Instant::now() < until {
-            let answer: Answer = client.get("/v1/chain").await;
-            assert_eq!(answer.status, 200, "{}", answer.body);
-        }
-    };
     // As an issuer does it: published first, used when everybody knows it, and the old one withdrawn when its tokens are over.
     edge.issuer.publish(&[&edge.key, &second]);
-    ask(3, None).await;
-    ask(1, Some(second.sign(&claims(ISSUER, "first")))).await;
+    request_until_keys_are_fetched(&edge.stack, &mut client).await;
+    client.set_token(&second.sign(&claims(ISSUER, "first")));
+    assert_eq!(client.get("/v1/chain").await.status, 200, "the new key is accepted beside the old one");
     edge.issuer.publish(&[&second]);
-    ask(3, None).await;
+    request_until_keys_are_fetched(&edge.stack, &mut client).await;
     assert_eq!(edge.client(0, "first").get("/v1/chain").await.status, 401, "the old key counts no more");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_does_not_answer_is_left_alone_after_five_failures_and_comes_back() {
     let edge = Edge::start(1, 100_000);
-    let nodes = |from: usize| -> Vec<String> {
-        let log = edge.stack.log(0);
-        log[from..].iter().map(|line| line["node"].as_str().unwrap_or_default().to_owned()).collect()
+    // The node that served each request of a user, according to the access log.
+    let nodes = |user: &str| -> Vec<Value> {
+        edge.stack.log(0).iter().filter(|line| line["user"] == user).map(|line| line["node"].clone()).collect()
     };
-    let hung = edge.stack.full_node(0).to_string();
-    // A user whose requests go to the first node.
-    let mut client = None;
-    for user in 0.. {
-        let mut candidate = edge.client(0, &format!("user-{user}"));
-        let before = edge.stack.log(0).len();
-        // Any one of them may have been late, and answered by another node.
+    let metric = |name: &str| edge.stack.metrics(0).count(name, &["\"read-http\""]);
+    let timeouts = || metric("envoy_cluster_upstream_rq_per_try_timeout");
+    let is_ejected = || metric("envoy_cluster_outlier_detection_ejections_active") > 0;
+    let hung = Value::from(edge.stack.full_node(0).to_string());
+
+    // Find a user whose requests go to the first node. A single request may have been retried at the other node.
+    let mut candidates = (0..100).map(|number| format!("user-{number}"));
+    let (user, mut client) = loop {
+        let user = candidates.next().expect("some user is routed to the first node");
+        let mut client = edge.client(0, &user);
         for _ in 0..3 {
-            candidate.get("/v1/chain").await;
+            client.get("/v1/chain").await;
         }
-        let chosen = wait("the log", || nodes(before).get(..3).map(<[String]>::to_vec));
-        if chosen.iter().all(|node| *node == hung) {
-            client = Some(candidate);
+        if wait("the log", || Some(nodes(&user)).filter(|nodes| nodes.len() == 3)).iter().all(|node| *node == hung) {
+            break (user, client);
+        }
+    };
+
+    edge.stack.signal_node(0, "-STOP");
+    let before = timeouts();
+    for failures in 0..5 {
+        assert!(!is_ejected(), "the node was ejected after {failures} failures");
+        assert_eq!(client.get("/v1/chain").await.status, 200, "another node responds instead");
+    }
+    wait("the ejection", || is_ejected().then_some(()));
+    let at_ejection = timeouts();
+    assert!(at_ejection >= before + 5, "{} attempts timed out", at_ejection - before);
+    // The ejection ends after some seconds, which can be before the last request on a slow machine.
+    let mut sent = 0;
+    while sent < 25 {
+        assert_eq!(client.get("/v1/chain").await.status, 200);
+        sent += 1;
+        let now = timeouts();
+        if !is_ejected() {
+            assert!(sent > 1, "the ejection ended before a request was sent");
             break;
         }
+        assert_eq!(now, at_ejection, "a request waited for the ejected node");
     }
-    let mut client = client.unwrap();
-    edge.stack.signal_node(0, "-STOP");
-    let mut slow = 0;
-    for _ in 0..30 {
-        let answer = client.get("/v1/chain").await;
-        assert_eq!(answer.status, 200, "another node answers in its place");
-        slow += usize::from(answer.took > Duration::from_millis(850));
-    }
+
     edge.stack.signal_node(0, "-CONT");
-    assert_eq!(slow, 5, "requests that waited for the node");
-    let mut again = || {
-        let before = edge.stack.log(0).len();
-        let runtime = tokio::runtime::Handle::current();
-        tokio::task::block_in_place(|| runtime.block_on(client.get("/v1/chain")));
-        let chosen = wait("the log", || nodes(before).first().cloned());
-        (chosen == hung).then_some(())
-    };
-    wait("the node to be asked again", &mut again);
+    let mut progress = Progress::new("the node to get requests again");
+    while !nodes(&user).iter().skip(3 + 5 + sent).any(|node| *node == hung) {
+        progress.observe(());
+        client.get("/v1/chain").await;
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
 }
 
 #[test]
 fn whoever_sends_slowly_is_cut_off_after_three_seconds() {
     let edge = shared();
+    // A busy machine delays the response, so the configuration stands in for an upper limit on the time.
+    for setting in ["request_timeout", "request_headers_timeout"] {
+        assert!(edge.stack.configuration(0).contains(&format!(r#""{setting}":"3s""#)), "{setting}");
+    }
     let token = edge.key.sign(&claims(ISSUER, "slow"));
     for sent in ["GET /v1/chain HTTP/1.1\r\nHost: x\r\n".to_owned(), {
         format!(
@@ -400,13 +427,13 @@ fn whoever_sends_slowly_is_cut_off_after_three_seconds() {
         )
     }] {
         let mut stream = TcpStream::connect(edge.stack.gateways[0]).unwrap();
-        stream.write_all(sent.as_bytes()).unwrap();
         let begun = Instant::now();
+        stream.write_all(sent.as_bytes()).unwrap();
         let mut answer = String::new();
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
         let _ = stream.read_to_string(&mut answer);
         let took = begun.elapsed().as_secs_f64();
-        assert!((2.5..5.0).contains(&took), "{took} s: {answer}");
+        assert!(took >= 2.5, "{took} s: {answer}");
         assert!(answer.starts_with("HTTP/1.1 408") && answer.contains("RequestTimeout"), "{answer}");
     }
 }
@@ -448,7 +475,10 @@ fn a_payment_has_one_id_from_the_gateways_log_to_the_event_in_its_block() {
     let answer = runtime.block_on(client.ask(Method::POST, "/v1/transactions", &headers, payment)).unwrap();
     assert_eq!((answer.status, answer.header("x-trace-id")), (202, trace), "{}", answer.body);
     let id = answer.json()["id"].as_str().unwrap().to_owned();
-    let found = runtime.block_on(client.get(&format!("/v1/transactions/{id}?waitMilliseconds=5000"))).json();
+    let found = wait("the receipt", || {
+        let found = runtime.block_on(client.get(&format!("/v1/transactions/{id}?waitMilliseconds=2000"))).json();
+        found["height"].is_u64().then_some(found)
+    });
     assert_eq!(found["traceId"], trace);
     let height = found["height"].as_u64().unwrap();
     let events = runtime.block_on(client.get(&format!("/v1/events?from={height}:0&follow=false"))).body;

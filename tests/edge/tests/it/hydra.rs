@@ -4,12 +4,14 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bizra_edge::{Client, Settings, Stack};
-use bizra_test_support::{Process, free_port, named, wait};
+use bizra_test_support::{Process, Progress, free_port, named, wait};
 use http::Method;
 use serde_json::{Value, json};
+
+use crate::keys::request_until_keys_are_fetched;
 
 struct Hydra {
     _process: Process,
@@ -63,7 +65,7 @@ impl Hydra {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an identity provider, which takes minutes to build; `make test-edge` has it"]
+#[ignore = "needs Hydra, which takes minutes to build; make test-all runs it"]
 async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let mut hydra = Hydra::start(folder.path());
@@ -82,9 +84,9 @@ async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_repla
 
     let token = hydra.token().await;
     let mut client = Client::new(stack.gateways[0], Some(&token));
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let mut progress = Progress::new("the gateway to accept the token");
     while client.get("/v1/chain").await.status != 200 {
-        assert!(Instant::now() < deadline, "{}", client.get("/v1/chain").await.body);
+        progress.observe(client.get("/v1/chain").await.status);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(client.get("/v1/events?from=1:0").await.status, 403, "not among its scopes");
@@ -110,15 +112,9 @@ async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_repla
     // The provider signs with a new key at once. Whoever keeps his token while it is good notices nothing.
     let key = |token: &str| token.split('.').next().unwrap().to_owned();
     hydra.post("/admin/keys/hydra.jwt.access-token", &json!({"alg": "RS256", "kid": "next", "use": "sig"})).await;
-    let replaced = Instant::now();
-    let mut renewed = token.clone();
-    while replaced.elapsed() < Duration::from_secs(6) {
-        if replaced.elapsed() > Duration::from_secs(3) && renewed == token {
-            renewed = hydra.token().await;
-            client.set_token(&renewed);
-        }
-        let answer = client.get("/v1/chain").await;
-        assert_eq!(answer.status, 200, "after {:?}: {}", replaced.elapsed(), answer.body);
-    }
+    request_until_keys_are_fetched(&stack, &mut client).await;
+    let renewed = hydra.token().await;
+    client.set_token(&renewed);
+    request_until_keys_are_fetched(&stack, &mut client).await;
     assert_ne!(key(&renewed), key(&token), "the key is another one");
 }

@@ -3,4 +3,5 @@
 
 mod gateway;
 mod hydra;
+mod keys;
 mod streams;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bizra_edge::{Settings, Stack};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
-use bizra_test_support::{Process, named};
+use bizra_test_support::{HANG_TIMEOUT, Process, Progress, named};
 use serde_json::json;
 
 const CUTS: usize = 1_000;
@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Reads a few events behind this one as browsers do, and hangs up. None if the node cannot tell of them now.
 fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position> {
     let mut stream = TcpStream::connect(gateway).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
     let (height, index) = last;
     write!(stream, "GET /v1/events HTTP/1.1\r\nHost: x\r\nLast-Event-ID: {height}:{index}\r\n\r\n").unwrap();
     let mut reader = BufReader::new(stream);
@@ -101,19 +101,24 @@ async fn a_thousand_cuts_lose_no_event_and_double_none() {
     });
     let (validators, full_nodes) = stack.grpc();
     let mut load = Command::new(&node);
-    load.args(["load", "--accounts", "50", "--rate", "200", "--duration", "60", "--target", &validators.join(",")]);
+    load.args(["load", "--accounts", "50", "--rate", "200", "--duration", "240", "--target", &validators.join(",")]);
     let _load = Process::start(&load, Path::new("/dev/null"));
 
     let gateway = stack.gateways[0];
     // As if the first one had been read.
     let mut read = vec![(1, 0)];
-    for cut in 0..CUTS {
+    let (mut cut, mut progress) = (0, Progress::new("more events"));
+    while cut < CUTS {
+        progress.observe(cut);
         let (last, count) = (read[read.len() - 1], 1 + cut * 7 % 12);
-        read.extend(if cut % 2 == 0 {
+        let events = if cut % 2 == 0 {
             tokio::task::block_in_place(|| over_rest(gateway, last, count))
         } else {
             over_grpc(gateway, last, count).await
-        });
+        };
+        // A refused connection does not count as a cut.
+        cut += usize::from(!events.is_empty());
+        read.extend(events);
     }
     let told = told(&full_nodes[0], read[read.len() - 1]).await;
     assert!(read.len() > 5 * CUTS, "{} events", read.len());
