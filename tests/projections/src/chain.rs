@@ -7,12 +7,27 @@ use std::process::Command;
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_test_support::{Process, free_port, hundred_ports, named, processor::children, wait};
+use bizra_test_support::{
+    Metrics, Process, free_port, hundred_ports, named, processor::children, wait, wait_for_count,
+};
 
 use crate::beside_node;
 
 /// Events by height and index.
 pub type Log = BTreeMap<(u64, u32), v1::Event>;
+
+/// Waits until one of the projections with these metrics ports writes a new block to its store.
+pub fn wait_for_write(ports: &[u16]) {
+    let height = || {
+        ports
+            .iter()
+            .filter_map(|port| Metrics::scrape(*port))
+            .map(|metrics| metrics.count("bizra_projection_height", &[]))
+            .max()
+    };
+    let first = wait_for_count("the height of a projection", 1, height);
+    wait_for_count("the height of a projection", first + 1, height);
+}
 
 /// Four validators and a full node, from which everything is read.
 pub struct Chain {
@@ -150,7 +165,25 @@ impl Chain {
         self.projection_at(&format!("127.0.0.1:{}", free_port()), arguments)
     }
 
-    /// The same, with its metrics at an address.
+    /// Like [`Self::projection`], and also returns the port of its metrics for [`wait_for_write`].
+    pub fn monitored_projection(&self, arguments: &[&str]) -> (Process, u16) {
+        let port = free_port();
+        (self.projection_at(&format!("127.0.0.1:{port}"), arguments), port)
+    }
+
+    /// Waits until the full node has executed `count` transactions, and returns the actual number.
+    pub fn wait_for_transactions(&self, count: u64) -> u64 {
+        let executed = || Some(Metrics::scrape(self.monitoring_port(4))?.count("bizra_ledger_receipts_total", &[]));
+        wait_for_count("the executed transactions", count, executed)
+    }
+
+    /// Waits until the full node has executed the block at `height`.
+    pub fn wait_for_height(&self, height: u64) {
+        let executed = || Some(Metrics::scrape(self.monitoring_port(4))?.count("bizra_ledger_executed_height", &[]));
+        wait_for_count("the executed height", height, executed);
+    }
+
+    /// The same as [`Self::projection`], with its metrics at an address.
     pub fn projection_at(&self, monitoring: &str, arguments: &[&str]) -> Process {
         let log = format!("{}-{}.log", arguments[0], monitoring.replace(':', "-"));
         Process::start(&self.projection_command(monitoring, arguments), &self.folder.path().join(log))

@@ -18,7 +18,7 @@ use crate::kill;
 const CLUSTER: &str = "bizratestsAAAAAAAAAAAA";
 
 /// Whatever a broker takes longer for will not happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// One broker, which is its own controller.
 pub struct Kafka {

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use bizra_test_support::named;
 
-pub use chain::{Chain, Log};
+pub use chain::{Chain, Log, wait_for_write};
 pub use kafka::Kafka;
 pub use postgres::{PASSWORD, Postgres};
 pub use servers::{OpenSearch, Server, cassandra, mongodb, redis};

@@ -8,8 +8,8 @@ use bizra_test_support::{Process, free_port, named, wait};
 
 use crate::kill;
 
-/// Cassandra takes half a minute on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(3);
+/// Only detects a hang. Cassandra takes half a minute to start on a busy machine.
+const PATIENCE: Duration = Duration::from_mins(5);
 
 /// A server on loopback, with data of its own.
 pub struct Server {

@@ -9,7 +9,7 @@ use bizra_test_support::{http, named, wait};
 use serde_json::{Value, json};
 
 #[test]
-#[ignore = "needs a Jaeger; `make e2e-traces` has it"]
+#[ignore = "needs Jaeger; make test-all runs it"]
 fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
     let jaeger = Jaeger::start();
     let chain = Chain::start_traced(Some(&jaeger.collector()));

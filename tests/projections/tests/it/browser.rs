@@ -20,7 +20,7 @@ fn browse(url: &str, scripts: bool) -> (String, String) {
         std::fs::write(profile.path().join("Default/Preferences"), WITHOUT_SCRIPTS).unwrap();
     }
     let mut browser = Command::new("timeout");
-    browser.args(["60", "chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]);
+    browser.args(["180", "chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"]);
     browser.args(["--no-first-run", "--disable-background-networking", "--disable-component-update"]);
     browser.args(["--disable-extensions", "--enable-logging=stderr", "--virtual-time-budget=3000", "--dump-dom"]);
     let output = browser.arg(format!("--user-data-dir={}", profile.path().display())).arg(url).output().unwrap();
@@ -37,6 +37,7 @@ fn bizra(arguments: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "starts Chromium 15 times; make test-all runs it"]
 fn pages_work_with_scripts_and_without_and_foreign_text_stays_text() {
     // A console that speaks is heard, and a script that may not run says nothing.
     let script = "data:text/html,<script>console.error('so')</script>";

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bizra_projections::{Chain, Postgres, kill, kills};
+use bizra_projections::{Chain, Postgres, kill, kills, wait_for_write};
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_test_support::http;
+use bizra_test_support::{HANG_TIMEOUT, Progress, http};
 use serde_json::Value;
 use tokio_postgres::{Client, NoTls};
 
@@ -23,9 +23,13 @@ async fn watermark(client: &Client) -> i64 {
 
 /// Waits until the store has this height.
 async fn reach(client: &Client, height: i64) {
-    let started = Instant::now();
-    while watermark(client).await < height {
-        assert!(started.elapsed() < Duration::from_mins(1), "the store does not reach height {height}");
+    let mut progress = Progress::new(&format!("the store to reach height {height}"));
+    loop {
+        let stored = watermark(client).await;
+        if stored >= height {
+            return;
+        }
+        progress.observe(stored);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -147,23 +151,25 @@ async fn run_the_manual(client: &Client) -> usize {
 async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_half_seen() {
     let (chain, mut postgres) = (Chain::start(), Postgres::start());
     let kills = kills(12);
-    let load = chain.load(3 * kills / 2 + 10);
+    let load = chain.load(3 * kills + 120);
     let (url, ca) = (format!("{}?sslmode=require", postgres.url()), postgres.ca().display().to_string());
-    let projection = |command: &str| chain.projection(&[command, "--database", &url, "--ca", &ca]);
     chain.owner(&["stake", "reserve", "5000"]);
     chain.owner(&["stake", "release", "2000"]);
     chain.owner(&["validator", "register", "newcomer"]);
     chain.ask_for_the_most();
     for round in 1..=kills {
         // Two at once: one of them finds that the other was there first.
-        let projections = [projection("postgres"), projection("postgres")];
-        tokio::time::sleep(Duration::from_millis(300 + 137 * round % 900)).await;
+        let projections = [(); 2].map(|()| chain.monitored_projection(&["postgres", "--database", &url, "--ca", &ca]));
+        let ports = projections.each_ref().map(|(_, port)| *port);
+        wait_for_write(&ports);
+        // Varies the moment of the kill.
+        tokio::time::sleep(Duration::from_millis(137 * round % 400)).await;
         if round % 4 == 0 {
             postgres.kill();
             postgres.resume();
-            tokio::time::sleep(Duration::from_millis(1_500)).await;
+            wait_for_write(&ports);
         }
-        for projection in &projections {
+        for (projection, _) in &projections {
             kill("-KILL", &projection.pid().to_string());
         }
     }
@@ -192,18 +198,23 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
         )
         .await
         .unwrap();
-    let _rebuild = projection("rebuild");
+    let _rebuild = chain.projection(&["rebuild", "--database", &url, "--ca", &ca]);
     let started = Instant::now();
     while client.query_one(tables, &[]).await.unwrap().get::<_, i32>(0) == 1 {
         let whole = "SELECT count(*), (SELECT height FROM bizra.watermark) FROM bizra.blocks";
         let row = client.query_one(whole, &[]).await.unwrap();
         let (blocks, height): (i64, i64) = (row.get(0), row.get(1));
         assert!(blocks == height && height >= before, "{blocks} blocks at height {height}");
-        assert!(started.elapsed() < Duration::from_mins(1));
+        assert!(started.elapsed() < 2 * HANG_TIMEOUT, "the rebuild does not end");
+        // Leaves CPU time for the rebuild.
+        tokio::time::sleep(Duration::from_millis(2)).await;
     }
     client.batch_execute("SET ROLE reader; SELECT * FROM bizra.blocks LIMIT 1; RESET ROLE").await.unwrap();
 
     // The writer has noticed, and goes on in the new tables.
+    chain.wait_for_transactions(3_100);
+    // Two epochs of 64 blocks.
+    chain.wait_for_height(130);
     drop(load);
     reach(&client, chain.height().await.cast_signed() + 2).await;
     let pages = tokio::task::block_in_place(|| compare_history(&chain));

@@ -1,9 +1,10 @@
 //! Stores that keep a part of the chain each, beside the log of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bizra_projections::{Chain, Log, Server, cassandra, kill, kills, mongodb, redis};
+use bizra_projections::{Chain, Log, Server, cassandra, kill, kills, mongodb, redis, wait_for_write};
+use bizra_test_support::Progress;
 use futures::TryStreamExt as _;
 use mongodb::bson::{Document, doc};
 use scylla::client::session::Session;
@@ -12,9 +13,13 @@ use serde_json::Value;
 
 /// Waits until a store has this height.
 async fn reach(what: &str, height: i64, mut position: impl AsyncFnMut() -> i64) {
-    let started = Instant::now();
-    while position().await < height {
-        assert!(started.elapsed() < Duration::from_mins(1), "{what} does not reach height {height}");
+    let mut progress = Progress::new(&format!("{what} to reach height {height}"));
+    loop {
+        let stored = position().await;
+        if stored >= height {
+            return;
+        }
+        progress.observe(stored);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
@@ -160,7 +165,7 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs MongoDB's server, which not every machine can get: `make e2e-projections`"]
+#[ignore = "needs Cassandra, MongoDB and Redis; make test-all runs it"]
 async fn cassandra_mongodb_and_redis_say_what_the_log_says_whoever_is_killed() {
     let (mut cassandra, mut mongodb, mut redis) = (cassandra(), mongodb(), redis());
     let replication = "CREATE KEYSPACE chain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
@@ -171,23 +176,35 @@ async fn cassandra_mongodb_and_redis_say_what_the_log_says_whoever_is_killed() {
         ("mongodb", format!("mongodb://{}/chain", mongodb.address())),
         ("redis", format!("redis://{}", redis.address())),
     ];
-    let projections = || stores.each_ref().map(|(command, url)| chain.projection(&[command, "--database", url]));
+    let projections =
+        || stores.each_ref().map(|(command, url)| chain.monitored_projection(&[command, "--database", url]));
     let kills = kills(8);
-    let load = chain.load(3 * kills + 60);
+    let load = chain.load(3 * kills + 300);
     for round in 0..kills {
         let running = projections();
-        tokio::time::sleep(Duration::from_millis(700 + 237 * round % 900)).await;
+        for (_, port) in &running {
+            wait_for_write(&[*port]);
+        }
+        // Varies the moment of the kill.
+        tokio::time::sleep(Duration::from_millis(237 * round % 400)).await;
         if round == kills / 2 {
             for server in [&mut cassandra, &mut mongodb, &mut redis] {
                 server.kill();
                 tokio::task::block_in_place(|| server.resume());
             }
         }
-        for projection in &running {
+        for (projection, _) in &running {
             kill("-KILL", &projection.pid().to_string());
         }
     }
-    let _last = projections();
+    let last = projections();
+    for (_, port) in &last {
+        wait_for_write(&[*port]);
+    }
+    // The cache does not start at the first block, so count from here.
+    let (executed, height) = (chain.wait_for_transactions(0), chain.height().await);
+    chain.wait_for_transactions(executed + 1_100);
+    chain.wait_for_height(height + 110);
     // Blocks go on to be made, without transactions.
     drop(load);
     let height = chain.height().await.cast_signed();

@@ -1,9 +1,10 @@
 //! Events on a real Kafka, under a real chain.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bizra_projections::{Chain, Kafka, Log, kill, kills};
+use bizra_projections::{Chain, Kafka, Log, kill, kills, wait_for_write};
 use bizra_proto::v1;
+use bizra_test_support::wait_for_count;
 use prost::Message as _;
 
 /// What a reader has who leaves out what is not above the last position of its partition, and how often it had to.
@@ -34,17 +35,19 @@ fn once(kafka: &Kafka) -> (Log, usize) {
 async fn a_reader_that_goes_by_positions_has_every_event_once_whoever_is_killed() {
     let (chain, mut kafka) = (Chain::start(), Kafka::start("devnet"));
     let properties = kafka.client_with_tls();
-    let projection = || chain.projection(&["kafka", "--properties", properties.to_str().unwrap()]);
+    let projection = || chain.monitored_projection(&["kafka", "--properties", properties.to_str().unwrap()]);
     let kills = kills(8);
-    let load = chain.load(2 * kills + 14);
+    let load = chain.load(3 * kills + 120);
     chain.ask_for_the_most();
     // One in the middle of a write at least, which is a matter of chance.
-    for round in 0..kills + 12 {
+    for round in 0..kills + 100 {
         if round >= kills && tokio::task::block_in_place(|| once(&kafka)).1 > 0 {
             break;
         }
-        let running = projection();
-        tokio::time::sleep(Duration::from_millis(900 + 237 * round % 900)).await;
+        let (running, port) = projection();
+        wait_for_write(&[port]);
+        // Varies the moment of the kill.
+        tokio::time::sleep(Duration::from_millis(237 * round % 400)).await;
         if round == kills / 2 {
             kafka.kill();
             kafka.resume();
@@ -53,13 +56,11 @@ async fn a_reader_that_goes_by_positions_has_every_event_once_whoever_is_killed(
     }
 
     let _last = projection();
+    // Each transfer has three events.
+    chain.wait_for_transactions(3_500);
     drop(load);
     let height = chain.height().await;
-    let started = Instant::now();
-    while tokio::task::block_in_place(|| kafka.progress()) < height {
-        assert!(started.elapsed() < Duration::from_mins(1), "the topics do not reach height {height}");
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
+    tokio::task::block_in_place(|| wait_for_count("the height on the topics", height, || Some(kafka.progress())));
     let (mut events, again) = tokio::task::block_in_place(|| once(&kafka));
     events.retain(|(at, _), _| *at <= height);
     let told = chain.log(height).await;
