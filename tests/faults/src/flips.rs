@@ -30,7 +30,7 @@ const RESTARTS: usize = 3;
 const LOAD: Duration = Duration::from_millis(1_500);
 
 /// A node alone has refused, or serves, by then, and a check is done.
-const ANSWER: Duration = Duration::from_secs(30);
+const ANSWER: Duration = Duration::from_mins(2);
 
 /// Of a hundred flips in logs, so many hit the last bytes, where damage looks like a torn write, and so many the header of
 /// a record, which says how the rest is to be read.

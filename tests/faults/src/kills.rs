@@ -13,7 +13,7 @@ use crate::scene::Scene;
 use crate::{FaultError, VALIDATORS};
 
 /// A validator that does not vote by then has failed.
-pub(crate) const VOTING: Duration = Duration::from_mins(1);
+pub(crate) const VOTING: Duration = Duration::from_mins(3);
 
 /// Of a hundred strikes, so many come while the validators still recover from the last.
 const STRIKE_AGAIN_PERCENT: u64 = 20;

@@ -161,7 +161,7 @@ fn listen(base_port: u16, index: usize) -> [SocketAddr; 5] {
 }
 
 pub(crate) fn create_folder(path: &Path) -> Result<(), FaultError> {
-    std::fs::create_dir_all(path).map_err(|error| FaultError::Io(path.display().to_string(), error))
+    crate::sudo::create_folder_for_user(path).map_err(|error| FaultError::Io(path.display().to_string(), error))
 }
 
 fn write(path: &Path, content: &[u8]) -> Result<(), FaultError> {

@@ -6,11 +6,12 @@
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
+use crate::sudo::system_command;
 
 /// The list of one work folder; cleans up when dropped.
 pub(crate) struct Leftovers {
@@ -97,7 +98,7 @@ fn clean(path: &Path) {
 fn quietly(program: &str, arguments: &[&str]) {
     // Just after a kill a file system may be busy for a moment.
     for _ in 0..20 {
-        let status = Command::new(program).args(arguments).stdout(Stdio::null()).stderr(Stdio::null()).status();
+        let status = system_command(program).args(arguments).stdout(Stdio::null()).stderr(Stdio::null()).status();
         if status.is_ok_and(|status| status.success()) {
             return;
         }
@@ -120,6 +121,8 @@ fn start_time(process: u32) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use std::process::Command;
 
     use super::*;
 

@@ -22,6 +22,7 @@ mod record;
 mod report;
 mod scene;
 mod soak;
+mod sudo;
 mod traffic;
 mod upgrade;
 mod volume;
@@ -217,5 +218,7 @@ pub(crate) fn write_json(path: &Path, document: &serde_json::Value) -> Result<()
         layout::create_folder(folder)?;
     }
     let text = format!("{document:#}\n");
-    std::fs::write(path, text).map_err(|error| FaultError::Io(path.display().to_string(), error))
+    std::fs::write(path, text).map_err(|error| FaultError::Io(path.display().to_string(), error))?;
+    sudo::give_to_user(path);
+    Ok(())
 }

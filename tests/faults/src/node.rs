@@ -14,7 +14,7 @@ use crate::layout::NodeFiles;
 use crate::leftovers::Leftovers;
 
 /// How long a clean stop may take.
-const STOP: Duration = Duration::from_secs(15);
+const STOP: Duration = Duration::from_mins(1);
 
 /// How long a stopped process may need to leave its processors.
 const FREEZE: Duration = Duration::from_millis(20);

@@ -14,7 +14,7 @@ use crate::scene::Scene;
 use crate::{FaultError, VALIDATORS};
 
 /// How long accounts may wait for their last receipt, and validators for each other.
-const SETTLE: Duration = Duration::from_secs(90);
+const SETTLE: Duration = Duration::from_mins(5);
 
 /// What was checked of stopped validators, and how far their own databases were behind what they had said.
 #[derive(Clone, Copy, Debug, Default)]

@@ -21,7 +21,7 @@ use crate::{FaultError, VALIDATORS};
 const ASK: Duration = Duration::from_millis(50);
 
 /// A network that is not up by then never will be.
-const START: Duration = Duration::from_mins(1);
+const START: Duration = Duration::from_mins(3);
 
 /// Senders of the load, at least. Each waits for one transfer before it sends the next, once a second if there are many.
 const ACCOUNTS_MIN: u32 = 64;

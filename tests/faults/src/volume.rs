@@ -5,7 +5,6 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use bizra_test_support::random::Random;
 use clap::ValueEnum;
@@ -13,6 +12,7 @@ use clap::ValueEnum;
 use crate::FaultError;
 use crate::disk::Disk;
 use crate::leftovers::Leftovers;
+use crate::sudo::system_command;
 
 /// Room of one volume; sparse.
 const VOLUME_BYTES: u64 = 4 << 30;
@@ -126,7 +126,7 @@ fn mount(device: &str, path: &Path, leftovers: &mut Leftovers) -> Result<(), Fau
 
 /// Runs a program and returns what it said.
 fn command(program: &str, arguments: &[&std::ffi::OsStr]) -> Result<String, FaultError> {
-    let output = Command::new(program)
+    let output = system_command(program)
         .args(arguments)
         .output()
         .map_err(|error| FaultError::Io(format!("cannot run {program}"), error))?;
