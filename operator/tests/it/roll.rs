@@ -153,8 +153,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
     let after = pods(&scenario).await;
     assert!(before.iter().all(|(name, (uid, _))| after[name].0 != *uid), "every pod was made anew");
 
-    // An image that cannot be pulled.
-    // The short deadline applies only to this image, so that a slow machine does not roll back a working one.
+    // An image that cannot be pulled. Only now is the deadline short, so a slow machine rolls back no working image.
     let deadline = Patch::Merge(json!({"spec": {"updateDeadlineSeconds": 10}}));
     let networks = scenario.api::<Network>();
     networks.patch("demo", &PatchParams::default(), &deadline).await.unwrap();

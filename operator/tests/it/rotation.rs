@@ -44,7 +44,7 @@ async fn set(scenario: &Scenario, spec: serde_json::Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn authorities_are_replaced_with_an_overlap_and_certificates_without_a_restart() {
+async fn authorities_and_certificates_are_replaced_with_an_overlap_and_without_a_restart() {
     let scenario = Scenario::new("rotation").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();

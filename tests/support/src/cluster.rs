@@ -168,7 +168,9 @@ impl Cluster {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(cluster.prepare());
         let folder = cluster.folder.clone();
-        cluster.guards.push(start_program(&folder, &kubernetes,
+        cluster.guards.push(start_program(
+            &folder,
+            &kubernetes,
             "kube-controller-manager",
             &[
                 &format!("--kubeconfig={}/kubeconfig", folder.display()),

@@ -56,8 +56,11 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     // Whoever sends a transaction meanwhile is told in time that it may still be executed, and how not to send it twice.
     let (key, recipient, node) = (devnet.path("v0/owner.key"), "07".repeat(32), devnet.url(0));
     let send = ["tx", "send", "--amount", "0", "--to", &recipient, "--key", &key, "--wait", "1", "--node", &node];
-    let error = run(&send).unwrap_err();
-    assert!(error.contains("may still be executed") && error.contains("--nonce 0"), "{error}");
+    // A node that is still starting rejects the transaction instead.
+    let error = wait("v0 to admit the transaction", || {
+        Some(run(&send).unwrap_err()).filter(|error| error.contains("may still be executed"))
+    });
+    assert!(error.contains("--nonce 0"), "{error}");
     assert_eq!(devnet.height(0), Some(alone), "two of four validators are no quorum, and the third is unknown");
 
     (0..2).for_each(|node| write(&devnet.configuration_file(node), &complete[node]));

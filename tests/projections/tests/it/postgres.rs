@@ -206,8 +206,6 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
         let (blocks, height): (i64, i64) = (row.get(0), row.get(1));
         assert!(blocks == height && height >= before, "{blocks} blocks at height {height}");
         assert!(started.elapsed() < 2 * HANG_TIMEOUT, "the rebuild does not end");
-        // Leaves CPU time for the rebuild.
-        tokio::time::sleep(Duration::from_millis(2)).await;
     }
     client.batch_execute("SET ROLE reader; SELECT * FROM bizra.blocks LIMIT 1; RESET ROLE").await.unwrap();
 
