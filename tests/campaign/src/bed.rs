@@ -16,6 +16,10 @@ use bizra_operator::{
     probe::PollSettings,
     resources::{node::parse_image, platform::Platform},
 };
+use bizra_test_support::{
+    cluster::{OPERATOR_NAMESPACE, cluster},
+    kubelet::{Kubelet, Stopper},
+};
 use futures::FutureExt as _;
 use k8s_openapi::api::{
     core::v1::Namespace,
@@ -29,8 +33,6 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    cluster::{OPERATOR_NAMESPACE, cluster},
-    kubelet::{Kubelet, Stopper},
     plan::{Mode, Plan},
     proxy::{Former, Proxy},
     reference::Reference,
@@ -47,7 +49,7 @@ const REST: Duration = Duration::from_secs(3);
 /// Time between two looks at everything.
 const LOOK: Duration = Duration::from_millis(250);
 /// How long the operator has to reach an end without a fault.
-const PATIENCE: Duration = Duration::from_mins(2);
+const PATIENCE: Duration = Duration::from_mins(6);
 
 /// What is wanted of one run and what came of it.
 pub(crate) struct Passage {

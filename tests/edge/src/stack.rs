@@ -7,20 +7,12 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_bench::http::status;
 use bizra_operator::api::Network;
 use bizra_operator::resources::gateway::{Parts, parts};
 use bizra_operator::resources::platform::Platform;
-use bizra_ports::{free_port, hundred_ports};
+use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named, wait};
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
-
-use crate::process::{Process, wait};
-
-/// What an environment variable names.
-pub fn named(variable: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set; run `make test-edge`")))
-}
 
 /// One of the programs that `tests/edge/build.sh` fetches and builds.
 pub fn program(name: &str) -> PathBuf {
@@ -50,6 +42,7 @@ pub struct Stack {
     pub limits: Option<Process>,
     /// Its Redis.
     pub redis: Option<Process>,
+    monitoring_ports: Vec<u16>,
     base_port: u16,
     full_nodes: u16,
     _held: TcpListener,
@@ -80,6 +73,7 @@ impl Stack {
         let mut stack = Self {
             gateways: Vec::new(),
             envoys: Vec::new(),
+            monitoring_ports: Vec::new(),
             limits: None,
             redis: None,
             base_port,
@@ -96,7 +90,7 @@ impl Stack {
         }
         // On a cluster gateways know of no others.
         for port in (0..VALIDATORS + settings.full_nodes).map(|node| stack.port(node, 4)) {
-            wait("every node to be ready", || (status(port, "/readyz")? == 200).then_some(()));
+            wait("every node to be ready", || http::is_ok(port, "/readyz").then_some(()));
         }
         stack
     }
@@ -120,6 +114,16 @@ impl Stack {
     pub fn log(&self, gateway: usize) -> Vec<Value> {
         let text = std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.log"))).unwrap();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// Returns the current metrics of a gateway.
+    pub fn metrics(&self, gateway: usize) -> Metrics {
+        Metrics(http::get(self.monitoring_ports[gateway], "/stats/prometheus").unwrap().1)
+    }
+
+    /// Returns the configuration file of a gateway.
+    pub fn configuration(&self, gateway: usize) -> String {
+        std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.json"))).unwrap()
     }
 
     /// Number of a node's process: `v0` is the first validator, `f0` the first full node.
@@ -165,7 +169,7 @@ impl Stack {
         command.envs([("HOST", "127.0.0.1"), ("GRPC_HOST", "127.0.0.1")]);
         command.env("REDIS_URL", format!("127.0.0.1:{redis}")).env("RUNTIME_ROOT", &root);
         self.limits = Some(Process::start(&command, &self.folder.path().join("limits.log")));
-        wait("the rate-limit service", || (status(health, "/healthcheck")? == 200).then_some(()));
+        wait("the rate-limit service", || http::is_ok(health, "/healthcheck").then_some(()));
         grpc
     }
 
@@ -200,11 +204,15 @@ impl Stack {
             "--disable-hot-restart",
             "--log-level",
             "warning",
+            // By default, the access log is written every ten seconds.
+            "--file-flush-interval-msec",
+            "100",
             "--concurrency",
             "1",
         ]);
         self.envoys.push(Process::start(&command, &self.folder.path().join(format!("envoy-{number}.log"))));
-        wait("Envoy", || (status(monitoring, "/ready")? == 200).then_some(()));
+        wait("Envoy", || http::is_ok(monitoring, "/ready").then_some(()));
+        self.monitoring_ports.push(monitoring);
         self.gateways.push((Ipv4Addr::LOCALHOST, edge).into());
     }
 }

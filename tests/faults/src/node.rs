@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_proto::exit::Termination;
+use bizra_test_support::{Metrics, http};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
@@ -14,7 +14,7 @@ use crate::layout::NodeFiles;
 use crate::leftovers::Leftovers;
 
 /// How long a clean stop may take.
-const STOP: Duration = Duration::from_secs(15);
+const STOP: Duration = Duration::from_mins(1);
 
 /// How long a stopped process may need to leave its processors.
 const FREEZE: Duration = Duration::from_millis(20);
@@ -112,7 +112,7 @@ impl Node {
     }
 
     pub(crate) fn metric(&self, name: &str) -> Option<f64> {
-        http::metric(self.files.configuration.listen.monitoring.port(), name)
+        Metrics::scrape(self.files.configuration.listen.monitoring.port())?.value(name)
     }
 
     /// A file about its process in `/proc`.

@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
-use bizra_bench::signatures::Pace;
 use bizra_node::cli::load;
+use bizra_signature_cost::Pace;
+use bizra_test_support::http;
 use clap::{Args, Parser};
 use serde_json::{Value, json};
 
@@ -137,7 +137,7 @@ impl Devnet {
             .map_err(|error| FaultError::Io(arguments.node.display().to_string(), error))?;
         let mut network = Self(child);
         let deadline = Instant::now() + START;
-        let ready = |port| http::is_well(port, "/readyz");
+        let ready = |port| http::is_ok(port, "/readyz");
         while !arguments.ports(4).all(ready) {
             if Instant::now() > deadline || network.0.try_wait().is_ok_and(|status| status.is_some()) {
                 let log = arguments.work.join("v0").join("node.log");
@@ -151,7 +151,7 @@ impl Devnet {
 
     /// Ids of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
-        bizra_bench::processor::children(self.0.id()).unwrap_or_default()
+        bizra_test_support::processor::children(self.0.id()).unwrap_or_default()
     }
 
     /// Waiting closes its standard input, which stops it.
@@ -304,7 +304,7 @@ impl SoakArgs {
         // Which process is which validator does not matter: the most is what counts.
         let resident = processes.iter().map(|process| resident_bytes(*process)).collect::<Option<Vec<f64>>>();
         let stopped = || FaultError::Setup("a validator stopped by itself; see its log".to_owned());
-        let alive = self.ports(4).all(|port| http::get(port, "/livez").is_some());
+        let alive = self.ports(4).all(|port| http::get_within(port, "/livez", Duration::from_secs(5)).is_some());
         let resident_bytes = resident.filter(|_| alive).ok_or_else(stopped)?;
         let disk_bytes = (0..VALIDATORS).map(|index| disk_bytes(&self.work.join(format!("v{index}")).join("database")));
         Ok(Sample {
@@ -344,7 +344,7 @@ impl SoakArgs {
 
 /// What [`CHECKS_PER_MILLE`] comes to here, in hundreds.
 fn usual_rate() -> Result<u32, FaultError> {
-    let microseconds = bizra_bench::signatures::measure().map_err(FaultError::Setup)?.node;
+    let microseconds = bizra_signature_cost::measure().map_err(FaultError::Setup)?.node;
     let check = Duration::from_secs_f64(microseconds / 1e6).as_nanos();
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as u128;
     let checks = CHECKS_PER_MILLE * processors * 1_000_000 / check.max(1);

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use bizra_bench::http;
 use bizra_proto::exit::ExitReason;
+use bizra_test_support::http;
 use clap::Args;
 use serde_json::{Value, json};
 
@@ -282,7 +282,7 @@ impl Upgrade {
 }
 
 fn is_ready(node: &Node) -> bool {
-    http::is_well(node.files.configuration.listen.monitoring.port(), "/readyz")
+    http::is_ok(node.files.configuration.listen.monitoring.port(), "/readyz")
 }
 
 fn height(node: &Node) -> Option<u64> {

@@ -8,9 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
 
-use bizra_bench::http::is_well;
-use bizra_edge::{Process, named, wait};
-use bizra_ports::free_port;
+use bizra_test_support::{Process, free_port, http::is_ok, named, wait};
 use serde_json::{Value, json};
 
 /// What the chart brings for Prometheus and Grafana.
@@ -60,7 +58,7 @@ impl Prometheus {
         command.arg("--config.file").arg(file).arg("--storage.tsdb.path").arg(folder.path().join("data"));
         command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
         let process = Process::start(&command, &folder.path().join("prometheus.log"));
-        wait("Prometheus", || is_well(port, "/-/ready").then_some(()));
+        wait("Prometheus", || is_ok(port, "/-/ready").then_some(()));
         Self { port, _folder: folder, _process: process }
     }
 
@@ -79,7 +77,7 @@ impl Prometheus {
     fn query(&self, what: &str, expression: &str, more: &str) -> Vec<Value> {
         let escaped: Vec<String> = expression.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let path = format!("/api/v1/{what}?query={}{more}", escaped.concat());
-        let (_, answer) = bizra_bench::http::get(self.port, &path).unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.port, &path).unwrap();
         let answer: Value = serde_json::from_str(&answer).unwrap();
         assert_eq!(answer["status"], "success", "{expression}: {answer}");
         answer["data"]["result"].as_array().unwrap().clone()
@@ -108,7 +106,7 @@ impl Jaeger {
         }
         command.args(["--memory.max-traces=5000", "--log-level=warn"]);
         let process = Process::start(&command, &folder.path().join("jaeger.log"));
-        wait("Jaeger", || is_well(admin, "/").then_some(()));
+        wait("Jaeger", || is_ok(admin, "/").then_some(()));
         Self { query, otlp, _folder: folder, _process: process }
     }
 
@@ -119,7 +117,7 @@ impl Jaeger {
 
     /// The spans of a trace, each with the name of its process's node as `node`.
     pub fn spans(&self, trace: &str) -> Vec<Value> {
-        let (_, answer) = bizra_bench::http::get(self.query, &format!("/api/traces/{trace}")).unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.query, &format!("/api/traces/{trace}")).unwrap();
         let answer: Value = serde_json::from_str(&answer).unwrap();
         let trace = &answer["data"][0];
         let tag = |tags: &Value, key: &str| {
@@ -155,13 +153,13 @@ impl Alertmanager {
         command.arg("--config.file").arg(file).arg("--storage.path").arg(folder.path().join("data"));
         command.arg(format!("--web.listen-address=127.0.0.1:{port}")).arg("--cluster.listen-address=");
         let process = Process::start(&command, &folder.path().join("alertmanager.log"));
-        wait("Alertmanager", || is_well(port, "/-/ready").then_some(()));
+        wait("Alertmanager", || is_ok(port, "/-/ready").then_some(()));
         Self { port, _folder: folder, _process: process }
     }
 
     /// The labels of all alerts that are not over.
     pub fn alerts(&self) -> Vec<Value> {
-        let (_, answer) = bizra_bench::http::get(self.port, "/api/v2/alerts?active=true").unwrap();
+        let (_, answer) = bizra_test_support::http::get(self.port, "/api/v2/alerts?active=true").unwrap();
         let alerts: Vec<Value> = serde_json::from_str(&answer).unwrap();
         alerts.into_iter().map(|mut alert| alert["labels"].take()).collect()
     }

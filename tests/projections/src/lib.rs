@@ -9,9 +9,9 @@ mod servers;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bizra_edge::named;
+use bizra_test_support::named;
 
-pub use chain::{Chain, Log};
+pub use chain::{Chain, Log, wait_for_write};
 pub use kafka::Kafka;
 pub use postgres::{PASSWORD, Postgres};
 pub use servers::{OpenSearch, Server, cassandra, mongodb, redis};

@@ -1,0 +1,184 @@
+//! A devnet whose nodes run in processes of their own, to be killed and started one by one.
+
+use std::fs;
+use std::net::TcpListener;
+use std::ops::Range;
+use std::process::Command;
+
+use bizra_node::configuration::{Configuration, LoadedGenesis};
+use bizra_test_support::{HANG_TIMEOUT, Metrics, http, hundred_ports, wait, wait_for_count};
+
+use super::process::{Process, command, run};
+
+const PEERS: u16 = 0;
+const GRPC: u16 = 1;
+const HTTP: u16 = 2;
+const MONITORING: u16 = 4;
+
+pub(crate) struct Devnet {
+    base_port: u16,
+    /// Holds the last of the hundred ports, so that no other test takes them.
+    _ports: TcpListener,
+    validators: usize,
+    nodes: Vec<Option<Process>>,
+    folder: tempfile::TempDir,
+}
+
+impl Devnet {
+    /// A devnet that has run for a second, and stands.
+    pub(crate) fn make(validators: u16, arguments: &[&str]) -> Self {
+        Self::in_folder(tempfile::tempdir().unwrap(), validators, arguments)
+    }
+
+    /// As [`Self::make`], with full nodes, which come after the validators.
+    pub(crate) fn with_full_nodes(validators: u16, full_nodes: u16) -> Self {
+        let mut devnet = Self::make(validators, &["--full-nodes", &full_nodes.to_string()]);
+        devnet.nodes.extend((0..full_nodes).map(|_| None));
+        devnet
+    }
+
+    /// As [`Self::make`], or the one that the folder holds, moved there.
+    pub(crate) fn in_folder(folder: tempfile::TempDir, validators: u16, arguments: &[&str]) -> Self {
+        let (base_port, ports) = hundred_ports();
+        let (count, port) = (validators.to_string(), base_port.to_string());
+        let general = ["devnet", "--validators", &count, "--duration", "1", "--base-port", &port, "--dir"];
+        run(&[&general[..], &[folder.path().to_str().unwrap()], arguments].concat()).unwrap();
+        let nodes = (0..validators).map(|_| None).collect();
+        Self { folder, base_port, _ports: ports, validators: validators.into(), nodes }
+    }
+
+    fn name(&self, node: usize) -> String {
+        node.checked_sub(self.validators).map_or_else(|| format!("v{node}"), |full_node| format!("f{full_node}"))
+    }
+
+    /// Its files: `genesis.json`, and a folder `v0` for the first node.
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn configuration_file(&self, node: usize) -> String {
+        self.path(&format!("{}/node.toml", self.name(node)))
+    }
+
+    pub(crate) fn configuration(&self, node: usize) -> Configuration {
+        bizra_node::configuration::load(self.configuration_file(node).as_ref()).unwrap()
+    }
+
+    pub(crate) fn genesis(&self) -> LoadedGenesis {
+        LoadedGenesis::load(self.path("genesis.json").as_ref()).unwrap()
+    }
+
+    /// What runs a node.
+    pub(crate) fn node(&self, node: usize) -> Command {
+        command(&["run", "--config", &self.configuration_file(node)])
+    }
+
+    pub(crate) fn run(&mut self, node: usize) {
+        let mut command = self.node(node);
+        command.env("BIZRA_LOG", "info,bizra_node::snapshot=debug");
+        // Has a meaning only for a binary with the feature of this name.
+        if cfg!(feature = "planted") {
+            command.env("BIZRA_PLANTED", "1");
+        }
+        self.nodes[node] = Some(Process::logged(&mut command, &self.log_file(node)));
+    }
+
+    pub(crate) fn kill(&mut self, node: usize) {
+        drop(self.nodes[node].take().unwrap());
+    }
+
+    pub(crate) fn stop(&mut self, node: usize) {
+        self.nodes[node].take().unwrap().stop();
+    }
+
+    pub(crate) fn pid(&self, node: usize) -> u32 {
+        self.nodes[node].as_ref().unwrap().id()
+    }
+
+    fn log_file(&self, node: usize) -> String {
+        self.path(&format!("{}/test.log", self.name(node)))
+    }
+
+    pub(crate) fn log(&self, node: usize) -> String {
+        fs::read_to_string(self.log_file(node)).unwrap_or_default()
+    }
+
+    fn port(&self, node: usize, service: u16) -> u16 {
+        self.base_port + 10 * u16::try_from(node).unwrap() + service
+    }
+
+    /// Where its peers find a node.
+    pub(crate) fn peer_port(&self, node: usize) -> u16 {
+        self.port(node, PEERS)
+    }
+
+    /// Of its gRPC interface.
+    pub(crate) fn url(&self, node: usize) -> String {
+        format!("http://127.0.0.1:{}", self.port(node, GRPC))
+    }
+
+    /// Status and body of its REST interface.
+    pub(crate) fn get(&self, node: usize, path: &str) -> Option<(u16, String)> {
+        http::get(self.port(node, HTTP), path)
+    }
+
+    /// Status and answer of a POST to its REST interface.
+    pub(crate) fn post(&self, node: usize, path: &str, body: &str) -> Option<(u16, String)> {
+        http::post(self.port(node, HTTP), path, &[("Content-Type", "application/json")], body.as_bytes())
+    }
+
+    /// A document of its REST interface.
+    pub(crate) fn json(&self, node: usize, path: &str) -> Option<serde_json::Value> {
+        serde_json::from_str(&self.get(node, path)?.1).ok()
+    }
+
+    pub(crate) fn metrics(&self, node: usize) -> Option<Metrics> {
+        Metrics::scrape(self.port(node, MONITORING))
+    }
+
+    /// Returns the sum of all series of a counter or gauge, or `None` if the node does not respond.
+    pub(crate) fn count(&self, node: usize, metric: &str) -> Option<u64> {
+        Some(self.metrics(node)?.count(metric, &[]))
+    }
+
+    /// What a node has finalised; none before it answers.
+    pub(crate) fn height(&self, node: usize) -> Option<u64> {
+        self.json(node, "/v1/chain")?["finalizedHeight"].as_u64()
+    }
+
+    pub(crate) fn wait_height(&self, node: usize, height: u64) -> u64 {
+        wait_for_count(&format!("the height of {}", self.name(node)), height, || self.height(node))
+    }
+
+    /// Waits until a node has executed `count` transactions since it started.
+    pub(crate) fn wait_executed(&self, node: usize, count: u64) -> u64 {
+        let what = format!("the receipts of {}", self.name(node));
+        wait_for_count(&what, count, || self.count(node, "bizra_ledger_receipts_total"))
+    }
+
+    /// Until then a node takes no transactions.
+    pub(crate) fn wait_ready(&self, node: usize) {
+        wait(&format!("{} to be ready", self.name(node)), || {
+            http::is_ok(self.port(node, MONITORING), "/readyz").then_some(())
+        });
+    }
+
+    /// Transfers at the first nodes.
+    pub(crate) fn load(&self, nodes: usize, arguments: &[&str]) -> Command {
+        self.load_at(0..nodes, arguments)
+    }
+
+    /// Transfers at these nodes.
+    pub(crate) fn load_at(&self, nodes: Range<usize>, arguments: &[&str]) -> Command {
+        let mut command = command(&["load"]);
+        command.args(arguments);
+        if arguments.contains(&"--require-all") && !arguments.contains(&"--drain") {
+            // The load ends with the last receipt, so this limit only detects a hang.
+            command.args(["--drain", &HANG_TIMEOUT.as_secs().to_string()]);
+        }
+        nodes.for_each(|node| {
+            command.args(["--target", &self.url(node)]);
+        });
+        command
+    }
+}

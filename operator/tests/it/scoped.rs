@@ -1,0 +1,249 @@
+//! An install for named namespaces: what the chart grants then is enough, and nothing of it reaches beyond them.
+
+use std::{path::Path, process::Command, time::Duration};
+
+use bizra_operator::{
+    api::{Network, condition},
+    controllers::{Settings, bizra_node::heal::HealingLimits, is_installed},
+    metrics::Metrics,
+    operator::operate,
+    probe::PollSettings,
+    resources::{node::parse_image, platform::Platform},
+};
+use bizra_test_support::{
+    cluster::cluster,
+    kubelet::{Kubelet, Stopper},
+    scenario::Scenario,
+};
+use k8s_openapi::api::{
+    core::v1::{Namespace, Pod, Secret},
+    rbac::v1::{Role, RoleBinding},
+};
+use kube::{
+    Api,
+    api::{ListParams, ObjectMeta, PostParams},
+};
+use serde_json::{Value, json};
+
+const CHART: &str = "../charts/bizra-operator";
+
+/// Namespace and release of the install.
+const OWN: &str = "bizra-scoped";
+
+/// Helm: the one that `BIZRA_HELM` names, or that of the test cluster.
+pub(crate) fn helm() -> Command {
+    if let Some(program) = std::env::var_os("BIZRA_HELM") {
+        return Command::new(program);
+    }
+    let programs = std::env::var_os("BIZRA_CLUSTER_BIN").expect("BIZRA_CLUSTER_BIN is set; run `make test`");
+    Command::new(Path::new(&programs).join("helm"))
+}
+
+/// What the chart would install, given these values.
+fn template(values: &[&str]) -> Vec<Value> {
+    rendered(CHART.as_ref(), values)
+}
+
+fn rendered(chart: &Path, values: &[&str]) -> Vec<Value> {
+    let output = helm()
+        .args(["template", "bizra-operator"])
+        .arg(chart)
+        .args(["--namespace", OWN])
+        .args(values.iter().flat_map(|value| ["--set", value]))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8(output.stdout).unwrap();
+    let documents = text.split("\n---").map(|document| serde_yaml_ng::from_str::<Value>(document).unwrap());
+    documents.filter(|document| !document.is_null()).collect()
+}
+
+fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
+    objects.iter().filter(move |object| object["kind"] == kind)
+}
+
+#[test]
+fn no_install_grants_a_wildcard_or_a_way_to_more_rights_or_secrets_of_others() {
+    const OWNERS: &str = "bizra-operator-owners";
+    for (values, cluster_roles, cluster_bindings) in [(vec![], 2, 1), (vec!["watchNamespaces={one,two}"], 0, 0)] {
+        let objects = template(&values);
+        assert_eq!(of_kind(&objects, "ClusterRole").count(), cluster_roles);
+        assert_eq!(of_kind(&objects, "ClusterRoleBinding").count(), cluster_bindings);
+        // The keys of owners: in the namespaces that the operator was installed for, and otherwise where somebody binds it.
+        let bindings = of_kind(&objects, "ClusterRoleBinding").chain(of_kind(&objects, "RoleBinding"));
+        let owners: Vec<&Value> = bindings.filter(|binding| binding["roleRef"]["name"] == OWNERS).collect();
+        let places: Vec<_> = owners.iter().filter_map(|binding| binding["metadata"]["namespace"].as_str()).collect();
+        assert_eq!(places, if values.is_empty() { vec![] } else { vec!["one", "two"] });
+        assert_eq!(owners.len(), places.len(), "bound everywhere");
+        let roles: Vec<&Value> = of_kind(&objects, "ClusterRole").chain(of_kind(&objects, "Role")).collect();
+        assert_eq!(roles.len(), if values.is_empty() { 3 } else { 5 });
+        for role in roles {
+            if role["metadata"]["name"] == OWNERS {
+                assert_eq!(role["rules"], json!([{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]));
+                continue;
+            }
+            let granted = role["rules"].to_string();
+            for forbidden in ["*", "escalate", "bind\"", "impersonate", "exec", "attach", "portforward", "proxy"] {
+                assert!(!granted.contains(forbidden), "{forbidden} in {granted}");
+            }
+            let own = role["kind"] == "Role" && role["metadata"]["namespace"] == OWN;
+            assert!(own || !granted.contains("secrets"), "secrets outside of the operator's namespace: {granted}");
+        }
+        assert_eq!(of_kind(&objects, "NetworkPolicy").count(), 1);
+    }
+    assert_eq!(of_kind(&template(&["networkPolicy.enabled=false"]), "NetworkPolicy").count(), 0);
+}
+
+#[test]
+fn a_cluster_that_gives_ids_to_pods_gets_none_from_the_chart() {
+    let deployment =
+        |values: &[&str]| of_kind(&template(values), "Deployment").next().unwrap()["spec"]["template"]["spec"].clone();
+    let pod_ids = |pod: &Value| {
+        let variables = pod["containers"][0]["env"].as_array().unwrap().clone();
+        variables
+            .into_iter()
+            .find(|variable| variable["name"] == "BIZRA_POD_IDS")
+            .map(|variable| variable["value"].clone())
+    };
+    let (fixed, platform) = (deployment(&[]), deployment(&["podIds=Platform"]));
+    assert_eq!((&fixed["securityContext"]["runAsUser"], pod_ids(&fixed)), (&json!(65532), None));
+    assert_eq!(
+        (&platform["securityContext"]["runAsUser"], pod_ids(&platform)),
+        (&Value::Null, Some(json!("Platform")))
+    );
+    assert_eq!(fixed["nodeSelector"], json!({"kubernetes.io/os": "linux"}));
+}
+
+#[test]
+fn prometheus_is_told_where_it_is_there_by_labels_that_it_looks_for() {
+    const KINDS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
+    let told = |values: &[&str]| -> Vec<Value> {
+        template(values).into_iter().filter(|object| KINDS.iter().any(|kind| object["kind"] == *kind)).collect()
+    };
+    assert_eq!(told(&[]), [] as [Value; 0], "a cluster that does not know these kinds");
+    let objects =
+        told(&["metrics.mode=Enabled", "metrics.labels.release=kps", "metrics.docsUrl=https://docs.example.com/"]);
+    assert_eq!(objects.len(), KINDS.len());
+    assert!(objects.iter().all(|object| object["metadata"]["labels"]["release"] == "kps"), "{objects:?}");
+    let rules = of_kind(&objects, "PrometheusRule").next().unwrap().to_string();
+    assert!(rules.contains("https://docs.example.com/runbooks/chain-halted.md") && rules.contains("vector(0.0316)"));
+    // As it was before there was anything for nodes.
+    assert_eq!(told(&["metrics.serviceMonitor.enabled=true", "metrics.mode=Disabled"]).len(), 1);
+}
+
+#[test]
+fn a_release_names_its_image_everywhere_and_nothing_has_to_be_edited() {
+    let out = tempfile::tempdir().unwrap();
+    let image = format!("registry.example.com/bizra@sha256:{}", "0123456789abcdef".repeat(4));
+    let release = |image: &str| {
+        let mut release = Command::new("../scripts/release.sh");
+        release.env("IMAGE", image).env("VERSION", "1.2.3").env("OUT", out.path()).env("PARTS", "no");
+        release.env("DOWNLOADS", "https://example.com/v1.2.3/");
+        release.output().unwrap()
+    };
+    let refused = release("registry.example.com/bizra:latest");
+    assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("by its digest"));
+    let done = release(&image);
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    let manifest = std::fs::read_to_string(out.path().join("install.yaml")).unwrap();
+    assert_eq!(manifest.matches(&image).count(), 2, "the operator's image, and that of nodes");
+    let chart = out.path().join("bizra-operator-1.2.3.tgz");
+    let objects = rendered(&chart, &[]);
+    let pod = &of_kind(&objects, "Deployment").next().unwrap()["spec"]["template"]["spec"]["containers"][0];
+    assert_eq!(pod["image"], json!(image));
+    assert_eq!(of_kind(&objects, "CustomResourceDefinition").count(), 4);
+    let sums = Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(out.path()).output().unwrap();
+    assert!(sums.status.success());
+
+    let krew = std::fs::read_to_string(out.path().join("krew.yaml")).unwrap();
+    let krew: Value = serde_yaml_ng::from_str(&krew).unwrap();
+    let platform = &krew["spec"]["platforms"][0];
+    let archive = platform["uri"].as_str().unwrap().strip_prefix("https://example.com/v1.2.3/").unwrap();
+    let sums = std::fs::read_to_string(out.path().join("SHA256SUMS")).unwrap();
+    assert!(sums.contains(&format!("{}  {archive}", platform["sha256"].as_str().unwrap())), "{krew}");
+    let unpacked = Command::new("tar").args(["--extract", "--file", archive]).current_dir(out.path()).status();
+    assert!(unpacked.unwrap().success());
+    let plugin = Command::new(out.path().join("kubectl-bizra")).arg("--version").output().unwrap();
+    assert!(plugin.status.success());
+    let page = std::fs::read_to_string(out.path().join("kubectl-bizra.1")).unwrap();
+    assert!(page.contains("doctor"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_chart_is_installed_under_any_name_beside_what_others_have_installed() {
+    // The definitions are there, and no release's.
+    let _scenario = Scenario::new("releases").await;
+    let helm = |arguments: &'static [&'static str]| {
+        let run = move || {
+            let output =
+                helm().args(arguments).env("KUBECONFIG", cluster().folder().join("kubeconfig")).output().unwrap();
+            assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+            String::from_utf8(output.stdout).unwrap()
+        };
+        async move { tokio::task::spawn_blocking(run).await.unwrap() }
+    };
+    let said = helm(&["install", "one", CHART, "--namespace", "releases"]).await;
+    assert!(said.contains("were there before this release"), "{said}");
+    // The same name elsewhere, and another name in the same place.
+    helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
+    helm(&["install", "two", CHART, "--namespace", "releases", "--set", "watchNamespaces={releases}"]).await;
+    helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
+    for (release, namespace) in [("one", "releases-two"), ("two", "releases"), ("one", "releases")] {
+        let arguments: Vec<&'static str> = vec!["uninstall", release, "--namespace", namespace];
+        helm(Vec::leak(arguments)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_with_rights_in_one_namespace_only_runs_a_network_there() {
+    let scenario = Scenario::new("scoped").await;
+    let other = Scenario::new("scoped-other").await;
+    let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
+    let namespace = Namespace {
+        metadata: ObjectMeta { name: Some(OWN.to_owned()), ..ObjectMeta::default() },
+        ..Namespace::default()
+    };
+    Api::<Namespace>::all(scenario.admin.clone()).create(&PostParams::default(), &namespace).await.unwrap();
+    let values = format!("watchNamespaces={{{}}}", scenario.namespace);
+    let objects = tokio::task::spawn_blocking(move || template(&[&values])).await.unwrap();
+    for object in of_kind(&objects, "Role") {
+        let api = Api::<Role>::namespaced(scenario.admin.clone(), object["metadata"]["namespace"].as_str().unwrap());
+        api.create(&PostParams::default(), &serde_json::from_value(object.clone()).unwrap()).await.unwrap();
+    }
+    for object in of_kind(&objects, "RoleBinding") {
+        let namespace = object["metadata"]["namespace"].as_str().unwrap();
+        let api = Api::<RoleBinding>::namespaced(scenario.admin.clone(), namespace);
+        api.create(&PostParams::default(), &serde_json::from_value(object.clone()).unwrap()).await.unwrap();
+    }
+
+    let client = cluster().acting_as(&format!("system:serviceaccount:{OWN}:bizra-operator"));
+    assert!(is_installed::<Network>(&client, std::slice::from_ref(&scenario.namespace)).await);
+    assert!(!is_installed::<Network>(&client, &[]).await, "rights everywhere");
+    for namespace in [&scenario.namespace, &other.namespace] {
+        let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
+        assert!(secrets.list(&ListParams::default()).await.is_err(), "secrets of {namespace}");
+    }
+    assert!(Api::<Pod>::namespaced(client.clone(), &other.namespace).list(&ListParams::default()).await.is_err());
+
+    let settings = Settings {
+        operator_namespace: OWN.to_owned(),
+        default_image: parse_image("localhost/bizra:dev"),
+        status_interval: Duration::from_mins(1),
+        namespaces: vec![scenario.namespace.clone()],
+        concurrency: 4,
+        healing: HealingLimits::default(),
+        platform: Platform::default(),
+    };
+    let polling =
+        PollSettings { interval: Duration::from_millis(200), timeout: Duration::from_secs(2), concurrency: 8 };
+    let metrics = Metrics::new().unwrap();
+    let _operator = Stopper(tokio::spawn(async move {
+        let ended = operate(client, "scoped", settings, polling, metrics, std::future::pending()).await;
+        panic!("the operator ended: {ended:?}");
+    }));
+    scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
+    other.create_network("demo", json!({"chainId": "demo-1"})).await;
+    scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+    let untouched = other.api::<Network>().get("demo").await.unwrap();
+    assert_eq!(untouched.status.map(|status| status.observed_generation), Some(-1), "a network of others was touched");
+}

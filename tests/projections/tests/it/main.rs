@@ -1,0 +1,9 @@
+//! Read models and the explorer beside a real chain.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod browser;
+mod postgres;
+mod retention;
+#[cfg(feature = "all-stores")]
+mod stores;
+mod topics;

@@ -1,0 +1,129 @@
+//! Programs that do not outlive whoever started them.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::processor::children;
+use crate::wait;
+
+/// Time a program has to end by itself. PostgreSQL waits for its last client.
+const GRACE: Duration = Duration::from_secs(20);
+/// Lines of a program's log that a failed test shows.
+const LINES: usize = 20;
+
+/// Returns the path in an environment variable. Panics if the variable is not set.
+pub fn named(variable: &str) -> PathBuf {
+    let value = std::env::var_os(variable).filter(|value| !value.is_empty());
+    value.unwrap_or_else(|| panic!("{variable} is not set; run this through make, which sets it")).into()
+}
+
+/// A direct child process that is killed when this value is dropped. Use it when the test needs the exit status or the
+/// pipes of the child, and [`Process`] otherwise.
+#[derive(Debug)]
+pub struct KillOnDrop(pub Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A running program. It is asked to end when this is dropped, or when this process ends, however it does: its shell notices that its
+/// standard input closes. A drop kills one that takes too long.
+#[derive(Debug)]
+pub struct Process {
+    shell: Child,
+    log: PathBuf,
+}
+
+impl Process {
+    /// Starts a program that writes to this file.
+    pub fn start(command: &Command, log: &Path) -> Self {
+        Self::supervise(command, log, "kill $!; wait $!", Path::new(""))
+    }
+
+    /// Starts a program whose data is not needed afterward. It ends with SIGKILL, and then `folder` is removed.
+    pub fn start_disposable(command: &Command, log: &Path, folder: &Path) -> Self {
+        Self::supervise(command, log, "kill -9 $!; wait $!; rm -rf \"$folder\"", folder)
+    }
+
+    /// Runs the program under a shell, which executes `cleanup` when its standard input closes.
+    fn supervise(command: &Command, log: &Path, cleanup: &str, folder: &Path) -> Self {
+        let output = std::fs::File::create(log).unwrap();
+        let mut guard = Command::new("sh");
+        // The shell must survive Ctrl-C to clean up. The subshell restores the signals for the program.
+        let script = format!(
+            "folder=$1; shift; trap '' INT TERM HUP; (trap - INT TERM HUP; exec \"$@\") </dev/null & cat >/dev/null; {cleanup}"
+        );
+        guard.args(["-c", &script, "sh"]).arg(folder);
+        guard.arg(command.get_program()).args(command.get_args());
+        guard.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        guard.stdin(Stdio::piped()).stdout(output.try_clone().unwrap()).stderr(output);
+        Self { shell: guard.spawn().unwrap(), log: log.to_owned() }
+    }
+
+    /// Number of the program's own process.
+    pub fn pid(&self) -> u32 {
+        // Before the `cat` that waits beside it.
+        wait("the shell to start the program", || children(self.shell.id()).unwrap().first().copied())
+    }
+
+    /// True once the program has ended: its shell has reaped it, and only the `cat` is left.
+    pub fn has_ended(&self) -> bool {
+        let is_cat = |child| std::fs::read_to_string(format!("/proc/{child}/comm")).is_ok_and(|name| name == "cat\n");
+        children(self.shell.id()).unwrap().first().is_some_and(is_cat)
+    }
+
+    /// Asks the program to end, and kills it after this time.
+    fn end(&mut self, grace: Duration) {
+        drop(self.shell.stdin.take());
+        let deadline = Instant::now() + grace;
+        while matches!(self.shell.try_wait(), Ok(None)) {
+            if Instant::now() > deadline {
+                let left = children(self.shell.id()).unwrap_or_default();
+                let _ = Command::new("kill").arg("-KILL").args(left.iter().map(u32::to_string)).status();
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.end(GRACE);
+        if std::thread::panicking() {
+            let text = std::fs::read(&self.log).unwrap_or_default();
+            let text = String::from_utf8_lossy(&text);
+            let lines: Vec<&str> = text.lines().collect();
+            let end = lines[lines.len().saturating_sub(LINES)..].join("\n");
+            eprintln!("the end of {}:\n{end}", self.log.display());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_will_not_end_is_killed() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let script = "trap '' TERM; echo deaf; for _ in $(seq 60); do sleep 1; done; echo done";
+        let mut process = Process::start(Command::new("sh").args(["-c", script]), log.path());
+        let has_said = |word| std::fs::read_to_string(log.path()).unwrap().contains(word);
+        wait("the program", || has_said("deaf").then_some(()));
+        let folder = PathBuf::from(format!("/proc/{}", process.pid()));
+        assert!(!process.has_ended());
+        process.end(Duration::from_millis(100));
+        assert!(!folder.exists() && !has_said("done"));
+    }
+
+    #[test]
+    fn the_end_of_a_program_is_seen() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let process = Process::start(&Command::new("false"), log.path());
+        wait("its end", || process.has_ended().then_some(()));
+    }
+}
