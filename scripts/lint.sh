@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# lint.sh: format, lints and licences. Drift of generated files is a test of the operator.
+# lint.sh: checks formatting, lints and licenses. Unit tests check that generated files are current.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"
@@ -10,8 +10,11 @@ check() {
 }
 
 check format cargo fmt --all --check
-check clippy cargo clippy --release --locked --workspace --all-targets -- --deny warnings
+check clippy cargo clippy --release --locked --workspace --all-targets --features bizra-projections/all-stores -- --deny warnings
 check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/operator/peer | tee /dev/stderr)"'
+check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go vet "$go_unoptimized" ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
+command -v shellcheck >/dev/null || scripts/packages.sh <(echo shellcheck shellcheck)
+check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck --external-sources --severity warning'
 
 deny=$cache/tools/cargo-deny-0.20.2/bin/cargo-deny
 if [[ ! -x $deny ]]; then

@@ -1,10 +1,17 @@
 #!/usr/bin/env bash
-# compiled.sh: the node's tests as the Dockerfile builds it: RocksDB and allocator compiled, in a target folder of their own.
+# compiled.sh: runs the node's tests with RocksDB and the allocator compiled from source, as the Dockerfile does.
+# compiled.sh image [OPTION...]: builds the binary that the image ships, and runs the fault tests on it with these options.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# From a folder without the settings of native.sh.
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-(cd "$root" && git ls-files -z --cached --others --exclude-standard) | (cd "$root" && xargs -0 cp --parents --target-directory "$work")
-cd "$work"
-cargo test --release --locked --package bizra-node --target-dir "${CARGO_TARGET_DIR:-$root/target}/compiled"
+target=${CARGO_TARGET_DIR:-$root/target}/compiled
+# A copy of the sources has no .cargo/native.toml. Its path and the files' dates stay the same, so that a second run builds nothing.
+rm -rf "$target/source"
+mkdir -p "$target/source"
+(cd "$root" && git ls-files -z --cached --others --exclude-standard | xargs -0 cp --preserve=timestamps --parents --target-directory "$target/source")
+cd "$target/source"
+if [[ ${1:-} == image ]]; then
+    CARGO_TARGET_DIR=$target image/build.sh "$target/programs"
+    "$root/tests/faults/run.sh" "$target/programs/bizra-node" "${@:2}"
+else
+    cargo test --release --locked --package bizra-node --target-dir "$target"
+fi

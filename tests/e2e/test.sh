@@ -1,92 +1,91 @@
 #!/usr/bin/env bash
-# test.sh [ordinary|all|repeat|alerts] [arguments]: the end-to-end tests on the cluster, which is stopped afterwards unless it ran before.
+# test.sh [MODE] [ARGUMENT...]: runs end-to-end tests on the cluster, which is stopped afterward unless it was running before.
 #
-#   ordinary   what CI runs: arguments go to the tests (default)
-#   all        every scene; BIZRA_E2E_LONG=1 lets the long faults last five minutes
-#   alerts     networks under the eyes of Prometheus and Alertmanager, at first for QUIET=60 minutes without a fault
-#   repeat     one fault after the other, and a table of the times: arguments go to bizra-e2e-repeat
+#   ordinary   the scenarios that `make test` runs (default); arguments select tests by name
+#   all        every scenario; with BIZRA_E2E_LONG=1, the long faults last five minutes
+#   pages      the commands of the installation page and the README
+#   alerts     networks that Prometheus and Alertmanager watch, first for QUIET=60 minutes without a fault
+#   repeat     each fault several times, with a table of recovery times; arguments go to bizra-e2e-repeat
+#   modules    only prints the modules that `all` runs
 #
-# With BIZRA_LOGS=1 every line of the product's pods goes into a real OpenSearch, and none may be refused.
+# With BIZRA_LOGS=1, every log line of the product's pods is sent to a real OpenSearch, which must accept all of them.
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-root=$(cd "$here/../.." && pwd)
-cd "$root"
-what=ordinary
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+mode=ordinary
 case ${1:-} in
-    ordinary | all | repeat | alerts)
-        what=$1
+    ordinary | all | pages | alerts | repeat | modules)
+        mode=$1
         shift
         ;;
 esac
 cluster=${CLUSTER:-embedded}
-if [[ $cluster == embedded && ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
-    # The others break what is the same for both families.
-    tests=(on_kubernetes platforms gateway security)
-elif [[ $cluster == embedded ]]; then
-    tests=(on_kubernetes platforms gateway read_models ends security changes faults healing leadership validators replacement mass_loss status)
+bin=${CARGO_TARGET_DIR:-$PWD/target}/release
+if [[ $mode == alerts ]]; then
+    modules=(dashboards alerts)
+elif [[ $cluster != embedded ]]; then
+    # Host faults and a second image need the embedded cluster.
+    modules=(on_kubernetes ends security)
+elif [[ ${BIZRA_CLUSTER_FAMILY:-} == ipv6 ]]; then
+    # The other modules do not depend on the address family.
+    modules=(on_kubernetes platforms gateway security)
 else
-    # Faults of hosts and a second image need the embedded cluster.
-    tests=(on_kubernetes ends security)
+    mapfile -t modules < <(sed -nE 's/^mod ([a-z_]+);$/\1/p' tests/e2e/tests/it/main.rs | grep -vxE 'alerts|dashboards|install_page|readme')
 fi
+[[ $mode != modules ]] || { printf '%s\n' "${modules[@]}"; exit 0; }
 
+[[ $cluster != embedded ]] || . scripts/sudo-session.sh
 ran_before=yes
-if ! "$root/scripts/cluster.sh" status >/dev/null 2>&1; then
-    ran_before=no
-fi
+scripts/cluster.sh status >/dev/null 2>&1 || ran_before=no
 logs=
 finish() {
-    [[ -z $logs ]] || kill "$logs" 2>/dev/null || true
-    if [[ $ran_before == no ]]; then
-        "$root/scripts/cluster.sh" down
-    fi
+    [[ -z $logs ]] || scripts/as-root.sh kill "$logs" 2>/dev/null || true
+    [[ $ran_before == yes ]] || scripts/cluster.sh down
 }
 trap finish EXIT
-"$root/scripts/install.sh"
+scripts/install.sh
+KUBECONFIG=$(scripts/cluster.sh kubeconfig)
+export KUBECONFIG
+tools=() as_root=()
 if [[ $cluster == embedded ]]; then
-    BIZRA_CLUSTER_BIN=${BIZRA_CLUSTER_BIN:-$("$root/tools/cluster/build.sh")}
-    # Tests use the cluster's own program, which knows nothing of the cache.
+    BIZRA_CLUSTER_BIN=${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh)}
+    # Tests call the cluster's own program, which does not know the cache.
     BIZRA_CLUSTER_DIR=${BIZRA_CLUSTER_DIR:-${BIZRA_CACHE:-$HOME/.cache/bizra}/cluster/run}
     export BIZRA_CLUSTER_BIN BIZRA_CLUSTER_DIR PATH=$PATH:$BIZRA_CLUSTER_BIN
-    "$here/gateway-image.sh"
-    BIZRA_POSTGRES=${BIZRA_POSTGRES:-$("$root/tests/projections/build.sh")}
-    BIZRA_KAFKA=${BIZRA_KAFKA:-$("$root/tests/projections/java.sh" kafka)}
-    export BIZRA_POSTGRES BIZRA_KAFKA
+    tests/e2e/gateway-image.sh
+    # The scenarios signal the cluster's processes and change its volumes and links.
+    tools=(postgres kafka) as_root=(--as-root)
 fi
-KUBECONFIG=$("$root/scripts/cluster.sh" kubeconfig)
-export KUBECONFIG
-export BIZRA_NODE_BINARY=${CARGO_TARGET_DIR:-$root/target}/release/bizra-node
-if [[ $what == repeat ]]; then
-    "$root/scripts/step.sh" build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
-    "${CARGO_TARGET_DIR:-$root/target}/release/bizra-e2e-repeat" "$@"
+[[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
+
+if [[ $mode == repeat ]]; then
+    scripts/step.sh build-repeat cargo build --release --locked --workspace --bin bizra-e2e-repeat
+    tests/with.sh -- scripts/as-root.sh "$bin/bizra-e2e-repeat" "$@"
     exit
 fi
-if [[ $what == alerts ]]; then
-    BIZRA_ALERTMANAGER=${BIZRA_ALERTMANAGER:-$("$root/tests/monitoring/go.sh" alertmanager)}
-    BIZRA_PROMETHEUS=${BIZRA_PROMETHEUS:-$("$root/tests/monitoring/go.sh" prometheus)}
-    export BIZRA_ALERTMANAGER BIZRA_PROMETHEUS
-    tests=(dashboards alerts)
-fi
-arguments=(--test-threads 1 --nocapture)
-[[ $what == ordinary ]] || arguments+=(--include-ignored)
-arguments+=("$@")
-status=0
 if [[ -n ${BIZRA_LOGS:-} ]]; then
-    BIZRA_OPENSEARCH=$("$root/tests/projections/java.sh" opensearch)
-    export BIZRA_OPENSEARCH
-    "$root/scripts/step.sh" build-logs cargo build --release --locked --workspace --bin bizra-e2e-logs
-    "${CARGO_TARGET_DIR:-$root/target}/release/bizra-e2e-logs" "$BIZRA_CLUSTER_DIR" &
+    scripts/step.sh build-logs cargo build --release --locked --workspace --bin bizra-e2e-logs
+    tests/with.sh opensearch -- true
+    tests/with.sh opensearch -- scripts/as-root.sh "$bin/bizra-e2e-logs" "$BIZRA_CLUSTER_DIR" &
     logs=$!
 fi
-run() { cargo test --release --locked --workspace --no-fail-fast "${@/#/--test=}" -- "${arguments[@]}" || status=$?; }
-# One after the other: they share the cluster.
-run "${tests[@]}"
-# The README ends with the end of the cluster, so it comes last, and only to one that was made for these tests.
-if [[ $what != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
-    run install_page
-    run readme
+
+status=0
+export TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}
+if [[ $mode != pages ]]; then
+    arguments=("$@")
+    [[ $# -gt 0 ]] || arguments=("${modules[@]/%/::}")
+    [[ $mode == ordinary ]] || arguments+=(--include-ignored)
+    tests/with.sh ${tools[@]+"${tools[@]}"} -- tests/cargo-test.sh ${as_root[@]+"${as_root[@]}"} --test e2e -- \
+        --test-threads 1 --nocapture "${arguments[@]}" || status=$?
+fi
+# These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
+if [[ $mode != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
+    pages=(install_page:: readme:: alerts:: dashboards::)
+    [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
+    tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?
 fi
 if [[ -n $logs ]]; then
-    kill "$logs"
+    scripts/as-root.sh kill "$logs"
     wait "$logs" || status=$?
     logs=
 fi

@@ -3,14 +3,16 @@
 use std::fs;
 use std::process::Command;
 
+use rocksdb::{DB, IteratorMode, Options};
 use serde_json::{Map, Value};
+use tempfile::TempDir;
 
 use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 use crate::common::process;
 
 /// Cargo runs tests in the folder of their package.
-const RELEASED: &str = "tests/released/ea1cc75";
+const RELEASED: &str = "tests/released";
 
 /// True if everything that was said before is still said; later versions may say more.
 fn still_says(now: &Value, before: &Value) -> bool {
@@ -25,12 +27,36 @@ fn still_says(now: &Value, before: &Value) -> bool {
     }
 }
 
-#[test]
-fn a_released_versions_chain_is_accepted_says_the_same_and_goes_on() {
+fn unpack(commit: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    let archive = format!("{RELEASED}.tar.gz");
+    let archive = format!("{RELEASED}/{commit}.tar.gz");
     let unpacked = Command::new("tar").args(["-xzf", &archive, "-C"]).arg(folder.path()).status().unwrap();
     assert!(unpacked.success());
+    folder
+}
+
+#[test]
+fn a_chain_of_format_1_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue("ea1cc75");
+}
+
+#[test]
+fn a_chain_of_format_2_verifies_gives_the_same_responses_and_continues() {
+    open_and_continue("072e8a8");
+}
+
+#[test]
+fn the_recorded_chain_of_format_2_has_body_files_runs_and_protocol_version_3() {
+    let folder = unpack("072e8a8");
+    let path = folder.path().join("v0/database");
+    assert!(fs::metadata(path.join("000001.bodies")).unwrap().len() > 0);
+    let database = DB::open_cf_for_read_only(&Options::default(), &path, ["runs"], false).unwrap();
+    assert!(database.iterator_cf(database.cf_handle("runs").unwrap(), IteratorMode::Start).next().is_some());
+    assert!(fs::read_to_string(format!("{RELEASED}/072e8a8.json")).unwrap().contains("\"protocolVersion\":3"));
+}
+
+fn open_and_continue(commit: &str) {
+    let folder = unpack(commit);
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let (data, genesis, key) = (path("v0"), path("genesis.json"), path("owner.key"));
     // Before a node of this version has written there.
@@ -42,7 +68,7 @@ fn a_released_versions_chain_is_accepted_says_the_same_and_goes_on() {
     let mut devnet = Devnet::in_folder(folder, 1, &[]);
     devnet.run(0);
     devnet.wait_height(0, 1);
-    let answers = fs::read_to_string(format!("{RELEASED}.json")).unwrap();
+    let answers = fs::read_to_string(format!("{RELEASED}/{commit}.json")).unwrap();
     let answers: Map<String, Value> = serde_json::from_str(&answers).unwrap();
     for (path, before) in &answers {
         let now = devnet.json(0, path).unwrap();

@@ -3,6 +3,7 @@
 
 mod browser;
 mod postgres;
+mod released;
 mod retention;
 #[cfg(feature = "all-stores")]
 mod stores;

@@ -11,18 +11,18 @@ use bizra_test_support::{HANG_TIMEOUT, Progress, http};
 use serde_json::Value;
 use tokio_postgres::{Client, NoTls};
 
-async fn client(postgres: &Postgres) -> Client {
+pub(crate) async fn client(postgres: &Postgres) -> Client {
     let (client, connection) = tokio_postgres::connect(&postgres.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
     client
 }
 
-async fn watermark(client: &Client) -> i64 {
+pub(crate) async fn watermark(client: &Client) -> i64 {
     client.query_one("SELECT height FROM bizra.watermark", &[]).await.unwrap().get(0)
 }
 
 /// Waits until the store has this height.
-async fn reach(client: &Client, height: i64) {
+pub(crate) async fn reach(client: &Client, height: i64) {
     let mut progress = Progress::new(&format!("the store to reach height {height}"));
     loop {
         let stored = watermark(client).await;

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# run.sh NODE [OPTION...]: runs `bizra-faults run` against this binary, as root, because it mounts file systems. The report is
+# target/faults/faults.json.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+mkdir -p target/faults
+trap 'scripts/as-root.sh chown -R "$(id -u):$(id -g)" target/faults' EXIT
+scripts/as-root.sh "${CARGO_TARGET_DIR:-$PWD/target}/release/bizra-faults" run --node "$@"

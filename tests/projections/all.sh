@@ -1,0 +1,9 @@
+#!/usr/bin/env bash
+# all.sh: runs every test of the projections, with all five stores and the browser. BIZRA_KILLS is the number of kills in each test.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+features=(--features bizra-projections/all-stores)
+cargo build --release --locked --workspace "${features[@]}" --bin bizra-node --bin bizra-projection
+tests/with.sh edge postgres kafka cassandra mongodb browser -- tests/cargo-test.sh "${features[@]}" --test projections -- \
+    --include-ignored --test-threads 1
+tests/cargo-test.sh "${features[@]}" --lib -- cassandra:: mongodb:: redis::

@@ -1,0 +1,78 @@
+# shellcheck shell=bash
+# suites.sh: the steps of `make test` and `make test-all`, sourced by run.sh. Steps run one at a time, so that none competes with another
+# for the CPU. A test that is too slow for `make test` is marked `#[ignore = "<reason>; make test-all runs it"]`.
+
+bin=${CARGO_TARGET_DIR:-$PWD/target}/release
+cargo_test=tests/cargo-test.sh
+
+build_tools() {
+    run build-tools tests/with.sh cluster edge postgres kafka prometheus -- true
+}
+
+build_rust() {
+    run build-binaries cargo build --release --locked --workspace --bin bizra-image --bin bizra-node --bin bizra-operator \
+        --bin bizra-projection --bin kubectl-bizra --bin bizra-sim --bin bizra-faults &&
+        run build-tests $cargo_test --lib --bins --tests --no-run
+}
+
+# The steps that both suites have. The arguments go to the Rust test programs.
+common_steps() {
+    step links scripts/docs.sh check
+    step unit tests/with.sh edge -- $cargo_test --lib --bins --test simplex --test driver --test simulator --test fuzz -- "$@"
+    step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
+    step scripts $cargo_test --as-root --test scripts -- "$@"
+    # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
+    step node $cargo_test --test node -- --test-threads 4 "$@"
+}
+
+suite_fast() {
+    common_steps
+    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-100}" --require-views 50000 --require-faults 100000 --require-epochs 1000
+    step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
+    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 8
+    step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 3
+    step e2e tests/e2e/test.sh
+}
+
+suite_all() {
+    local module
+    step lint make lint
+    step site make docs
+    common_steps --include-ignored
+    step doc-tests $cargo_test --doc
+    step benchmark-unit cargo test --release --locked --workspace --lib --bins -- --skip no_order_of_steps
+    step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
+
+    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
+    step simulation-pace "$bin/bizra-sim" pace
+    step simulation-determinism make sim-determinism SEEDS=100
+    step simulation-planted make sim-planted
+    step twins make twins
+    step planted-copy make planted-copy
+    step upgrade make upgrade
+
+    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
+        --test-threads 8 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
+    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 8
+    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 8
+    step upgrade-operator make upgrade-operator
+    step planted-operator make planted-operator
+    step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::
+    step flux tests/with.sh cluster flux -- $cargo_test --test api_server -- --ignored flux::
+
+    step edge tests/with.sh edge hydra -- $cargo_test --test edge -- --include-ignored
+    step monitoring tests/with.sh edge postgres prometheus jaeger -- $cargo_test --test monitoring -- --include-ignored
+    step stores tests/projections/all.sh
+
+    # One step for each module, so that an interrupted run repeats little.
+    for module in $(tests/e2e/test.sh modules); do
+        step "e2e-$module" tests/e2e/test.sh all "$module::"
+    done
+    step e2e-pages tests/e2e/test.sh pages
+    step e2e-alerts env QUIET=5 tests/e2e/test.sh alerts
+    step e2e-ipv6 make e2e-ipv6
+    step e2e-newest env BIZRA_CLUSTER_SOURCE=1 BIZRA_LOGS=1 tests/e2e/test.sh ordinary resilience::
+
+    step compiled-node tests/compiled.sh
+    step image-faults tests/compiled.sh image --kills 60 --cuts 25 --flips 40
+}

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# with.sh TOOL... -- COMMAND...: downloads or builds the third-party programs that tests need, and runs a command with the variables that
+# name them. A variable that is set already is kept, so that another installation can be used.
+set -euo pipefail
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+
+# provide VARIABLE SCRIPT [ARGUMENT...]
+provide() {
+    local path=${!1:-}
+    [[ -n $path ]] || path=$("$root/$2" "${@:3}")
+    export "$1=$path"
+}
+
+while [[ $1 != -- ]]; do
+    case $1 in
+        cluster) provide BIZRA_CLUSTER_BIN tools/cluster/build.sh ;;
+        edge) provide BIZRA_EDGE_BIN tests/edge/build.sh ;;
+        hydra) provide BIZRA_HYDRA tests/edge/hydra/build.sh ;;
+        argocd | flux) provide "BIZRA_${1^^}" "tests/$1/build.sh" ;;
+        postgres) provide BIZRA_POSTGRES tests/projections/build.sh ;;
+        mongodb) provide BIZRA_MONGODB tests/projections/mongodb.sh ;;
+        kafka | cassandra | opensearch) provide "BIZRA_${1^^}" tests/projections/java.sh "$1" ;;
+        prometheus) provide BIZRA_PROMETHEUS tests/monitoring/prometheus.sh ;;
+        prometheus-kubernetes) provide BIZRA_PROMETHEUS tests/monitoring/go.sh prometheus ;;
+        alertmanager | jaeger) provide "BIZRA_${1^^}" tests/monitoring/go.sh "$1" ;;
+        browser) "$root/scripts/packages.sh" "$root/tests/packages-all.txt" ;;
+        oldest-kubernetes)
+            provide BIZRA_KUBERNETES tools/cluster/oldest.sh
+            export BIZRA_HELM=$BIZRA_KUBERNETES/helm
+            ;;
+        *) echo "with.sh: unknown tool $1" >&2; exit 2 ;;
+    esac
+    shift
+done
+shift
+export BIZRA_NODE_BINARY=${BIZRA_NODE_BINARY:-${CARGO_TARGET_DIR:-$root/target}/release/bizra-node}
+exec "$@"
