@@ -8,9 +8,9 @@ export GOFLAGS=-gcflags=all=-dwarf=false
 # The compiler would spend a third of its time on garbage collection. Each process may use this much memory before it collects.
 GOMEMLIMIT=$(awk -v processes=$(($(nproc) + 2)) '/^MemTotal/ {print int($2 / 1024 / processes)}' /proc/meminfo)MiB
 export GOGC=off GOMEMLIMIT
-# For programs that mostly wait and are never measured: they compile much faster without optimization.
-# shellcheck disable=SC2034 # used by the scripts that source this file
-go_unoptimized='-gcflags=all=-N -l -dwarf=false'
+
+# go_skip_optimization: for programs that mostly wait and are never measured. They compile much faster this way.
+go_skip_optimization() { export GOFLAGS="'-gcflags=all=-N -l -dwarf=false'"; }
 
 # go_build ARGUMENT...: `go build`, without a line for every downloaded module.
 go_build() { go build -buildvcs=false -ldflags '-s -w' "$@" 2> >(grep -v '^go: downloading ' >&2); }

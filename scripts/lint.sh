@@ -2,7 +2,7 @@
 # lint.sh: checks formatting, lints and licenses. Unit tests check that generated files are current.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-cd "$root"
+cd "$root" || exit
 cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 failed=0
 check() {
@@ -12,7 +12,7 @@ check() {
 check format cargo fmt --all --check
 check clippy cargo clippy --release --locked --workspace --all-targets --features bizra-projections/all-stores -- --deny warnings
 check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/operator/peer | tee /dev/stderr)"'
-check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go vet "$go_unoptimized" ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
+check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go_skip_optimization && go vet ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
 command -v shellcheck >/dev/null || scripts/packages.sh <(echo shellcheck shellcheck)
 check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck --external-sources --severity warning'
 

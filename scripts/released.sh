@@ -17,8 +17,10 @@ if [[ ! -x $binary ]]; then
     git -C "$root" archive "$1" | tar --extract --directory "$folder/source"
     # Links the same RocksDB as this checkout instead of compiling it.
     native=$root/.cargo/native.toml
+    settings=()
+    [[ ! -f $native ]] || settings=(--config "$native")
     (cd "$folder/source" && CARGO_TARGET_DIR=$folder/target CARGO_PROFILE_RELEASE_DEBUG=0 cargo build --release --locked \
-        --package "$program" --bin "$program" $([[ ! -f $native ]] || printf -- '--config %q' "$native")) >&2
+        --package "$program" --bin "$program" "${settings[@]}") >&2
     mv "$folder/target/release/$program" "$binary"
     rm -rf "$folder/source" "$folder/target"
 fi

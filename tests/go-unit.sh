@@ -4,4 +4,5 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../scripts/go-settings.sh"
 cd "$1"
 shift
-go test "$go_unoptimized" -vet=off "$@"
+go_skip_optimization
+go test -vet=off "$@"

@@ -4,7 +4,7 @@
 # `all` resumes: it does not repeat a step that has passed with the same source files. An interruption stops everything that was started.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-cd "$root"
+cd "$root" || exit
 suite=${1:-fast}
 started=$SECONDS
 results=target/log/$suite

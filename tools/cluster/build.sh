@@ -57,7 +57,8 @@ containerd() { provide containerd "$1"; }
 tools() {
     echo "compiling the cluster's supervisor, storage driver and policy agent" >&2
     mkdir "$1"
-    go_build "$go_unoptimized" -o "$1/" ./cmd/cluster ./cmd/agent ./cmd/pause
+    go_skip_optimization
+    go_build -o "$1/" ./cmd/cluster ./cmd/agent ./cmd/pause
 }
 
 # sources DIRECTORY...: prints what a cache entry depends on.

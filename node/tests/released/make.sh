@@ -19,7 +19,7 @@ stop() {
     for process in $projecting $devnet; do
         { kill "$process"; wait "$process"; } || true
     done
-    devnet= projecting=
+    devnet='' projecting=''
 }
 # PostgreSQL refuses to run as root.
 postgres() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// What every machine has.
-const ORDINARY: [&str; 48] = [
+const ORDINARY: [&str; 49] = [
     "awk",
     "basename",
     "bash",
@@ -56,6 +56,7 @@ const ORDINARY: [&str; 48] = [
     "true",
     "umount",
     "uname",
+    "wc",
     "xargs",
 ];
 
@@ -93,6 +94,9 @@ pub struct Done {
 impl Machine {
     /// A new one.
     pub fn new() -> io::Result<Self> {
+        if fs::metadata("/proc/self")?.uid() != 0 {
+            return Err(io::Error::other("these tests need root: tests/cargo-test.sh --as-root --test scripts"));
+        }
         let machine = Self { folder: tempfile::tempdir()? };
         fs::create_dir(machine.programs())?;
         fs::create_dir(machine.home())?;
@@ -119,6 +123,12 @@ impl Machine {
         {
             machine.install(program, "")?;
         }
+        for program in
+            ["curl", "mvn", "pgrep", "pip3", "pkg-config", "prometheus", "promtool", "redis-check-rdb", "unzip"]
+        {
+            machine.install(program, "")?;
+        }
+        machine.install("java", "echo 'openjdk version \"21.0.1\" 2023-10-17' >&2")?;
         machine.install("protoc", "echo libprotoc 33.1")?;
         machine.install("go", "case $2 in GOVERSION) echo go1.26.8 ;; GOTOOLCHAIN) echo auto ;; esac")?;
         Ok(machine)
@@ -167,14 +177,11 @@ impl Machine {
         fs::read_to_string(self.calls_file()).unwrap_or_default().lines().map(str::to_owned).collect()
     }
 
-    /// A command in the checkout, with nothing in its environment but this machine. For root it has a network of its own, too: a cluster may
+    /// A command in the checkout, with nothing in its environment but this machine. It has its own network namespace, too: a cluster may
     /// run on the real one.
     pub fn command(&self, script: &str) -> Command {
-        let mut command = if is_root() { Command::new("/usr/bin/unshare") } else { Command::new("/usr/bin/env") };
-        if is_root() {
-            command.arg("--net");
-        }
-        command.args(["/bin/bash", "-c", script]).current_dir(self.checkout()).env_clear();
+        let mut command = Command::new("/usr/bin/unshare");
+        command.args(["--net", "/bin/bash", "-c", script]).current_dir(self.checkout()).env_clear();
         command.env("PATH", self.programs()).env("HOME", self.home()).env("LC_ALL", "C.UTF-8");
         command
     }
@@ -190,11 +197,6 @@ impl Machine {
     pub fn left_at_home(&self) -> io::Result<Vec<PathBuf>> {
         fs::read_dir(self.home())?.map(|entry| Ok(entry?.path())).collect()
     }
-}
-
-/// Whether the tests may make namespaces.
-pub fn is_root() -> bool {
-    fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
 }
 
 /// Copies a file, or the files of a folder.

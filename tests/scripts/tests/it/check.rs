@@ -1,8 +1,6 @@
-//! `make check` names what is in the way, with its remedy, and changes nothing. Obstacles are planted for real, in namespaces of
-//! their own, which takes root; what only root may plant is left out for others.
-#![allow(clippy::unwrap_used)]
+//! `make check` names what is in the way, with its remedy, and changes nothing. Obstacles are real, in separate namespaces.
 
-use bizra_script_tests::{Machine, is_root};
+use bizra_script_tests::Machine;
 
 /// Runs a check and returns what it said.
 fn check(machine: &Machine, script: &str, passes: bool) -> String {
@@ -23,20 +21,16 @@ fn names(said: &str, obstacle: &str, remedy: &str) {
 
 #[test]
 fn a_complete_machine_has_nothing_in_the_way() {
-    if is_root() {
-        let said = check(&Machine::complete().unwrap(), "scripts/check.sh", true);
-        assert!(said.contains("Nothing is in the way"), "{said}");
-    }
+    let said = check(&Machine::complete().unwrap(), "scripts/check.sh", true);
+    assert!(said.contains("Nothing is in the way"), "{said}");
 }
 
 #[test]
 fn a_user_without_root_and_sudo_is_offered_the_devnet() {
-    if is_root() {
-        let machine = Machine::complete().unwrap();
-        let said = check(&machine, "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh", false);
-        names(&said, "you are not root, and there is no sudo", "have sudo installed");
-        assert!(said.contains("`make devnet` works here"), "{said}");
-    }
+    let machine = Machine::complete().unwrap();
+    let said = check(&machine, "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh", false);
+    names(&said, "you are not root, and there is no sudo", "have sudo installed");
+    assert!(said.contains("`make devnet` works here"), "{said}");
 }
 
 #[test]
@@ -44,11 +38,9 @@ fn missing_programs_are_named_and_installed_where_that_is_possible() {
     let machine = Machine::complete().unwrap();
     machine.remove("clang").unwrap();
     machine.remove("buildah").unwrap();
-    if is_root() {
-        let said = check(&machine, "scripts/check.sh", true);
-        names(&said, "missing, and installed by the first build: clang", "apt-get install clang");
-        names(&said, "missing, and installed by the first build: buildah", "apt-get install buildah");
-    }
+    let said = check(&machine, "scripts/check.sh", true);
+    names(&said, "missing, and installed by the first build: clang", "apt-get install clang");
+    names(&said, "missing, and installed by the first build: buildah", "apt-get install buildah");
     machine.remove("apt-get").unwrap();
     let said = check(&machine, "scripts/check.sh", false);
     names(&said, "missing: clang", "install them");
@@ -72,14 +64,8 @@ fn old_tools_are_named() {
 
 #[test]
 fn a_shells_kubeconfig_is_named_and_not_used() {
-    if is_root() {
-        let said = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
-        names(
-            &said,
-            "KUBECONFIG is set (/home/me/production), and not used",
-            "make demo KUBECONFIG=/home/me/production",
-        );
-    }
+    let said = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
+    names(&said, "KUBECONFIG is set (/home/me/production), and not used", "make demo KUBECONFIG=/home/me/production");
 }
 
 #[test]
@@ -89,8 +75,29 @@ fn a_path_with_blanks_is_named() {
     names(&said, "a path with blanks: /home/me/my projects/target", "move it");
 }
 
+#[test]
+fn prerequisites_of_the_tests_stop_only_the_tests() {
+    let machine = Machine::complete().unwrap();
+    machine.install("java", "echo 'openjdk version \"11.0.2\" 2019-01-15' >&2").unwrap();
+    machine.remove("redis-check-rdb").unwrap();
+    // The package lists exist, but have no candidate.
+    machine.install("apt-cache", "echo ' 500 main amd64 Packages'; echo ' Candidate: (none)'").unwrap();
+    let said = check(&machine, "scripts/check.sh test", false);
+    names(&said, "Java 11 is older than 17", "first in PATH");
+    names(&said, "apt has no package called redis-tools", "apt-get update");
+    check(&machine, "scripts/check.sh demo", true);
+}
+
+#[test]
+fn micromamba_is_optional_except_for_the_complete_suite() {
+    let machine = Machine::complete().unwrap();
+    names(&check(&machine, "scripts/check.sh demo", true), "Kubernetes is compiled instead", "install micromamba");
+    names(&check(&machine, "scripts/check.sh test-all", false), "no micromamba", "install micromamba");
+}
+
 /// Obstacles that are planted in namespaces: what is done there, what is named, and its remedy.
-const PLANTED: [(&str, &str, &str, &str); 9] = [
+const PLANTED: [(&str, &str, &str, &str); 10] = [
+    ("no FUSE", "mount -t tmpfs none /dev && touch /dev/null", "no /dev/fuse", "modprobe fuse"),
     (
         "no loop devices",
         "mount -t tmpfs none /dev && touch /dev/null",
@@ -144,9 +151,6 @@ const PLANTED: [(&str, &str, &str, &str); 9] = [
 
 #[test]
 fn planted_obstacles_are_named() {
-    if !is_root() {
-        return;
-    }
     let machine = Machine::complete().unwrap();
     // The module may be there without being loaded.
     machine.remove("modprobe").unwrap();

@@ -1,6 +1,5 @@
 //! Which Kubernetes the demo uses, and that it touches no other. Programs that cannot run on every machine (Docker, kind, k3d, minikube)
 //! are stand-ins that write down how they were called: this shows the commands and their order, not that those tools do what they say.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 

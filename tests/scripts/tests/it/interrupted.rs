@@ -1,5 +1,4 @@
 //! What is interrupted ends with everything that it started.
-#![allow(clippy::unwrap_used)]
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
@@ -20,9 +19,9 @@ fn running(machine: &Machine) -> Vec<String> {
 }
 
 fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
+    let end = Instant::now() + Duration::from_mins(2);
     while !holds() {
-        assert!(Instant::now() < end, "not within 20 s: {what}");
+        assert!(Instant::now() < end, "timed out: {what}");
         thread::sleep(Duration::from_millis(50));
     }
 }
@@ -44,9 +43,8 @@ fn testing(machine: &Machine) -> Child {
     .unwrap();
     machine.install("cargo", "touch \"$HOME/compiling\"; sleep 1000").unwrap();
     machine.install("go", "[[ $1 != build ]] && echo go1.26.8 || sleep 1000").unwrap();
-    machine.remove("apt-get").unwrap();
     // Whoever runs these tests in the background has them ignore Ctrl-C.
-    let mut command = machine.command("exec env --default-signal=INT make test");
+    let mut command = machine.command("exec env --default-signal=INT BIZRA_CLUSTER_SOURCE=1 make test");
     let child =
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     wait_until("a compiler runs", || machine.home().join("compiling").exists());

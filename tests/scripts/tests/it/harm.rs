@@ -1,5 +1,4 @@
 //! Nothing that a machine has is lost to a demo.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 

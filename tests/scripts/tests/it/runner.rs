@@ -1,0 +1,72 @@
+//! The test runner reports progress and skipped tests, and `make test-all` resumes.
+
+use std::fs;
+
+use bizra_script_tests::Machine;
+
+/// A machine on which both suites consist of these steps.
+fn with_steps(steps: &str) -> Machine {
+    let machine = Machine::complete().unwrap();
+    let suites = format!(
+        "build_tools() {{ :; }}\nbuild_rust() {{ :; }}\nsuite_fast() {{\n{steps}\n}}\nsuite_all() {{ suite_fast; }}\n"
+    );
+    fs::write(machine.checkout().join("tests/suites.sh"), suites).unwrap();
+    for script in ["scripts/check.sh", "scripts/setup.sh"] {
+        fs::write(machine.checkout().join(script), "#!/bin/bash\n").unwrap();
+    }
+    machine.install("git", r"printf 'Makefile\0'").unwrap();
+    machine
+}
+
+/// A step that prints what a test program with one passed and one ignored test prints.
+fn ignoring(reason: &str) -> String {
+    format!(
+        r"step unit printf 'test a ... ok\ntest b ... ignored{reason}\ntest result: ok. 1 passed; 0 failed; 1 ignored\n'"
+    )
+}
+
+#[test]
+fn a_test_that_is_left_to_the_complete_suite_is_listed_and_must_run_there() {
+    let machine = with_steps(&ignoring(", slow; make test-all runs it"));
+    let done = machine.run("CI=true make test").unwrap();
+    let summary = "skipped: b (slow; make test-all runs it)\n1 passed, 0 failed, 1 skipped";
+    assert!(done.succeeded && done.said.contains(summary), "{}", done.said);
+    let done = machine.run("make test-all").unwrap();
+    assert!(!done.succeeded && done.said.contains("UNEXPECTED SKIP: b"), "{}", done.said);
+}
+
+#[test]
+fn an_unexpected_skip_fails_in_ci() {
+    let machine = with_steps(&ignoring(""));
+    let done = machine.run("make test").unwrap();
+    assert!(done.succeeded && done.said.contains("UNEXPECTED SKIP: b (no reason given)"), "{}", done.said);
+    assert!(!machine.run("CI=true make test").unwrap().succeeded);
+}
+
+#[test]
+fn the_complete_suite_repeats_only_steps_that_have_not_passed_with_these_sources() {
+    let machine = with_steps("step first first\nstep second second");
+    machine.install("first", "").unwrap();
+    machine.install("second", "exit 1").unwrap();
+    let done = machine.run("make test-all").unwrap();
+    assert!(!done.succeeded && done.said.contains("failed steps: second\n1 passed, 1 failed"), "{}", done.said);
+    machine.install("second", "").unwrap();
+    let done = machine.run("make test-all").unwrap();
+    assert!(done.succeeded && done.said.contains("2 passed, 0 failed"), "{}", done.said);
+    assert!(machine.run("echo '# changed' >>Makefile && make test-all").unwrap().succeeded);
+    let mut calls = machine.calls();
+    calls.retain(|call| !call.starts_with("git "));
+    assert_eq!(calls, ["first ", "second ", "second ", "first ", "second "]);
+}
+
+#[test]
+fn a_long_step_prints_progress_without_a_terminal() {
+    let machine = Machine::complete().unwrap();
+    // The command ends when its progress has been printed.
+    let build = r"printf ' Building [=>  ] 12/345: tokio\r'; for ((i = 0; i < 1200; i++)); do grep -q crates out && exit; sleep 0.1; done";
+    machine.install("build", build).unwrap();
+    let done = machine
+        .run("STEP_POSITION='2 of 7' STEP_PROGRESS_SECONDS=0.1 scripts/step.sh build build >out; cat out")
+        .unwrap();
+    assert!(done.said.starts_with("[2 of 7] build: ") && done.said.contains(" s, 12 of 345 crates\n"), "{}", done.said);
+}
