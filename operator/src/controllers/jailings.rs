@@ -26,7 +26,7 @@ const JAILINGS_MAX: usize = 64;
 pub const WORD: &str = "JailedValidator";
 
 /// Why a node is left to sign.
-const WITHHELD: &str = "without it too little of the power would be left to finalise blocks; to fence it all the same, set spec.signing of the BizraNode to Fenced";
+const WITHHELD: &str = "too little voting power would remain to finalize blocks; to fence it anyway, set spec.signing of the BizraNode to Fenced";
 
 /// The jailings that the Network's status is to hold: what it holds, unless nobody can need it any more, and what Validators
 /// tell beyond that.
@@ -105,7 +105,7 @@ pub fn standstill(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
     let is_fenced = if *fence_withheld { format!("is not fenced, because {WITHHELD}") } else { "is fenced".to_owned() };
     let ids: Vec<&str> = waiting.iter().map(|jailing| jailing.id.as_str()).collect();
     let message = format!(
-        "Validator {validator} signed two conflicting votes and is jailed; its node {node} {is_fenced}, and nobody else is changed until a person has looked: find out how its key came to sign twice, then add to spec.acknowledgedJailings: {}",
+        "Validator {validator} is jailed for signing two conflicting votes; its node {node} {is_fenced}; changes to other validators are suspended: find out why the key signed twice, then add to spec.acknowledgedJailings: {}",
         ids.join(", ")
     );
     Some(Reason::new(WORD, message))
@@ -126,7 +126,7 @@ fn jailing_of<'a>(node: &BizraNode, network: Option<&'a Network>, said: Option<&
 pub fn withheld(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
     let Jailing { height, .. } = jailing_of(node, network, said).filter(|jailing| jailing.fence_withheld)?;
     let message =
-        format!("the chain has jailed the node's key at height {height}, and the node is not fenced: {WITHHELD}");
+        format!("the chain jailed the node's key at height {height}, but the node is not fenced: {WITHHELD}");
     Some(Reason::new("FenceWithheld", message))
 }
 
@@ -134,12 +134,12 @@ pub fn withheld(node: &BizraNode, network: Option<&Network>, said: Option<&NodeS
 /// that it has another.
 pub fn fence(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
     if node.spec.signing == Signing::Fenced {
-        return Some(Reason::new("Fenced", "the node signs nothing, because spec.signing is Fenced"));
+        return Some(Reason::new("Fenced", "signing is disabled because spec.signing is Fenced"));
     }
     let Jailing { height, validator, .. } =
         jailing_of(node, network, said).filter(|jailing| !jailing.fence_withheld)?;
     let message = format!(
-        "the node signs nothing, because the chain has jailed its key at height {height}, as that of Validator {validator}; the key never votes again"
+        "signing is disabled because the chain jailed the node's key (Validator {validator}) at height {height}; this key can never vote again"
     );
     Some(Reason::new("Jailed", message))
 }

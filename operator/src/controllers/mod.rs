@@ -72,7 +72,7 @@ pub enum ReconcileError {
     #[error(transparent)]
     Certificate(#[from] crate::certificates::CertificateError),
     /// It took too long; the API server may hang.
-    #[error("no end after {} s; the API server may be overloaded", .0.as_secs())]
+    #[error("timed out after {} s; the API server may be overloaded", .0.as_secs())]
     TimedOut(Duration),
     /// The status could not be written.
     #[error("failed to write the status: {0}")]

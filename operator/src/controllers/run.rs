@@ -56,7 +56,7 @@ type Stop = Shared<BoxFuture<'static, ()>>;
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// A part ended although nobody asked for it.
-    #[error("the {0} ended unexpectedly")]
+    #[error("the {0} exited unexpectedly")]
     Ended(&'static str),
 }
 
@@ -108,7 +108,7 @@ pub async fn run(
     };
     tokio::select! {
         result = working => result,
-        () = background => Err(RunError::Ended("background work")),
+        () = background => Err(RunError::Ended("background task")),
         _ = watches.join_next() => Err(RunError::Ended("watch")),
     }
 }
@@ -240,7 +240,7 @@ async fn sweep(context: &Context) {
     loop {
         let swept = network::sweep_authorities(context).await;
         if let Err(error) = &swept {
-            tracing::warn!(%error, "sweep failed");
+            tracing::warn!(%error, "failed to delete the CA Secrets of deleted networks");
         }
         tokio::time::sleep(if swept.is_ok() { SWEEP_INTERVAL } else { SWEEP_AGAIN }).await;
     }
@@ -280,7 +280,7 @@ where
     };
     for api in apis {
         if let Err(error) = api.list(&kube::api::ListParams::default().limit(1)).await {
-            tracing::debug!(%error, kind = %K::kind(&()), "cannot list");
+            tracing::debug!(%error, kind = %K::kind(&()), "cannot list resources");
             return false;
         }
     }

@@ -159,13 +159,13 @@ async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_valid
     stage.change(json!({ "image": { "repository": repository, "tag": "crashes" } })).await?;
     println!("{}", wait_canary(&stage, "crashes", "CanaryFailed", "").await?);
     give(&stage, "hangs").await?;
-    wait_canary(&stage, "hangs", "WaitingForCanary", "validators get it from").await?;
+    wait_canary(&stage, "hangs", "WaitingForCanary", "the validator rollout starts at").await?;
     let mut hung = node(&stage).await?;
     hung.pause()?;
     println!("{}", wait_canary(&stage, "hangs", "CanaryFailed", "").await?);
     drop(hung);
     give(&stage, "dies").await?;
-    wait_canary(&stage, "dies", "WaitingForCanary", "validators get it from").await?;
+    wait_canary(&stage, "dies", "WaitingForCanary", "the validator rollout starts at").await?;
     tokio::time::sleep(Duration::from_secs(10)).await;
     node(&stage).await?.kill()?;
     println!("{}", wait_canary(&stage, "dies", "CanaryFailed", "").await?);

@@ -71,7 +71,7 @@ async fn a_chain_is_in_a_database_as_soon_as_the_password_is_right() -> Outcome 
     tell(&scene, &database.url(), &ca).await?;
     wait_said(&scene, "NoFullNode", "NodePool").await?;
     scene.apply_readers(json!({"replicas": 1})).await?;
-    wait_said(&scene, "InSync", "every store").await?;
+    wait_said(&scene, "InSync", "all projections").await?;
 
     let (client, connection) = tokio_postgres::connect(&database.url(), NoTls).await.unwrap();
     tokio::spawn(connection);

@@ -191,7 +191,7 @@ async fn a_fifth_validator_joins_changes_its_stake_moves_and_leaves_with_its_mon
     wait_until(&stage.scene, "the operator asks for the right", asks).await?;
     let told = status(&stage.scene).await?;
     let message = find(&told.conditions, condition::STALLED).unwrap().message.clone();
-    let command = message.split_once("allow it: ").unwrap().1.to_owned();
+    let command = message.split_once("to grant access, run: ").unwrap().1.to_owned();
     let namespace = stage.scene.namespace.clone();
     assert!(
         command.starts_with("kubectl create rolebinding") && command.ends_with(&format!("--namespace {namespace}"))

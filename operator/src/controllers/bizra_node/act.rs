@@ -51,11 +51,11 @@ pub(super) async fn evict(
         WriteOutcome::Written => {
             context.metrics.permits.with_label_values(&[result]).inc();
             let message = match &plan.repairs {
-                None => "the pod was evicted, to be made anew from the present spec".to_owned(),
+                None => "evicted the pod to recreate it from the current spec".to_owned(),
                 Some(repair) => {
                     let (cause, action) = (format!("{:?}", repair.cause), format!("{:?}", repair.action));
                     context.metrics.repairs.with_label_values(&[cause.as_str(), action.as_str()]).inc();
-                    format!("the pod was evicted because of {cause}, for a {}", action.to_lowercase())
+                    format!("evicted the pod because of {cause}; repair action: {}", action.to_lowercase())
                 }
             };
             context.announcer.announce(node.object_ref(&()), Announcement::from(Reason::new("PodEvicted", message)));
@@ -65,7 +65,7 @@ pub(super) async fn evict(
             let warning = Announcement {
                 severity: Severity::Warning,
                 reason: "EvictionRefused".to_owned(),
-                note: format!("the pod may go, but its eviction is refused, and tried again: {why}"),
+                note: format!("the API server rejected the eviction of the pod; retrying: {why}"),
             };
             context.announcer.announce(node.object_ref(&()), warning);
             Ok(Some(REFUSED))
@@ -94,7 +94,7 @@ async fn permit_stands(context: &Context, node: &BizraNode, permit: &Permit) -> 
     let words = futures::future::join_all(asked).await.into_iter().collect();
     let judged = judge(&network, permit, genesis.as_ref(), &nodes, &pods, &words);
     if let Err(verdict) = &judged {
-        tracing::info!(node = %permit.node, ?verdict, "permit not used");
+        tracing::info!(node = %permit.node, ?verdict, "permit not used: the final quorum check failed");
     }
     Ok(judged.is_ok())
 }

@@ -113,7 +113,7 @@ pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
 fn out_of_reach(observed: &Observed) -> Option<Reason> {
     let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, Word::Unknown(_)))?;
     let lost = hosts::loss(pod)?.what;
-    let message = format!("{lost}, and the node does not answer; it goes on with its volume when the host is back");
+    let message = format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers");
     Some(Reason::new("HostUnreachable", message))
 }
 
@@ -127,7 +127,7 @@ fn judge(node: &BizraNode, observed: &Observed) -> Healing {
     match diagnose(node, observed, pod) {
         None => undisturbed(observed, pod, kept),
         Some(Diagnosis::Crashing(what)) => {
-            let message = format!("{what}; the kubelet starts it again, later and later");
+            let message = format!("{what}; the kubelet restarts it with increasing backoff");
             Healing { trouble: Some(Reason::new("CrashLoop", message)), repair: kept, next: Next::Wait }
         }
         Some(Diagnosis::Corrupt(what)) => disturbed(observed, pod, kept, (RepairCause::DatabaseCorrupt, &what)),
@@ -156,8 +156,8 @@ pub fn is_used(repair: &Repair, pod: &Pod) -> bool {
 fn under_way(repair: &Repair) -> Reason {
     let what = match repair.action {
         RepairAction::Restart => "the node was restarted",
-        RepairAction::Resync => "the database was set aside and is fetched from peers",
-        RepairAction::NewVolume => "the node has a new volume and new keys, and fetches the database from peers",
+        RepairAction::Resync => "the database was moved aside and is being resynced from peers",
+        RepairAction::NewVolume => "the node has a new volume and new keys, and is resyncing its database from peers",
         RepairAction::NewKeys => "the node has new keys",
     };
     Reason::new(
@@ -179,7 +179,7 @@ fn undisturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing 
         under_way(&kept)
     } else {
         // The kubelet is just trying again.
-        Reason::new(&format!("{:?}", kept.cause), "the node was found so; it is being watched")
+        Reason::new(&format!("{:?}", kept.cause), "the node showed this fault earlier; waiting to see whether it recovers")
     };
     Healing { trouble: Some(trouble), repair: Some(kept), next: Next::Wait }
 }
@@ -196,7 +196,7 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
     if observed.is_on_trial {
         // A repaired node would look like one with which all went well: one that diverges starts again from its peers' state.
         return told(
-            "it is not repaired while it tries an image as a canary; set spec.image of its Network back",
+            "a canary is not repaired while it tests a new image; revert spec.image of its Network",
             None,
         );
     }
@@ -204,19 +204,19 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
     let tried = kept.as_ref().map_or(0, |kept| kept.attempt - i32::from(!is_used(kept, pod)));
     if let Some(kept) = kept.as_ref().filter(|kept| kept.pod_uid == uid && kept.cause == cause) {
         let next = match kept.action {
-            RepairAction::Restart => "it is restarted, if it may vote as soon as its Network grants a permit",
+            RepairAction::Restart => "restarting the node (a validator first needs a permit from its Network)",
             RepairAction::Resync => {
-                "its database is set aside and fetched from peers, if it may vote as soon as its Network grants a permit: one node at a time, while a quorum without it is in sync at its height"
+                "resyncing the database from peers (a validator first needs a permit from its Network, granted to one node at a time while a quorum of the others is in sync at its height)"
             }
             RepairAction::NewVolume | RepairAction::NewKeys => {
-                "it gets new keys, if it may vote as soon as its Network grants a permit: one node at a time, while a quorum without it is in sync at its height"
+                "replacing the node's keys (a validator first needs a permit from its Network, granted to one node at a time while a quorum of the others is in sync at its height)"
             }
         };
         return Healing { next: Next::Act, ..told(next, Some(kept.clone())) };
     }
     if tried >= REPAIRS_MAX {
         let message = format!(
-            "{what}; {tried} repairs did not help and nothing more is tried by itself: see the runbook repair-exhausted"
+            "{what}; {tried} repairs failed and automatic repair has stopped; see the runbook repair-exhausted"
         );
         return Healing { trouble: Some(Reason::new("RepairExhausted", message)), repair: kept, next: Next::GiveUp };
     }
@@ -226,7 +226,7 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
     {
         let left = observed.limits.cool_down.saturating_sub(since(observed.now, &kept.ordered_at));
         // Minutes, so that the message does not change all the time.
-        let next = format!("repair {tried} did not help, the next one comes in {} min", left.as_secs() / 60 + 1);
+        let next = format!("repair {tried} did not fix it; next attempt in {} min", left.as_secs() / 60 + 1);
         return told(&next, Some(kept.clone()));
     }
     let action = match cause {
@@ -235,7 +235,7 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
         RepairCause::VolumeLost => RepairAction::NewVolume,
         RepairCause::KeyRefused => RepairAction::NewKeys,
     };
-    told("a repair is being ordered", Some(order(observed.now, (cause, action), uid, tried + 1)))
+    told("scheduling a repair", Some(order(observed.now, (cause, action), uid, tried + 1)))
 }
 
 /// A repair that is decided on now.
@@ -314,7 +314,7 @@ fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Opt
         return None;
     }
     Some(format!(
-        "the node's container has ended {} times, the last time with {}",
+        "the node's container has exited {} times, most recently with {}",
         container.restart_count,
         words_of(end)
     ))
@@ -342,12 +342,12 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     match &observed.word {
         Word::Status(said) => stands_still(said).map(|state| {
             format!(
-                "by its own word the node is {state}, at height {}, without progress for {seconds} s",
+                "the node reports that it is {state} at height {} and has made no progress for {seconds} s",
                 said.finalized_height
             )
         }),
         Word::Unknown(_) => {
-            Some(format!("the node does not answer, and its kubelet finds it not ready, for {seconds} s"))
+            Some(format!("the node does not respond, and its kubelet has reported it as not ready for {seconds} s"))
         }
         Word::Unasked => None,
     }

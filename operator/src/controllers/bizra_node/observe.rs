@@ -93,7 +93,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
 
     let network: Option<Network> = reading::one(context, source, &namespace, network_name, "the Network").await?;
     let claim: Option<PersistentVolumeClaim> =
-        reading::one(context, source, &namespace, &names::claim(&name), "the volume claim").await?;
+        reading::one(context, source, &namespace, &names::claim(&name), "the PVC").await?;
     // Without a volume all that is planned is to make one; configuration and pod only show how things stand.
     let of_pod = if claim.is_some() { source } else { Source::Cache };
     let config = reading::if_watched(context, of_pod, &namespace, &names::config(&name), "the configuration").await?;

@@ -165,7 +165,7 @@ impl Planner<'_> {
     fn run(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let Some(chain_id) = self.chain_id() else {
             let network = &self.node.spec.network_ref.name;
-            self.stall("NetworkMissing", format!("there is no Network {network} in this namespace; create it"));
+            self.stall("NetworkMissing", format!("Network {network} does not exist in this namespace; create it"));
             return Ok(());
         };
         if let Some(claim) = &self.observed.claim {
@@ -228,7 +228,7 @@ impl Planner<'_> {
         };
         let waiting = self.plan.steps.len() + usize::from(self.plan.eviction.is_some());
         let message =
-            format!("{whose} is Paused: the operator changes nothing of this node; changes that wait: {waiting}");
+            format!("{whose} is Paused: the operator makes no changes to this node; pending changes: {waiting}");
         self.plan.standstill = Some(Standstill::Paused(Reason::new("Paused", message)));
         self.plan.steps.clear();
         self.plan.eviction = None;
@@ -245,16 +245,16 @@ impl Planner<'_> {
         let network = &self.node.spec.network_ref.name;
         let reason = match &self.observed.pod {
             None => {
-                Reason::new("Hibernated", format!("Network {network} hibernates: there is no pod, the volume stays"))
+                Reason::new("Hibernated", format!("Network {network} is hibernated: the pod is deleted and the volume is kept"))
             }
-            Some(_) => Reason::new("Hibernating", format!("Network {network} hibernates: the pod is ending")),
+            Some(_) => Reason::new("Hibernating", format!("Network {network} is hibernating: the pod is terminating")),
         };
         let tells = |status: &BizraNodeStatus| status.conditions.iter().any(|one| one.reason == reason.word);
         let is_told = planted::is(Bug::HibernationTold) && self.node.status.as_ref().is_some_and(tells);
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         if let Some(pod) = pod.filter(|_| !is_told) {
             let event =
-                Reason::new("PodHibernated", format!("deleting pod {}: Network {network} hibernates", self.name));
+                Reason::new("PodHibernated", format!("deleting pod {}: Network {network} is hibernating", self.name));
             self.step(Write::delete(pod), Some(event));
         }
         self.plan.standstill = Some(Standstill::Hibernated(reason));
@@ -264,12 +264,12 @@ impl Planner<'_> {
     /// stay.
     fn give_way(&mut self, successor: &str) {
         let message = match &self.observed.pod {
-            None => format!("{successor} validates in its place; there is no pod, the volume stays"),
-            Some(_) => format!("{successor} validates in its place; the pod ends, at the latest when its host is back"),
+            None => format!("{successor} has replaced this validator; the pod is deleted and the volume is kept"),
+            Some(_) => format!("{successor} has replaced this validator; the pod terminates when its host recovers, if not before"),
         };
         let reason = Reason::new("Replaced", message);
         if let Some(pod) = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
-            let event = Reason::new("PodReplaced", format!("deleting pod {}: {successor} validates now", self.name));
+            let event = Reason::new("PodReplaced", format!("deleting pod {}: {successor} has replaced it", self.name));
             self.step(Write::delete(pod), Some(event));
         }
         self.plan.standstill = Some(Standstill::Replaced(reason));
@@ -328,7 +328,7 @@ impl Planner<'_> {
             let kept = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
             let kept = kept.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
             if kept.is_none() {
-                self.stall("NetworkMissing", "there is no Network, and the configuration is gone");
+                self.stall("NetworkMissing", "the Network and the node's ConfigMap are both missing; recreate the Network");
             }
             return Ok(kept);
         };
@@ -348,7 +348,7 @@ impl Planner<'_> {
             let (room, count) = (known.len(), followers.len());
             self.stall(
                 "NetworkFull",
-                format!("validators of Network {network_name} have room for {room} nodes that follow, and there are {count}; delete some that are not needed"),
+                format!("the validators of Network {network_name} accept at most {room} full nodes, but there are {count}; delete the nodes that you do not need"),
             );
             return Ok(None);
         }
@@ -389,11 +389,11 @@ impl Planner<'_> {
         match metadata.map(|metadata| ownership(metadata, self.node)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
-                self.wait("FormerTerminating", format!("{kind} {name} of the former BizraNode is being removed"));
+                self.wait("FormerTerminating", format!("waiting for {kind} {name} of the previous BizraNode to be deleted"));
                 false
             }
             Some(Ownership::Foreign) => {
-                self.stall("NameTaken", format!("{kind} {name} belongs to somebody else; delete or rename it"));
+                self.stall("NameTaken", format!("{kind} {name} is not owned by this BizraNode; delete or rename it"));
                 false
             }
         }
@@ -452,7 +452,7 @@ impl Planner<'_> {
             && self.leave_to_repair(&repair) == Leave::Missing
             && !self.quorum_is_safe()
         {
-            self.stall_without_quorum("the keys of the node are gone or refuse");
+            self.stall_without_quorum("the node's keys are missing or refuse to sign");
         }
         let Some(existing) = &self.observed.pod else {
             let mut desired = desired;
@@ -461,7 +461,7 @@ impl Planner<'_> {
             if let Some(documents) = self.documents() {
                 annotations.insert(labels::DOCUMENTS.to_owned(), documents);
             }
-            let message = format!("created pod {name} on volume claim {}", names::claim(&name));
+            let message = format!("created pod {name} with PVC {}", names::claim(&name));
             let has_run = self.node.status.as_ref().is_some_and(|status| status.public_key.is_some());
             self.step(Write::Create(Manifest::of(&desired)?), has_run.then(|| Reason::new("PodCreated", message)));
             return Ok(());
@@ -475,7 +475,7 @@ impl Planner<'_> {
         if let Some(phase) = phase.filter(|phase| matches!(*phase, "Failed" | "Succeeded")) {
             // All its processes have ended; the volume is free once the pod is gone.
             let why = existing.status.as_ref().and_then(|status| status.reason.clone()).unwrap_or_default();
-            let event = Reason::new("PodReplaced", format!("pod {name} has ended ({phase} {why}); making it anew"));
+            let event = Reason::new("PodReplaced", format!("pod {name} has terminated ({phase} {why}); recreating it"));
             self.step(Write::delete(existing), Some(event));
             return Ok(());
         }
@@ -509,7 +509,7 @@ impl Planner<'_> {
     /// Keys of more validators are gone than the chain does without: no rotation is finalised any more.
     fn stall_without_quorum(&mut self, what: &str) {
         let message = format!(
-            "{what}, and no quorum is in sync that could finalise another key; bring the other validators back, or, if their keys are lost as well, see the runbook mass-loss (`bizra-node recover`)"
+            "{what}, and no quorum is in sync to finalize a key rotation; restore the other validators or, if their keys are also lost, see the runbook mass-loss (`bizra-node recover`)"
         );
         self.stall("QuorumLost", message);
     }

@@ -301,7 +301,7 @@ fn a_paused_node_is_judged_and_nothing_of_it_is_changed() {
     let plan_ = plan(&paused, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), plan_.up_to_date, &plan_.eviction), (Vec::new(), Some(false), &None));
     let Some(Standstill::Paused(reason)) = plan_.standstill else { panic!("not paused") };
-    assert!(reason.message.ends_with("changes that wait: 1"), "{}", reason.message);
+    assert!(reason.message.ends_with("pending changes: 1"), "{}", reason.message);
     // By its Network, too, if that controls it; not else.
     observed.pod = None;
     observed.network.as_mut().unwrap().spec.reconciliation = Reconciliation::Paused;

@@ -113,12 +113,12 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         _ => None,
     };
     let (up_to_date, why) = match plan.up_to_date {
-        Some(true) => (Truth::True, Reason::new("RevisionCurrent", "the pod was made from the present spec")),
+        Some(true) => (Truth::True, Reason::new("RevisionCurrent", "the pod matches the current spec")),
         Some(false) => (
             Truth::False,
             Reason::new(
                 "RevisionPending",
-                "the spec has changed since the pod was made; the pod is made anew when the Network grants a permit",
+                "the spec has changed since the pod was created; the pod is recreated when the Network grants a permit",
             ),
         ),
         None => (Truth::Unknown, Reason::new("PodMissing", "there is no pod")),
@@ -136,7 +136,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         conditions.set(condition::PAUSED, Truth::True, paused);
     }
     if let Some(successor) = &observed.replaced_by {
-        let message = format!("BizraNode {successor} validates in its place, because its host was lost");
+        let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
         conditions.set(condition::REPLACED, Truth::True, &Reason::new("HostLost", message));
     }
     let withheld = jailings::withheld(node, observed.network.as_ref(), observed.word.status());
@@ -157,7 +157,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
             Truth::True,
             &Reason::new(
                 "KeyNotInGenesis",
-                "the key on the volume is not among the genesis validators (a new volume has a new key): the node runs as a full node and does not vote",
+                "the key on the volume does not belong to a genesis validator (a new volume has a new key); the node runs as a full node and does not vote",
             ),
         );
     }
@@ -210,11 +210,11 @@ fn connected_peers(said: &NodeStatus) -> i32 {
 
 fn set_synced(conditions: &mut Conditions<'_>, word: &Word) {
     let (truth, reason) = match word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node is about to be asked")),
+        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
         Word::Unknown(why) => (Truth::Unknown, Reason::new("Unreachable", why.clone())),
         Word::Status(said) => match said.sync_state() {
             SyncState::InSync => (Truth::True, Reason::new("InSync", "at the head of the chain")),
-            SyncState::CatchingUp => (Truth::False, Reason::new("CatchingUp", "fetching finalised blocks from peers")),
+            SyncState::CatchingUp => (Truth::False, Reason::new("CatchingUp", "fetching finalized blocks from peers")),
             SyncState::Starting | SyncState::Unspecified => (Truth::False, Reason::new("Starting", "opening storage")),
         },
     };
@@ -236,7 +236,7 @@ fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, 
         Word::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
         // There is no process, and the next one reads its orders before anything else.
         _ if is_written && observed.pod.is_none() => {
-            fenced("there is no pod, and the next one is fenced from its start")
+            fenced("there is no pod; the next pod starts fenced")
         }
         // It has obeyed, and only a changed file makes it forget that.
         Word::Unasked | Word::Unknown(_) if is_written && is_true(&old.conditions, condition::FENCED) => {
@@ -244,7 +244,7 @@ fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, 
             fenced(kept)
         }
         _ => {
-            let message = format!("not confirmed by the node, which may still sign: {}", order.message);
+            let message = format!("the node has not confirmed the fence and may still sign: {}", order.message);
             (Truth::False, Reason::new("FencePending", message))
         }
     }
@@ -261,8 +261,8 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
     }
     let Some(pod) = &observed.pod else {
         let what = match plan.standstill {
-            None => "the pod is being made",
-            Some(_) => "there is no pod, and none is made while reconciliation is paused",
+            None => "the pod is being created",
+            Some(_) => "there is no pod, and none is created while reconciliation is paused",
         };
         return (Truth::False, Reason::new("PodMissing", what));
     };
@@ -276,9 +276,9 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
         return (Truth::False, reason);
     }
     match &observed.word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node is about to be asked how it is")),
+        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
         Word::Unknown(why) => {
-            (Truth::Unknown, Reason::new("Unreachable", format!("the node does not say how it is: {why}")))
+            (Truth::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
         }
         Word::Status(said) => said_readiness(node, observed.network.as_ref(), said, pod, plan),
     }
@@ -290,10 +290,10 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
         let host = hosts::host(pod);
         // A time and not a duration: what is said must not change with every look.
         format!(
-            "the pod should have ended at {due}; host {host} may be down (a pod is never deleted by force, because its process may still run)"
+            "the pod should have terminated at {due}; host {host} may be down (the operator never force-deletes a pod, because its process may still be running)"
         )
     } else {
-        "the pod is ending".to_owned()
+        "the pod is terminating".to_owned()
     }
 }
 
@@ -307,38 +307,38 @@ fn said_readiness(
 ) -> (Truth, Reason) {
     let no = |word: &str, message: &str| (Truth::False, Reason::new(word, message));
     if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != said.genesis_hash) {
-        return no("WrongGenesis", "the node runs another genesis than the network's");
+        return no("WrongGenesis", "the node's genesis differs from the network's genesis");
     }
     match said.signing_state() {
         SigningState::Refused => {
             return no(
                 "SignedElsewhere",
-                "a peer has seen a later signature of this key than the signing record holds; the key must be rotated",
+                "a peer has seen a signature by this key that is newer than the signing record; rotate the key",
             );
         }
         SigningState::Locked => {
-            return no("SigningLocked", "waiting for a quorum of peers to say which view this key signed last");
+            return no("SigningLocked", "waiting for a quorum of peers to report the last view that this key signed");
         }
         // In sync first: a fenced node is one that follows the chain.
         SigningState::Fenced if !quorum::has_power_now(node, Some(said)) || said.sync_state() != SyncState::InSync => {}
         SigningState::Fenced => {
             let order = jailings::fence(node, network, Some(said));
-            let lifting = || Reason::new("FenceLifting", "the node is still fenced; it was told to sign again");
+            let lifting = || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
             return (Truth::False, order.unwrap_or_else(lifting));
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
     match said.sync_state() {
         SyncState::Starting | SyncState::Unspecified => no("Starting", "the node is starting"),
-        SyncState::CatchingUp => no("CatchingUp", "the node is fetching finalised blocks from its peers"),
+        SyncState::CatchingUp => no("CatchingUp", "the node is fetching finalized blocks from its peers"),
         SyncState::InSync if said.signing_state() == SigningState::Allowed && said.total_power == 0 => no(
             "KeyUnproven",
-            "the node says that it may vote; it has not proven its key yet, or the key is in no validator set that the operator knows",
+            "the node reports that it can vote, but it has not yet proven its key, or the key is in no validator set known to the operator",
         ),
         SyncState::InSync if !pod_is_ready(pod) => {
-            no("NotReady", "the node is in sync, but its readiness probe does not succeed yet")
+            no("NotReady", "the node is in sync, but its readiness probe has not succeeded yet")
         }
-        SyncState::InSync => (Truth::True, Reason::new("InSync", "in sync and able to do its part")),
+        SyncState::InSync => (Truth::True, Reason::new("InSync", "the node is in sync and ready")),
     }
 }
 
@@ -357,7 +357,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
         .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
     if let Some(condition) = unscheduled {
         let message = condition.message.clone().unwrap_or_default();
-        return Some(Reason::new("Unschedulable", format!("no host takes the pod: {message}")));
+        return Some(Reason::new("Unschedulable", format!("the pod cannot be scheduled: {message}")));
     }
     let empty = Vec::new();
     let init = status.and_then(|status| status.init_container_statuses.as_ref()).unwrap_or(&empty);
@@ -384,12 +384,12 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
             .is_some_and(|terminated| terminated.exit_code == 0);
         if !done {
             return Some(match name {
-                pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is making or finding its keys"),
-                pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being set aside"),
+                pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is generating or loading its keys"),
+                pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being moved aside"),
                 name if name.starts_with(pod::RESTART_CONTAINER) => {
-                    Reason::new("ApplyingRestart", "the node applies what owners have signed to restart the chain")
+                    Reason::new("ApplyingRestart", "the node is applying a chain restart signed by the owners")
                 }
-                _ => Reason::new("WaitingForGenesis", "the node waits for the genesis and its certificate"),
+                _ => Reason::new("WaitingForGenesis", "the node is waiting for the genesis and its certificate"),
             });
         }
     }
@@ -430,7 +430,7 @@ pub fn last_words(container: &str, terminated: &ContainerStateTerminated) -> Rea
         Some(reason) => Reason::new(&reason.to_string(), message),
         None => Reason::new(
             "ContainerFailed",
-            format!("container {container} ended with exit code {}: {message}", terminated.exit_code),
+            format!("container {container} exited with code {}: {message}", terminated.exit_code),
         ),
     }
 }

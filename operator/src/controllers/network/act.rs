@@ -35,7 +35,7 @@ pub(super) async fn act(
             Step::Write(write, event) => (write.as_ref().clone(), event.clone()),
             Step::CreateAuthority { generation } => {
                 let write = create_authority(network, &context.settings.operator_namespace, *generation, now)?;
-                let message = format!("made authority {generation}; nodes are told to trust it before it signs");
+                let message = format!("created CA {generation}; nodes must trust it before it issues certificates");
                 (write, (*generation > 1).then(|| Reason::new("AuthorityCreated", message)))
             }
             Step::CreateOwners => (owners::create(network, &context.settings.operator_namespace)?, None),

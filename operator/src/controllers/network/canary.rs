@@ -65,7 +65,7 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
             }
             Err(Trouble::Failure(what)) => {
                 let message = format!(
-                    "{name} of NodePool {pool} has image {reference} first, and {what}; no validator gets it; change spec.image, or delete that pod to try once more"
+                    "canary {name} of NodePool {pool} with image {reference} {what}; validators are not updated; change spec.image, or delete the canary's pod to retry"
                 );
                 return Some(Progress::Stalled(Reason::new("CanaryFailed", message)));
             }
@@ -76,13 +76,13 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
     }
     let Some(since) = steady_since else {
         let message = format!(
-            "spec.canary names NodePool {pool}, which has no full node: no validator gets image {reference}; give it one, or change spec.canary"
+            "spec.canary names NodePool {pool}, which has no full node, so validators are not updated to image {reference}; add a node to the pool, or change spec.canary"
         );
         return Some(Progress::Stalled(Reason::new("CanaryMissing", message)));
     };
     let due = since + SignedDuration::from_secs(i64::from(canary.soak_seconds));
     (observed.now < due).then(|| {
-        let message = format!("NodePool {pool} runs image {reference}; validators get it from {due:.0} on");
+        let message = format!("NodePool {pool} is running image {reference}; the validator rollout starts at {due:.0}");
         Progress::Waiting(Reason::new("WaitingForCanary", message))
     })
 }
@@ -97,12 +97,12 @@ enum Trouble {
 fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, Trouble> {
     let passing = |what: &str| Err(Trouble::Passing(what.to_owned()));
     let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
-        return passing("has no pod at present");
+        return passing("has no running pod");
     };
     if pod::image(pod) != Some(reference) {
         return match image_reference(&node.spec.template.image) {
-            own if own == reference => passing("is being given the image"),
-            own => passing(&format!("has image {own}; take spec.image out of that pool, or change it as well")),
+            own if own == reference => passing("is being updated to the image"),
+            own => passing(&format!("has image {own}; remove spec.image from that pool, or update it too")),
         };
     }
     let status = pod::node_status(pod);
@@ -110,7 +110,7 @@ fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestam
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
         let why = ended.map(|ended| last_words(&status.name, ended));
         let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, WORDS_MAX_BYTES)));
-        return Err(Trouble::Failure(format!("has not run since without a restart{}", why.unwrap_or_default())));
+        return Err(Trouble::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
     let running = status.and_then(|status| status.state.as_ref()?.running.as_ref()?.started_at.as_ref());
     let said = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
@@ -122,7 +122,7 @@ fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestam
         }
         (_, ready) => {
             let why = ready.map(|ready| format!(" ({}: {})", ready.reason, ready.message)).unwrap_or_default();
-            Err(Trouble::Failure(format!("is not in sync within spec.updateDeadlineSeconds{why}")))
+            Err(Trouble::Failure(format!("did not sync within spec.updateDeadlineSeconds{why}")))
         }
     }
 }

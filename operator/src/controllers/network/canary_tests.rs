@@ -85,9 +85,9 @@ fn one_that_never_is_in_sync_has_the_time_of_a_restarted_node_and_then_fails() {
 fn what_shows_nothing_of_the_image_is_told() {
     let mut world = world();
     world.1.pods[0].spec.as_mut().unwrap().containers[0].image = Some("localhost/bizra:old".to_owned());
-    assert!(said(&world).1.contains("is being given the image"));
+    assert!(said(&world).1.contains("is being updated to the image"));
     world.1.nodes[0].spec.template.image.tag = Some("old".to_owned());
-    assert!(said(&world).1.contains("take spec.image out of that pool"));
+    assert!(said(&world).1.contains("remove spec.image from that pool"));
     // A node that votes is a validator, whoever has made it.
     world.1.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
     assert!(said(&world).1.contains("CanaryMissing"));

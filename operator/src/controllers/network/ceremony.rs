@@ -85,7 +85,7 @@ pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis,
         return Err(Reason::new(
             "ValidatorsFixed",
             format!(
-                "the genesis names no owners of its {count} validators, so none can leave and no other is one of them; set spec.validators to {count}, or make a BizraNode and a Validator"
+                "the genesis names no owners for its {count} validators, so spec.validators cannot add or remove any; set spec.validators to {count}, or create a BizraNode and a Validator to add one"
             ),
         ));
     }
@@ -99,24 +99,24 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
         return Err(Reason::new("InvalidGenesis", format!("ConfigMap {name} has no {}; restore it", genesis::FILE)));
     };
     let genesis = parse(file).map_err(|error| {
-        Reason::new("InvalidGenesis", format!("the genesis in ConfigMap {name} is not valid: {error}; restore it"))
+        Reason::new("InvalidGenesis", format!("the genesis in ConfigMap {name} is invalid: {error}; restore it"))
     })?;
     let other = |what: String| {
         Reason::new(
             "DataFromAnotherChain",
             format!(
-                "ConfigMap {name} is the genesis of another chain: {what}; to go on with that chain, delete this Network, which leaves its data alone, and apply one with the spec it was made of; or delete the ConfigMap and the volume claims if their data may be lost"
+                "ConfigMap {name} holds the genesis of another chain: {what}; to continue that chain, delete this Network (the chain's data is kept) and apply one with the original spec; or delete the ConfigMap and the PVCs if their data is not needed"
             ),
         )
     };
     if genesis.chain_id != network.spec.chain_id {
-        return Err(other(format!("its chain id is {}, not {}", genesis.chain_id, network.spec.chain_id)));
+        return Err(other(format!("its chain ID is {}, not {}", genesis.chain_id, network.spec.chain_id)));
     }
     let wanted = &network.spec.genesis;
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let ours: BTreeSet<_> = wanted.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     if !ours.is_subset(&theirs) || theirs.len() - ours.len() != owners::spare_accounts(&genesis, wanted) {
-        return Err(other("its accounts are not those of spec.genesis".to_owned()));
+        return Err(other("its accounts differ from spec.genesis".to_owned()));
     }
     let is_ours = |(ordinal, validator): (i32, &GenesisValidator)| {
         validator.name == names::validator(&network.name_any(), ordinal)
@@ -152,7 +152,7 @@ pub fn assess(
                 Some((holder, pinned)) => Ceremony::Stalled(Reason::new(
                     "DataFromAnotherChain",
                     format!(
-                        "{holder} has pinned genesis {pinned}, ConfigMap {} has genesis {hash}; restore the former genesis, or delete the volume claim if its data may be lost",
+                        "{holder} is pinned to genesis {pinned}, but ConfigMap {} has genesis {hash}; restore the previous genesis, or delete the PVC if its data is not needed",
                         config_map.name_any()
                     ),
                 )),
@@ -173,14 +173,14 @@ fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
         [one] => Reason::new(
             "GenesisLost",
             format!(
-                "the volumes have pinned genesis {one}, but ConfigMap {config_map} is gone; restore it (its {} has this SHA-256), or delete the volume claims if their data may be lost",
+                "the volumes are pinned to genesis {one}, but ConfigMap {config_map} is missing; restore it (its {} must have this SHA-256), or delete the PVCs if their data is not needed",
                 genesis::FILE
             ),
         ),
         many => Reason::new(
             "DataFromAnotherChain",
             format!(
-                "the volumes have pinned different genesis files ({}); delete the claims of the chain that may be lost",
+                "the volumes are pinned to different genesis files ({}); delete the PVCs of the chain that is not needed",
                 many.join(", ")
             ),
         ),
@@ -207,7 +207,7 @@ fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeCl
     });
     let labelled = claims.iter().filter_map(|claim| {
         let hash = pod::annotation(&claim.metadata, labels::GENESIS_HASH)?;
-        Some((format!("volume claim {}", claim.name_any()), hash.to_owned()))
+        Some((format!("PVC {}", claim.name_any()), hash.to_owned()))
     });
     reported.chain(labelled).collect()
 }
@@ -227,7 +227,7 @@ fn compose(
             KeyReading::Invalid(why) => {
                 return Ceremony::Stalled(Reason::new(
                     "InvalidKeyReport",
-                    format!("node {name} reports a key that cannot be used: {why}"),
+                    format!("node {name} reported an invalid key: {why}"),
                 ));
             }
         }
@@ -259,7 +259,7 @@ fn compose(
     };
     match genesis.check() {
         Ok(()) => Ceremony::Compose(genesis),
-        Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("no genesis can be made: {error}"))),
+        Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("cannot create the genesis: {error}"))),
     }
 }
 

@@ -76,10 +76,10 @@ pub fn of_another_chain(claim: &PersistentVolumeClaim, chain: &str) -> Option<Re
     let message = match id(&claim.metadata) {
         Some(id) if id == chain => return None,
         Some(id) => format!(
-            "volume claim {name} holds chain {id}, this network is chain {chain}; to go on with chain {id}, delete this Network, which leaves the claim alone, and apply one with spec.chainId {id}; or delete the claim if its data may be lost"
+            "PVC {name} holds chain {id}, but this network is chain {chain}; to continue chain {id}, delete this Network (the PVC is kept) and apply one with spec.chainId {id}; or delete the PVC if its data is not needed"
         ),
         None => format!(
-            "volume claim {name} does not say which chain it holds, this network is chain {chain}; label it {}={chain} if it is that, or delete the claim if its data may be lost",
+            "PVC {name} has no chain ID label; if it holds this network's chain, label it {}={chain}; otherwise delete the PVC if its data is not needed",
             labels::CHAIN_ID
         ),
     };
@@ -120,8 +120,8 @@ impl Sorter<'_> {
             namespace: object.namespace().unwrap_or_default(),
             name: format!("{}/{}", K::kind(&()).to_lowercase(), object.name_any()),
             content: match id(object.meta()) {
-                None => "data of a chain that is not noted".to_owned(),
-                Some(id) if id == self.chain => format!("other data of a chain {id}"),
+                None => "data of an unknown chain".to_owned(),
+                Some(id) if id == self.chain => format!("other data with chain ID {id}"),
                 Some(id) => format!("data of chain {id}"),
             },
         });
@@ -140,7 +140,7 @@ impl Sorter<'_> {
         };
         let contents: BTreeSet<&str> = self.others.iter().map(|other| other.content.as_str()).collect();
         let message = format!(
-            "kept {}, which may be the only copy: only data of this Network's own chain {} is deleted with it; if what was kept may be lost: {}",
+            "kept {}, which may be the only copy; a Network deletes only the data of its own chain, {}; if the kept data is not needed, run: {}",
             contents.into_iter().collect::<Vec<_>>().join(", "),
             self.chain,
             names.into_iter().map(command).collect::<Vec<_>>().join("; ")

@@ -100,15 +100,15 @@ impl View<'_> {
     /// What keeps this validator from being done with, if something does.
     fn trouble(&self, name: &str) -> Option<Reason> {
         let Some(validator) = self.validator(name) else {
-            return Some(Reason::new("ValidatorPending", format!("Validator {name} is being made")));
+            return Some(Reason::new("ValidatorPending", format!("Validator {name} is being created")));
         };
         let told = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         let is_leaving = validator.metadata.deletion_timestamp.is_some();
         if is_true(told, condition::READY) && !is_leaving {
             return None;
         }
-        let said = find(told, condition::READY).map_or("nothing yet", |ready| ready.message.as_str());
-        let (word, what) = if is_leaving { ("ScalingDown", "leaves") } else { ("ScalingUp", "is not active yet") };
+        let said = find(told, condition::READY).map_or("no status yet", |ready| ready.message.as_str());
+        let (word, what) = if is_leaving { ("ScalingDown", "is leaving") } else { ("ScalingUp", "is not active yet") };
         Some(Reason::new(word, format!("Validator {name} {what}: {said}")))
     }
 
@@ -140,7 +140,7 @@ impl View<'_> {
             match verdict {
                 Verdict::Safe => {
                     membership.leaves = Some(name.clone());
-                    membership.waiting = Some(Reason::new("ScalingDown", format!("Validator {name} is to leave")));
+                    membership.waiting = Some(Reason::new("ScalingDown", format!("removing Validator {name}")));
                 }
                 Verdict::NotNow(reason) | Verdict::Never(reason) => membership.waiting = Some(reason),
             }
@@ -150,7 +150,7 @@ impl View<'_> {
                 nodes.push(next.clone());
                 validators.push(next.clone());
             }
-            let joins = || Reason::new("ScalingUp", format!("Validator {next} is to join"));
+            let joins = || Reason::new("ScalingUp", format!("adding Validator {next}"));
             membership.waiting = Some(trouble.unwrap_or_else(joins));
         }
 
@@ -159,7 +159,7 @@ impl View<'_> {
             if self.validator(&name).is_some() {
                 nodes.push(name);
             } else if self.power(&name) > 0 {
-                let message = format!("{name} is not wanted any more and has no Validator, but votes; it stays");
+                let message = format!("{name} exceeds spec.validators and has no Validator, but is kept because it still has voting power");
                 membership.waiting.get_or_insert(Reason::new("StillVotes", message));
                 nodes.push(name);
             } else if membership.goes.is_none() {

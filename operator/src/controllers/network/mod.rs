@@ -99,7 +99,7 @@ fn elsewhere(network: &Network, own: &str) -> Announcement {
     let other = network.status.as_ref().and_then(|status| status.operator.as_deref()).unwrap_or_default();
     let name = network.name_any();
     let note = format!(
-        "the operator in namespace {other} looks after this network, and the one in {own} leaves it alone; to move it, copy the Secrets labelled {}={name} from {other} to {own} (docs/install.md, Moving)",
+        "this network is managed by the operator in namespace {other}, so the operator in {own} ignores it; to move it, copy the Secrets labeled {}={name} from {other} to {own} (docs/install.md, Moving)",
         labels::NETWORK
     );
     Announcement { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }

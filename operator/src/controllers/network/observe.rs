@@ -127,7 +127,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         reading::of_network_or_named(context, source, place, &own, "the Validators").await?;
 
     // Claims first: a pod of the list then names a claim that was there before it was read.
-    let claims = reading::of_network(context, source, &namespace, &name, "the volume claims").await?;
+    let claims = reading::of_network(context, source, &namespace, &name, "the PVCs").await?;
     let word = |name: &str, uid: &str| context.probes.latest(&(namespace.clone(), name.to_owned()), uid);
     let (mut bystanders, mut words) = (BTreeMap::new(), BTreeMap::new());
     if source == Source::Cache {

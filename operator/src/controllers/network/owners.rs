@@ -34,7 +34,7 @@ pub async fn read(context: &Context, network: &Network) -> Result<Option<Secret>
 pub fn seed(secret: &Secret) -> Result<OwnerSeed, Reason> {
     OwnerSeed::read(secret).map_err(|error| {
         let (namespace, name) = (secret.namespace().unwrap_or_default(), secret.name_any());
-        let message = format!("Secret {namespace}/{name} cannot be used: {error}; restore it from a backup");
+        let message = format!("Secret {namespace}/{name} is invalid: {error}; restore it from a backup");
         Reason::new("OwnersUnreadable", message)
     })
 }

@@ -38,7 +38,7 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     };
     let places: Vec<String> = hosts.into_iter().chain(zones).collect();
     let message = format!(
-        "a third of the voting power goes with one of these, and no block is finalised until it is back: {}; spread the validators over more hosts (spec.hostSpread: Required) and over four zones or more",
+        "losing one of these would remove at least a third of the voting power and halt the chain until it recovers: {}; spread the validators over more hosts (spec.hostSpread: Required) and at least four zones",
         places.join("; ")
     );
     Some(Reason::new(word, message))

@@ -180,9 +180,9 @@ impl Planner<'_> {
             self.plan.hibernated = Some(match self.observed.pods_left() {
                 0 => Reason::new(
                     "Hibernated",
-                    "there are no pods; volumes, keys and genesis are kept; set spec.activity to Running to go on",
+                    "all pods are deleted; volumes, keys and genesis are kept; set spec.activity to Running to resume",
                 ),
-                left => Reason::new("Hibernating", format!("{left} pods are ending")),
+                left => Reason::new("Hibernating", format!("{left} pods are terminating")),
             });
         }
     }
@@ -191,7 +191,7 @@ impl Planner<'_> {
     fn pause(&mut self) {
         if self.network.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
-                "spec.reconciliation is Paused: the operator changes nothing of this network, and renews no certificate; changes that wait: {}",
+                "spec.reconciliation is Paused: the operator makes no changes to this network and does not renew certificates; pending changes: {}",
                 self.plan.steps.len()
             );
             self.plan.paused = Some(Reason::new("Paused", message));
@@ -277,7 +277,7 @@ impl Planner<'_> {
         self.policy(self.observed.clients_policy.as_ref(), clients)?;
         if let Some(pod) = projections::with_former_genesis(self.observed) {
             let message = format!(
-                "pod {} of the former Network is ending, and its host knows the former genesis",
+                "waiting for pod {} of the previous Network to terminate, because its kubelet caches the previous genesis",
                 pod.name_any()
             );
             self.plan.waiting = Some(Reason::new("FormerTerminating", message));
@@ -313,13 +313,13 @@ impl Planner<'_> {
         match metadata.map(|metadata| ownership(metadata, self.network)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
-                let message = format!("{kind} {name} of the former Network is being removed");
+                let message = format!("waiting for {kind} {name} of the previous Network to be deleted");
                 self.plan.waiting = Some(Reason::new("FormerTerminating", message));
                 false
             }
             Some(Ownership::Foreign) => {
                 let message =
-                    format!("{kind} {name} belongs to somebody else; delete or rename it, or rename the Network");
+                    format!("{kind} {name} is not owned by this Network; delete or rename it, or rename the Network");
                 self.plan.stalled = Some(Reason::new("NameTaken", message));
                 false
             }
@@ -497,7 +497,7 @@ impl Planner<'_> {
         let goes = goes.and_then(|goes| named(&observed.nodes, goes));
         if let Some(node) = goes.filter(|node| node.metadata.deletion_timestamp.is_none()) {
             let message =
-                format!("deleting BizraNode {}, which is no validator any more; its volume stays", node.name_any());
+                format!("deleting BizraNode {}, which is no longer a validator; its volume is kept", node.name_any());
             self.write(Write::delete(node), Some(Reason::new("ValidatorRetired", message)));
         }
         Ok(())
@@ -518,7 +518,7 @@ impl Planner<'_> {
         }
         if let Some(validator) = self.plan.membership.leaves.as_deref().and_then(find) {
             let message =
-                format!("deleting Validator {}: it leaves the chain, and its stake is paid back", validator.name_any());
+                format!("deleting Validator {}: it leaves the validator set and its stake is returned", validator.name_any());
             self.write(Write::delete(validator), Some(Reason::new("ValidatorLeaves", message)));
         }
         if self.plan.waiting.is_none() {
@@ -531,7 +531,7 @@ impl Planner<'_> {
         if let Ceremony::Compose(genesis) = &self.plan.ceremony {
             let config_map = genesis::config_map(&self.name, &self.namespace, genesis)?;
             let message = format!(
-                "made the genesis of chain {} from the keys of {} validators",
+                "created the genesis of chain {} from the keys of {} validators",
                 genesis.chain_id,
                 genesis.validators.len()
             );
@@ -597,7 +597,7 @@ impl Planner<'_> {
         }
         for kept in self.plan.authorities.retired.clone() {
             let message = format!(
-                "authority {} is trusted no more; every node has a certificate of its successor's",
+                "CA {} is no longer trusted; every node has a certificate from the new CA",
                 kept.generation
             );
             self.write(Write::delete(&kept.secret), Some(Reason::new("AuthorityRetired", message)));

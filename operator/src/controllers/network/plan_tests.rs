@@ -259,7 +259,7 @@ fn a_paused_network_is_judged_and_nothing_is_changed_but_a_deletion_is_carried_o
     paused.spec.reconciliation = Reconciliation::Paused;
     let plan_ = plan_of(&paused, &network_observed());
     assert_eq!((targets(&plan_), &plan_.roll), (Vec::new(), &None));
-    assert!(plan_.paused.unwrap().message.ends_with("changes that wait: 10"));
+    assert!(plan_.paused.unwrap().message.ends_with("pending changes: 10"));
     paused.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
     let plan_ = plan_of(&deleting(paused), &network_observed());
     assert_eq!(targets(&plan_), ["patch Network default/demo"]);

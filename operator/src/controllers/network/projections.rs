@@ -18,7 +18,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
         Err(error) => return (Truth::Unknown, Reason::new("ProjectionsUnreadable", error.clone())),
     };
     if network.spec.activity == Activity::Hibernated {
-        return (Truth::False, Reason::new("Hibernated", "there is nothing to be read while the network has no pods"));
+        return (Truth::False, Reason::new("Hibernated", "projections have no source while the network is hibernated"));
     }
     let name = network.name_any();
     let is_late = |projection: &&str| {
@@ -27,7 +27,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     let all = network.spec.projections.iter().map(|projection| projection.name.as_str());
     let late: Vec<&str> = all.filter(is_late).collect();
     if late.is_empty() {
-        return (Truth::True, Reason::new("InSync", "every store is at the end of the chain"));
+        return (Truth::True, Reason::new("InSync", "all projections are at the head of the chain"));
     }
     let troubles =
         late.iter().filter_map(|projection| Some(format!("{projection}: {}", trouble(observed, projection)?)));
@@ -42,12 +42,12 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     });
     if !has_source {
         let message =
-            "projections read from full nodes, and none is in sync; make a NodePool, or see what its nodes say";
+            "projections read from full nodes, and none is in sync; create a NodePool, or check the conditions of its nodes";
         return (Truth::False, Reason::new("NoFullNode", message));
     }
     let first = names::projection(&name, late[0]);
     let message = format!(
-        "the stores of {} are more than a minute behind the chain; kubectl logs deployment/{first} says more",
+        "these projections are more than a minute behind the chain: {}; see kubectl logs deployment/{first}",
         late.join(", ")
     );
     (Truth::False, Reason::new("Behind", message))

@@ -249,10 +249,10 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
         Ceremony::Stalled(reason) => (false, reason.clone()),
         Ceremony::Waiting(missing) => {
             if missing.is_empty() {
-                return (false, Reason::new("WaitingForKeys", "the genesis waits for the keys of the owners"));
+                return (false, Reason::new("WaitingForKeys", "waiting for the owners' keys to create the genesis"));
             }
             let shown = missing.iter().take(OFFENDERS_MAX).cloned().collect::<Vec<_>>().join(", ");
-            let message = format!("the genesis waits for the keys of {shown}{}", standing_still(validators));
+            let message = format!("cannot create the genesis yet; waiting for the keys of {shown}{}", standing_still(validators));
             (false, Reason::new("WaitingForKeys", message))
         }
         Ceremony::Compose(_) => (false, Reason::new("CreatingGenesis", "every validator has proven its key")),
@@ -297,15 +297,15 @@ fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
         Some((serving, wanted)) if serving > 0 => {
             // How many exactly changes with every restart.
             let some =
-                if serving < wanted { "some gateways serve, others are on their way" } else { "every gateway serves" };
+                if serving < wanted { "some gateway replicas are available" } else { "all gateway replicas are available" };
             (Truth::True, Reason::new("Serving", some))
         }
         Some((_, 0)) => {
-            (Truth::False, Reason::new("Hibernated", "there are no gateways while the network has no pods"))
+            (Truth::False, Reason::new("Hibernated", "gateways are scaled to zero while the network is hibernated"))
         }
         _ => {
             let name = names::gateway(network);
-            let message = format!("no gateway serves yet; kubectl describe deployment/{name} says why");
+            let message = format!("no gateway replica is available yet; see kubectl describe deployment/{name}");
             (Truth::False, Reason::new("Starting", message))
         }
     }
@@ -319,14 +319,14 @@ fn order_obeyed(plan: &Plan) -> Option<&Reason> {
 
 fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: u128) {
     let (truth, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
-        (Truth::Unknown, Reason::new("NoGenesis", "there is no chain yet"))
+        (Truth::Unknown, Reason::new("NoGenesis", "the genesis has not been created yet"))
     } else if let Some(reason) = &plan.hibernated {
         (Truth::Unknown, reason.clone())
     } else if ready * 3 > total * 2 {
-        (Truth::True, Reason::new("QuorumInSync", format!("power {ready} of {total} is in sync and able to vote")))
+        (Truth::True, Reason::new("QuorumInSync", format!("voting power {ready} of {total} is in sync and able to vote")))
     } else {
         let message = format!(
-            "power {ready} of {total} is in sync and able to vote, more than two thirds are needed to finalise blocks; see the offenders"
+            "only voting power {ready} of {total} is in sync and able to vote; finalizing blocks requires more than two thirds; see status.offenders"
         );
         (Truth::False, Reason::new("NoQuorum", message))
     };
@@ -336,9 +336,9 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
 /// The lag itself is in the status; here it would make a write of every block.
 fn set_synced(conditions: &mut Conditions<'_>, lag: Option<i64>) {
     let (truth, reason) = match lag {
-        None => (Truth::Unknown, Reason::new("Unreachable", "no validator has said how far it is")),
+        None => (Truth::Unknown, Reason::new("Unreachable", "no validator has reported its height")),
         Some(lag) if lag <= SYNCED_LAG_BLOCKS => {
-            (Truth::True, Reason::new("InSync", "every reporting validator is at the head"))
+            (Truth::True, Reason::new("InSync", "every reporting validator is at the head of the chain"))
         }
         Some(_) => (Truth::False, Reason::new("CatchingUp", "a validator is behind; see status.lag")),
     };
@@ -349,10 +349,10 @@ fn set_up_to_date(conditions: &mut Conditions<'_>, plan: &Plan) {
     let (truth, reason) = match plan.roll.as_ref().map(|roll| &roll.progress) {
         None => match &plan.paused {
             Some(paused) => (Truth::Unknown, paused.clone()),
-            None => (Truth::Unknown, Reason::new("NotDecided", "see the condition Ready")),
+            None => (Truth::Unknown, Reason::new("NotDecided", "see the Ready condition")),
         },
         Some(Progress::Current) => {
-            (Truth::True, Reason::new("RevisionCurrent", "every node was made from the present spec"))
+            (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
         }
         Some(Progress::Rolling(reason) | Progress::Waiting(reason) | Progress::Stalled(reason)) => {
             (Truth::False, reason.clone())
@@ -365,25 +365,25 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
     let waiting = |what: &str, names: &[String]| {
         let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         format!(
-            "a new authority replaces the old one; nodes not known yet to {what}: {names} (one whose version does not say has to be updated)"
+            "CA rotation is in progress; nodes not yet confirmed to {what}: {names} (upgrade any node whose version does not report this)"
         )
     };
     let (truth, reason) = match &plan.authorities.stage {
         _ if observed.unreadable_authority.is_some() => {
-            (Truth::Unknown, Reason::new("AuthorityUnreadable", "see the condition Stalled"))
+            (Truth::Unknown, Reason::new("AuthorityUnreadable", "see the Stalled condition"))
         }
         _ if observed.certificates.is_none() => {
-            (Truth::Unknown, Reason::new("NotIssued", "there are no certificates yet"))
+            (Truth::Unknown, Reason::new("NotIssued", "no certificates have been issued yet"))
         }
-        Stage::Introducing(names) => (Truth::False, Reason::new("AuthorityIntroduced", waiting("trust it", names))),
+        Stage::Introducing(names) => (Truth::False, Reason::new("AuthorityIntroduced", waiting("trust the new CA", names))),
         Stage::HandingOver(names) => {
-            (Truth::False, Reason::new("AuthorityHandsOver", waiting("have a certificate of its signing", names)))
+            (Truth::False, Reason::new("AuthorityHandsOver", waiting("have a certificate from the new CA", names)))
         }
         Stage::Alone if plan.authorities.create.is_some() => {
-            (Truth::False, Reason::new("AuthorityDue", "the authority is about to be replaced"))
+            (Truth::False, Reason::new("AuthorityDue", "the CA is about to be rotated"))
         }
         Stage::Alone => {
-            (Truth::True, Reason::new("OneAuthority", "one authority is trusted, and it signs for every node"))
+            (Truth::True, Reason::new("OneAuthority", "one CA is trusted, and it issues the certificates of all nodes"))
         }
     };
     conditions.set(condition::CERTIFICATES_CURRENT, truth, &reason);
@@ -401,7 +401,7 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
                 name: validator.name.to_owned(),
                 reason: telling.map_or_else(|| "Missing".to_owned(), |condition| shorten(&condition.reason, 64)),
                 message: telling
-                    .map_or_else(|| "the node is being made".to_owned(), |condition| shorten(&condition.message, 256)),
+                    .map_or_else(|| "the node is being created".to_owned(), |condition| shorten(&condition.message, 256)),
             }
         })
         .collect()

@@ -158,7 +158,7 @@ impl Member<'_> {
 
     fn last_seen(&self) -> String {
         self.ready()
-            .map_or_else(|| "nothing is known of it".to_owned(), |ready| format!("{}: {}", ready.reason, ready.message))
+            .map_or_else(|| "no status reported".to_owned(), |ready| format!("{}: {}", ready.reason, ready.message))
     }
 }
 
@@ -203,7 +203,7 @@ pub fn decide(
         // Nothing runs that could show whether the new template works.
         hold_back(&mut roll, names, &members, &known, None);
         if !roll.held_back.is_empty() {
-            let message = format!("revision {} is rolled out when the network runs again", roll.target);
+            let message = format!("revision {} will be rolled out when the network resumes", roll.target);
             roll.progress = Progress::Waiting(Reason::new("Hibernated", message));
         }
         return Ok(roll);
@@ -219,7 +219,7 @@ pub fn decide(
         && members.iter().filter(|member| member.is_ours).all(|member| member.is_starting(observed.now));
     if roll.permit.is_none() {
         let waits = starts.then(|| {
-            let message = "the validators have just been started; the change is rolled out when they vote";
+            let message = "the validators have just started; the rollout begins once they are voting";
             Reason::new("ValidatorsStarting", message)
         });
         choose(&mut roll, network, observed, census, &members, standstill.or(waits.as_ref()));
@@ -309,7 +309,7 @@ fn settle_permit(
     if now < permit.deadline_at.0 {
         roll.progress = Progress::Rolling(Reason::new(
             "RollingUpdate",
-            format!("{} is being changed to revision {}", permit.node, permit.revision),
+            format!("updating {} to revision {}", permit.node, permit.revision),
         ));
         roll.permit = Some(permit);
         return;
@@ -425,7 +425,7 @@ fn choose(
             Verdict::Safe => None,
             Verdict::NotNow(reason) => Some(Progress::Waiting(reason)),
             Verdict::Never(Reason { word, message }) => {
-                let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to do it all the same");
+                let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to proceed anyway");
                 Some(Progress::Stalled(Reason { word, message }))
             }
         });
@@ -434,7 +434,7 @@ fn choose(
             let deadline_at = later(expires_at, i64::from(network.spec.update_deadline_seconds));
             roll.progress = Progress::Rolling(Reason::new(
                 "RollingUpdate",
-                format!("{} may be changed to revision {wanted}", member.name),
+                format!("{} has a permit to update to revision {wanted}", member.name),
             ));
             roll.permit = Some(Permit {
                 purpose: PermitPurpose::Change,
@@ -493,11 +493,11 @@ fn hold_back(
 fn failure_reason(failed: &FailedRevision) -> Reason {
     let FailedRevision { revision, node, message, rolled_back_to } = failed;
     let (word, what) = match rolled_back_to {
-        Some(good) => ("RolledBack", format!("{node} is rolled back to revision {good}, no other node was touched")),
-        None => ("RollStopped", "no further node is changed".to_owned()),
+        Some(good) => ("RolledBack", format!("rolling {node} back to revision {good}; no other node was updated")),
+        None => ("RollStopped", "no further nodes are updated".to_owned()),
     };
     let message = format!(
-        "{node} did not come back in sync with revision {revision} ({message}); {what}; change the spec to go on"
+        "{node} did not return to sync with revision {revision} ({message}); {what}; change the spec to continue"
     );
     Reason::new(word, message)
 }
@@ -506,16 +506,16 @@ fn failure_reason(failed: &FailedRevision) -> Reason {
 pub fn news(old: &NetworkStatus, new: &NetworkStatus) -> Vec<Reason> {
     let mut news = Vec::new();
     if let Some(permit) = new.permit.as_ref().filter(|permit| old.permit.as_ref() != Some(permit)) {
-        let message = format!("{} may restart for {}", permit.node, what_for(permit));
+        let message = format!("{} has a permit to restart for {}", permit.node, what_for(permit));
         news.push(Reason::new("PermitGranted", message));
     }
     if let Some(permit) = old.permit.as_ref().filter(|permit| new.permit.as_ref() != Some(permit)) {
         let failed = new.failed_revision.is_some() && old.failed_revision != new.failed_revision;
         let (node, what) = (&permit.node, what_for(permit));
         news.push(if failed {
-            Reason::new("PermitFailed", format!("{node} did not come back in sync with {what}"))
+            Reason::new("PermitFailed", format!("{node} did not return to sync with {what}"))
         } else {
-            Reason::new("PermitReturned", format!("the permit of {node} for {what} is returned"))
+            Reason::new("PermitReturned", format!("released the permit of {node} for {what}"))
         });
     }
     news
@@ -525,7 +525,7 @@ fn what_for(permit: &Permit) -> String {
     match permit.purpose {
         PermitPurpose::Change => format!("revision {}", permit.revision),
         PermitPurpose::Restart => "a repair".to_owned(),
-        PermitPurpose::Resync => "a new database".to_owned(),
+        PermitPurpose::Resync => "a database resync".to_owned(),
         PermitPurpose::NewKeys => "new keys".to_owned(),
     }
 }

@@ -37,7 +37,7 @@ pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> 
             Ok(network) if network.as_ref().and_then(ResourceExt::uid).as_deref() == Some(uid) => {}
             Ok(_) => result = result.and(context.write(&Write::delete(&secret)).await.map(drop)),
             // Not certain, so it stays.
-            Err(error) => tracing::warn!(secret = %secret.name_any(), %error, "authority not swept"),
+            Err(error) => tracing::warn!(secret = %secret.name_any(), %error, "cannot check whether the CA's Network exists; keeping its Secret"),
         }
     }
     Ok(result?)

@@ -110,9 +110,9 @@ impl Member<'_> {
     fn trouble(&self) -> String {
         let told = self.node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         match find(told, condition::READY) {
-            Some(ready) if ready.status == "True" => "the change is under way".to_owned(),
+            Some(ready) if ready.status == "True" => "update in progress".to_owned(),
             Some(ready) => ready.reason.clone(),
-            None => "nothing is known of it yet".to_owned(),
+            None => "no status reported yet".to_owned(),
         }
     }
 
@@ -154,7 +154,7 @@ impl<'a> Planner<'a> {
     fn run(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let Some(network) = &self.observed.network else {
             let network = &self.pool.spec.network_ref.name;
-            self.stall("NetworkMissing", format!("there is no Network {network} in this namespace; create it"));
+            self.stall("NetworkMissing", format!("Network {network} does not exist in this namespace; create it"));
             return Ok(());
         };
         if network.metadata.deletion_timestamp.is_some() {
@@ -165,9 +165,9 @@ impl<'a> Planner<'a> {
             let network = network.name_any();
             self.plan.hibernated = Some(match self.observed.pods.len() {
                 0 => {
-                    Reason::new("Hibernated", format!("Network {network} hibernates: there are no pods, volumes stay"))
+                    Reason::new("Hibernated", format!("Network {network} is hibernated: the pods are deleted and the volumes are kept"))
                 }
-                _ => Reason::new("Hibernating", format!("Network {network} hibernates: the pods are ending")),
+                _ => Reason::new("Hibernating", format!("Network {network} is hibernating: the pods are terminating")),
             });
         }
         let default_image = self.default_image(network, default_image);
@@ -211,11 +211,11 @@ impl<'a> Planner<'a> {
         match metadata.map(|metadata| ownership(metadata, self.pool)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
-                self.wait("FormerTerminating", format!("{kind} {name} of the former NodePool is being removed"));
+                self.wait("FormerTerminating", format!("waiting for {kind} {name} of the previous NodePool to be deleted"));
                 false
             }
             Some(Ownership::Foreign) => {
-                let message = format!("{kind} {name} belongs to somebody else; delete it, or name the pool otherwise");
+                let message = format!("{kind} {name} is not owned by this NodePool; delete it, or rename the NodePool");
                 self.stall("NameTaken", message);
                 false
             }
@@ -226,7 +226,7 @@ impl<'a> Planner<'a> {
     fn pause(&mut self) {
         if self.pool.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
-                "spec.reconciliation is Paused: no node of this pool is made, changed or removed; changes that wait: {}",
+                "spec.reconciliation is Paused: the operator does not create, update or delete nodes of this pool; pending changes: {}",
                 self.plan.steps.len()
             );
             self.plan.paused = Some(Reason::new("Paused", message));
@@ -291,14 +291,14 @@ impl<'a> Planner<'a> {
         }
         if self.plan.hibernated.is_some() {
             // Nothing runs that could show whether the new template works.
-            self.wait("Hibernated", format!("revision {target} is rolled out when the network runs again"));
+            self.wait("Hibernated", format!("revision {target} will be rolled out when the network resumes"));
             return turns;
         }
         let late: Vec<&Member<'_>> = current.into_iter().filter(|member| !member.is_in_place()).collect();
         let patience = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
         if let Some(overdue) = late.iter().find(|member| member.late_for(self.observed.now) > patience) {
             let message = format!(
-                "{} did not come in sync with revision {target} ({}); no further node is changed; repair it, or change the spec",
+                "{} did not sync with revision {target} ({}); no further nodes are updated; repair the node, or change the spec",
                 overdue.name,
                 overdue.trouble()
             );
@@ -326,7 +326,7 @@ impl<'a> Planner<'a> {
             format!("waiting for {} to be in sync with revision {target}: {}", member.name, member.trouble())
         } else {
             let names = turns.iter().copied().collect::<Vec<_>>().join(", ");
-            format!("changing to revision {target}: {names}")
+            format!("updating to revision {target}: {names}")
         };
         self.wait("RollingUpdate", message);
         turns
@@ -339,7 +339,7 @@ impl<'a> Planner<'a> {
             return Ok(());
         }
         if live.is_some_and(|live| live.metadata.deletion_timestamp.is_some()) {
-            self.wait("NodeTerminating", format!("BizraNode {name} is being deleted, and made anew after that"));
+            self.wait("NodeTerminating", format!("BizraNode {name} is terminating and will be recreated"));
             return Ok(());
         }
         let desired = node_builder::member(self.pool, &self.name, &self.namespace, name, template, default_image)?;
@@ -362,22 +362,22 @@ impl<'a> Planner<'a> {
                     let claim = names::claim(name);
                     let event = if let Some(loss) = roster::lost(self.pool, member.node, self.observed) {
                         let message = format!(
-                            "deleted BizraNode {name}: {}; another takes its place, and its volume claim {claim} stays",
+                            "deleted BizraNode {name}: {}; a new node replaces it, and its PVC {claim} is kept",
                             loss.what
                         );
                         Reason::new("NodeReplaced", message)
                     } else {
-                        Reason::new("NodeRemoved", format!("deleted BizraNode {name}; its volume claim {claim} stays"))
+                        Reason::new("NodeRemoved", format!("deleted BizraNode {name}; its PVC {claim} is kept"))
                     };
                     self.plan.steps.push(Step { write: Write::delete(member.node), event: Some(event) });
                 }
                 Leaving::Unknown => {
-                    let message = format!("{name} is to go, but runs and has not said yet that it has no vote");
+                    let message = format!("cannot remove {name} yet: it is running and has not reported its voting power");
                     return self.wait("MayBeVoting", message);
                 }
                 Leaving::Votes => {
                     let message = format!(
-                        "{name} is to go, but it is a validator of the chain; take it out of the validator set first, or set spec.replicas back"
+                        "cannot remove {name} because it is a validator; remove it from the validator set first, or restore spec.replicas"
                     );
                     return self.stall("NodeVotes", message);
                 }

@@ -92,7 +92,7 @@ fn a_pool_that_shrinks_loses_its_highest_ordinals_and_no_volume() {
     let plan = plan_of(&three, &pool_observed(&three, 0..12));
     assert_eq!(targets(&plan)[..3], ["delete readers-11", "delete readers-10", "delete readers-9"]);
     assert_eq!(plan.steps.len(), 11);
-    assert!(plan.steps.iter().all(|step| step.event.as_ref().unwrap().message.contains("-data stays")));
+    assert!(plan.steps.iter().all(|step| step.event.as_ref().unwrap().message.contains("-data is kept")));
     let none = pool(&json!({"replicas": 0}));
     assert_eq!(targets(&plan_of(&none, &pool_observed(&none, 0..1))), ["delete readers-0"]);
 }
@@ -296,7 +296,7 @@ fn nothing_is_done_for_a_pool_that_is_deleted_paused_or_without_a_network() {
     let paused = plan_of(&wanted(json!({"replicas": 3, "reconciliation": "Paused"})), &observed);
     assert_eq!((targets(&paused), word(paused.paused.as_ref())), (vec![], "Paused"));
     // Two nodes and the disruption budget.
-    assert!(paused.paused.unwrap().message.ends_with("changes that wait: 3"));
+    assert!(paused.paused.unwrap().message.ends_with("pending changes: 3"));
 
     let missing = plan_of(&wanted(json!({"replicas": 3})), &Observed { network: None, ..observed.clone() });
     assert_eq!((targets(&missing), word(missing.stalled.as_ref())), (vec![], "NetworkMissing"));
@@ -314,7 +314,7 @@ fn while_the_network_hibernates_no_other_template_is_given() {
     }
     let plan = plan_of(&pool(&json!({"replicas": 2, "image": {"tag": "next"}})), &observed);
     assert_eq!((targets(&plan), word(plan.hibernated.as_ref())), (vec![], "Hibernated"));
-    assert!(plan.waiting.unwrap().message.contains("when the network runs again"));
+    assert!(plan.waiting.unwrap().message.contains("when the network resumes"));
 }
 
 #[test]

@@ -133,7 +133,7 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
     }
     let (there, wanted) = (tally.nodes.len(), tally.wanted.len());
     if there > wanted {
-        return (false, Reason::new("Shrinking", format!("{there} nodes are there, {wanted} are wanted")));
+        return (false, Reason::new("Shrinking", format!("scaling down from {there} nodes to {wanted}")));
     }
     match tally.missing() {
         None => (true, Reason::new("AllNodesReady", format!("all {wanted} nodes are in sync"))),
@@ -147,11 +147,11 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
 fn up_to_date(plan: &Plan, tally: &Tally<'_>) -> (Truth, Reason) {
     let (there, updated) = (tally.nodes.len(), tally.updated());
     if plan.revision.is_none() {
-        (Truth::Unknown, Reason::new("NotDecided", "see the condition Ready"))
+        (Truth::Unknown, Reason::new("NotDecided", "see the Ready condition"))
     } else if updated == there {
-        (Truth::True, Reason::new("RevisionCurrent", "every node was made from the present spec"))
+        (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
     } else {
-        let message = format!("{updated} of {there} nodes were made from the present spec");
+        let message = format!("{updated} of {there} nodes match the current spec");
         (Truth::False, Reason::new("RevisionPending", message))
     }
 }

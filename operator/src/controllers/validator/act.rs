@@ -109,7 +109,7 @@ pub(super) fn sign(
     owner: &OwnerKey,
     (step, operation): (SagaStep, &Operation),
 ) -> Result<PendingTransaction, ReconcileError> {
-    let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the chain id of the Network is none"))?;
+    let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the Network's chain ID is invalid"))?;
     let expiry_height = view.height.saturating_add(EXPIRY_BLOCKS);
     let fee = validator.spec.fee.parse().map_err(|error| build_error(&error))?;
     let terms = Terms { chain, nonce: view.nonce, fee, expiry_height };
@@ -131,7 +131,7 @@ async fn prove(
 ) -> Result<bizra_transaction::KeyProof, Reason> {
     let node = replacement::meant(validator);
     let not_ready = |why: String| Reason::new("NodeNotReady", why);
-    let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} cannot be reached")))?;
+    let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} is unreachable")))?;
     ledger::prove_key(node, channel, owner).await.map_err(|error| not_ready(error.to_string()))
 }
 

@@ -129,7 +129,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let ledger = Ledger::new(voters.collect());
     let is_early = nodes.iter().filter_map(reach).any(|(word, _)| matches!(word, Word::Unasked));
     let node = named(&nodes, replacement::meant(validator));
-    let (word, channel) = node.and_then(reach).unwrap_or_else(|| (Word::Unknown("it does not run".to_owned()), None));
+    let (word, channel) = node.and_then(reach).unwrap_or_else(|| (Word::Unknown("its container is not running".to_owned()), None));
 
     let address = address_of(validator, owner.as_ref());
     let elder = address.and_then(|address| elder(context, &namespace, validator, address));
@@ -141,7 +141,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     };
     let of_node = |claim: &str| names::node_of_claim(claim).is_some_and(|node| replacement::matters(validator, node));
     let claims: Vec<PersistentVolumeClaim> =
-        reading::some_of_network(context, source, place, "the volume claims", of_node).await?;
+        reading::some_of_network(context, source, place, "the PVCs", of_node).await?;
     let around = Nodes::of(validator, nodes, pods, claims);
     Ok(Observed { now: Timestamp::now(), network, word, channel, owner, elder, view, ledger, around, is_early })
 }
@@ -159,10 +159,10 @@ fn elder(context: &Context, namespace: &str, validator: &Validator, address: Add
 fn how_to_allow(refusal: &str, namespace: &str) -> String {
     let account = refusal.split("system:serviceaccount:").nth(1).and_then(|rest| rest.split('"').next());
     let Some((operator, account)) = account.and_then(|account| account.split_once(':')) else {
-        return format!("the operator may not read Secrets in this namespace: {refusal}");
+        return format!("the operator is not allowed to read Secrets in this namespace: {refusal}");
     };
     format!(
-        "the operator may not read Secrets in this namespace; allow it: kubectl create rolebinding {account}-owners --clusterrole={account}-owners --serviceaccount={operator}:{account} --namespace {namespace}"
+        "the operator is not allowed to read Secrets in this namespace; to grant access, run: kubectl create rolebinding {account}-owners --clusterrole={account}-owners --serviceaccount={operator}:{account} --namespace {namespace}"
     )
 }
 
@@ -179,7 +179,7 @@ pub async fn owner(
         Ok(Some(secret)) => secret,
         Ok(None) => {
             let message =
-                format!("there is no Secret {name}; create it with the owner's key under {}", wanted.secret_key);
+                format!("Secret {name} does not exist; create it with the owner's key under {}", wanted.secret_key);
             return Ok(Err(Reason::new("SecretMissing", message)));
         }
         Err(kube::Error::Api(status)) if status.code == 403 => {
@@ -188,7 +188,7 @@ pub async fn owner(
         Err(source) => return Err(ReconcileError::Observe { what: "the owner's Secret", source }),
     };
     Ok(OwnerKey::read(&secret, &wanted.secret_key)
-        .map_err(|error| Reason::new("SecretMalformed", format!("Secret {name} cannot be used: {error}"))))
+        .map_err(|error| Reason::new("SecretMalformed", format!("Secret {name} is invalid: {error}"))))
 }
 
 /// The key of an owner that the operator has made: the name of the Validator is what it is derived by.
@@ -197,11 +197,11 @@ async fn generated(
     validator: &Validator,
     network: Option<&Network>,
 ) -> Result<Result<OwnerKey, Reason>, ReconcileError> {
-    let Some(network) = network else { return Ok(Err(Reason::new("NetworkMissing", "there is no Network"))) };
+    let Some(network) = network else { return Ok(Err(Reason::new("NetworkMissing", "the Network does not exist"))) };
     let Some(secret) = owners::read(context, network).await? else {
         let (namespace, name) = (&context.settings.operator_namespace, owners::name_of(network));
         let message =
-            format!("there is no Secret {namespace}/{name} with the seed of the owners; restore it from a backup");
+            format!("Secret {namespace}/{name} with the owners' seed does not exist; restore it from a backup");
         return Ok(Err(Reason::new("OwnersMissing", message)));
     };
     Ok(owners::seed(&secret).map(|seed| seed.owner(&validator.name_any())))

@@ -89,7 +89,7 @@ fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         let name = wanted.name_any();
         let live = named(&observed.around.nodes, &name);
         if live.is_some_and(|live| ownership(&live.metadata, validator) != Ownership::Ours) {
-            let message = format!("BizraNode {name} belongs to somebody else; delete or rename it");
+            let message = format!("BizraNode {name} is not owned by this Validator; delete or rename it");
             plan.stalled = Some(Reason::new("NameTaken", message));
             return;
         }
@@ -98,7 +98,7 @@ fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             match needs_apply(live, wanted) {
                 Ok(None) => {}
                 Ok(Some(write)) => {
-                    let message = format!("created BizraNode {name}, which takes the place of a lost one");
+                    let message = format!("created BizraNode {name} to replace a lost node");
                     let event = live.is_none().then(|| Reason::new("ReplacementCreated", message));
                     plan.step = Some(Step::Write(Box::new(write), event));
                 }
@@ -108,7 +108,7 @@ fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     }
     if let Some(superfluous) = plan.places.superfluous.as_ref().filter(|_| plan.is_done && plan.step.is_none()) {
         let name = superfluous.name_any();
-        let message = format!("deleted BizraNode {name}, which validates no more; its volume claim stays");
+        let message = format!("deleted BizraNode {name}, which is no longer a validator; its PVC is kept");
         let write = Box::new(Write::delete(&**superfluous));
         plan.step = Some(Step::Write(write, Some(Reason::new("NodeRemoved", message))));
     }
@@ -136,13 +136,13 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     }
     if network.is_none() {
         let name = &validator.spec.network_ref.name;
-        let message = format!("there is no Network {name} in this namespace, or it is being deleted");
+        let message = format!("Network {name} does not exist in this namespace, or is being deleted");
         plan.stalled = Some(Reason::new("NetworkMissing", message));
         return;
     }
     if let Some(elder) = &observed.elder {
         let message =
-            format!("Validator {elder} is of the same account; delete one of the two, or give this one another owner");
+            format!("Validator {elder} uses the same owner account; delete one of the two, or give this one a different owner");
         plan.stalled = Some(Reason::new("OwnerInUse", message));
         return;
     }
@@ -153,21 +153,21 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let view = match view {
         Ok(view) => view,
         Err(error) => {
-            plan.waiting = Some(Reason::new("ChainSilent", format!("{error}; nothing is done until they do")));
+            plan.waiting = Some(Reason::new("ChainSilent", format!("{error}; waiting until the chain state can be read")));
             return;
         }
     };
     // Whoever answers now may be behind those who answered before, and know nothing yet of a step that was taken.
     let known = status.history.iter().filter_map(|record| record.height).max().unwrap_or(0);
     if signed(view.height) < known {
-        let message = format!("the nodes that answer are at height {}, and what was done came to {known}", view.height);
+        let message = format!("the responding nodes are at height {}, behind the last recorded transaction at height {known}", view.height);
         plan.waiting = Some(Reason::new("ChainSilent", message));
         return;
     }
     if let Some(pending) = &status.transaction {
         settle(validator, observed, view, pending, plan);
         if plan.settled.is_none() {
-            let message = format!("{:?} is under way: transaction {}", pending.step, pending.id);
+            let message = format!("{:?} is in progress: transaction {}", pending.step, pending.id);
             plan.waiting = Some(Reason::new(&format!("{:?}", pending.step), message));
             plan.step = Some(Step::Submit(pending.clone()));
             return;
@@ -189,7 +189,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
                 plan.waiting = Some(Reason::new("Starting", "the stake is about to be reserved"));
             } else {
                 let step = operation.step();
-                plan.waiting = Some(Reason::new(&format!("{step:?}"), format!("{step:?} comes next")));
+                plan.waiting = Some(Reason::new(&format!("{step:?}"), format!("the next step is {step:?}")));
                 plan.step = Some(Step::Prepare(operation));
             }
         }
@@ -199,22 +199,22 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         // Whose stake was there before this object is let go as one that reserved it.
         Next::Done if !is_held(validator) && view.validator.reserved_stake > 0 => {
             plan.step = Some(Step::Hold);
-            plan.waiting = Some(Reason::new("Starting", "the stake is about to be held"));
+            plan.waiting = Some(Reason::new("Starting", "adding the finalizer for the existing stake"));
         }
         Next::Done => plan.is_done = plan.refusal.is_none(),
     }
     if let Some(refusal) = plan.refusal.as_ref().filter(|_| !is_leaving) {
         let undone = if is_compensated(refusal.step) {
             if plan.step.is_none() && plan.waiting.is_none() {
-                "; everything before it is undone"
+                "; the earlier steps have been rolled back"
             } else {
-                "; what came before it is being undone"
+                "; the earlier steps are being rolled back"
             }
         } else {
             ""
         };
         let message =
-            format!("the chain refused {:?}: {}{undone}. Change the spec to try again", refusal.step, refusal.reason);
+            format!("the chain rejected {:?}: {}{undone}. Change the spec to retry", refusal.step, refusal.reason);
         plan.stalled = Some(Reason::new(&refusal.reason, message));
     }
 }
@@ -241,7 +241,7 @@ pub(super) fn key_trouble(observed: &Observed, address: bizra_transaction::Addre
         Err(reason) => Some(reason.clone()),
         Ok(key) if key.address() != address => {
             let message = format!(
-                "the owner's Secret holds the key of account {}, and this validator is of {address}; put that key back, or delete this Validator with deletionPolicy: Abandon",
+                "the owner's Secret holds the key of account {}, but this validator belongs to {address}; restore that account's key, or delete this Validator with deletionPolicy: Abandon",
                 key.address()
             );
             Some(Reason::new("OwnerChanged", message))

@@ -137,7 +137,7 @@ fn whoever_is_refused_gets_its_stake_back_and_is_told_why_until_the_spec_changes
     view(&mut world).validator.reserved_stake = 0;
     let undone = plan(&later, &world);
     assert_eq!((undone.step, undone.is_done), (None, false));
-    assert!(undone.stalled.unwrap().message.contains("everything before it is undone"));
+    assert!(undone.stalled.unwrap().message.contains("the earlier steps have been rolled back"));
 
     later.metadata.generation = Some(2);
     view(&mut world).balance = 1_000;

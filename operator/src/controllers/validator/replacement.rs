@@ -150,11 +150,11 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
         Some(Err(reason)) => return Some(reason.clone()),
         // It was there when it was asked for last.
         None if !is_key_in_doubt(validator, observed) => {}
-        None => return Some(Reason::new("OwnerUnread", "the owner's key has not been looked at")),
+        None => return Some(Reason::new("OwnerUnread", "the owner's key has not been read yet")),
         Some(Ok(_)) => {}
     }
     let (Some(address), Some(Ok(view))) = (observed.address(validator), &observed.view) else {
-        return Some(Reason::new("ChainSilent", "what the chain knows of the owner could not be read"));
+        return Some(Reason::new("ChainSilent", "cannot read the owner's account from the chain"));
     };
     if let Some(reason) = key_trouble(observed, address) {
         return Some(reason);
@@ -162,13 +162,13 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     let chain = &view.validator;
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
     let (word, message) = if observed.elder.is_some() {
-        ("OwnerInUse", "another Validator looks after the account".to_owned())
+        ("OwnerInUse", "another Validator manages the account".to_owned())
     } else if chain.status == saga::JAILED {
         ("Jailed", "the validator is jailed".to_owned())
     } else if !chain.registered {
-        ("NotRegistered", "the account owns no validator".to_owned())
+        ("NotRegistered", "the account has no registered validator".to_owned())
     } else if view.balance < fee {
-        ("InsufficientBalance", format!("a rotation costs {fee}, and the owner's account has {}", view.balance))
+        ("InsufficientBalance", format!("a key rotation costs {fee}, but the owner's account has {}", view.balance))
     } else {
         return None;
     };
@@ -203,7 +203,7 @@ pub fn decide(validator: &Validator, observed: &Observed) -> Places {
         places.told = Some(lost);
     }
     if let Some(replacement) = &places.replacement {
-        let message = format!("BizraNode {replacement} takes the place of {}, whose host is lost", present(validator));
+        let message = format!("BizraNode {replacement} is replacing {}, whose host is lost", present(validator));
         places.told.get_or_insert_with(|| Reason::new("ReplacingNode", message));
     }
     let needed = places.replacement.as_ref().or(places.node.as_ref());
@@ -235,7 +235,7 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
     if observed.now.duration_since(loss.since) < grace {
         return None;
     }
-    let message = format!("{}; another node takes the place of BizraNode {node}", loss.what);
+    let message = format!("{}; replacing BizraNode {node} with a new node", loss.what);
     Some(Reason::new("ReplacingNode", message))
 }
 

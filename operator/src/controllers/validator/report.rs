@@ -95,7 +95,7 @@ pub fn status(
         _ => None,
     };
     let in_the_way = plan.stalled.as_ref().or(not_yet).or(plan.waiting.as_ref());
-    let done = Reason::new("Active", "it validates with the node's key and the stake of the spec");
+    let done = Reason::new("Active", "the validator is active with the node's key and the requested stake");
     let reason = in_the_way.unwrap_or(&done);
 
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
@@ -113,7 +113,7 @@ pub fn status(
     let said = observed.word.status();
     match replacement::obstacle(validator, observed) {
         None => {
-            let message = "a key that is lost is replaced by rotation";
+            let message = "a lost key can be replaced by key rotation";
             conditions.set(condition::KEY_REPLACEABLE, Truth::True, &Reason::new("OwnerCanRotate", message));
         }
         Some(reason) => {
@@ -170,7 +170,7 @@ fn set_of_chain(
     said: Option<&NodeStatus>,
 ) {
     let Some((view, owner)) = view.zip(owner) else {
-        let unknown = Reason::new("ChainSilent", "what the chain knows of the owner could not be read");
+        let unknown = Reason::new("ChainSilent", "cannot read the owner's account from the chain");
         for type_ in [
             condition::STAKE_RESERVED,
             condition::REGISTERED,
@@ -192,35 +192,35 @@ fn set_of_chain(
     let registered = if chain.registered {
         format!("registered with node {}, {}", chain.node_name, chain.status)
     } else {
-        "the account owns no validator".to_owned()
+        "the account has no registered validator".to_owned()
     };
     set(condition::REGISTERED, chain.registered, "Registered", "NotRegistered", registered);
     let member = view.member(&owner).filter(|member| member.power > 0);
     let active = match member {
-        Some(member) => format!("in the set of epoch {} with power {}", view.set.epoch, member.power),
-        None => format!("not in the set of epoch {}", view.set.epoch),
+        Some(member) => format!("in the validator set of epoch {} with power {}", view.set.epoch, member.power),
+        None => format!("not in the validator set of epoch {}", view.set.epoch),
     };
     set(condition::ACTIVE, member.is_some(), "InSet", "NotInSet", active);
     let is_jailed = chain.status == saga::JAILED;
-    let jailed = if is_jailed { "it signed two conflicting votes" } else { "nothing is held against it" };
+    let jailed = if is_jailed { "it signed two conflicting votes" } else { "no equivocation is recorded" };
     set(condition::JAILED, is_jailed, "Equivocated", "NotJailed", jailed.to_owned());
     let node = replacement::meant(validator);
     let (truth, reason) = match said {
-        None => (Truth::Unknown, Reason::new("NodeSilent", format!("BizraNode {node} does not say its key"))),
+        None => (Truth::Unknown, Reason::new("NodeSilent", format!("BizraNode {node} has not reported its key"))),
         Some(said) if said.signing_state() == SigningState::Refused => {
             let message = format!(
-                "peers have seen a later signature of the key than BizraNode {node} remembers; it does not sign any more"
+                "peers have seen a signature by this key that is newer than the signing record of BizraNode {node}; the node has stopped signing"
             );
             (Truth::False, Reason::new("SignedElsewhere", message))
         }
         Some(said) if said.public_key == hex::encode(&chain.consensus_key) => {
-            (Truth::True, Reason::new("KeyOfNode", format!("the registered key is that of BizraNode {node}")))
+            (Truth::True, Reason::new("KeyOfNode", format!("the registered key matches the key of BizraNode {node}")))
         }
         Some(_) if chain.consensus_key.is_empty() => {
             (Truth::Unknown, Reason::new("NoKey", "no key is registered".to_owned()))
         }
         Some(_) => {
-            (Truth::False, Reason::new("AnotherKey", format!("the registered key is not that of BizraNode {node}")))
+            (Truth::False, Reason::new("AnotherKey", format!("the registered key differs from the key of BizraNode {node}")))
         }
     };
     conditions.set(condition::KEY_HEALTHY, truth, &reason);

@@ -134,7 +134,7 @@ fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
     }
     let missing = needed.saturating_sub(there).max(u128::from(fee.saturating_sub(view.balance)));
     let message = format!(
-        "the owner's account has {} and needs {needed} for {:?}; {missing} are missing",
+        "the owner's account has {} and needs {needed} for {:?}; add at least {missing}",
         view.balance,
         operation.step()
     );
@@ -150,7 +150,7 @@ fn mature(view: &OwnerView) -> u64 {
 fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option<[u8; 32]>, stake: u64) -> Next {
     let validator = &view.validator;
     if validator.status == JAILED {
-        let message = "the validator signed two conflicting votes and is jailed: its key never votes again. Find out how that came about, acknowledge it in the Network's spec.acknowledgedJailings, and delete this Validator";
+        let message = "the validator is jailed for signing two conflicting votes, and its key can never vote again. Find the cause, acknowledge the jailing in the Network's spec.acknowledgedJailings, and delete this Validator";
         return Next::Stop(Reason::new("Jailed", message));
     }
     if validator.registered && validator.node_name != node {
@@ -164,7 +164,7 @@ fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Optio
         return Next::Step(Operation::Register(node.to_owned()));
     }
     let Some(key) = key else {
-        let message = format!("BizraNode {node} has to be in sync and say its key");
+        let message = format!("waiting for BizraNode {node} to sync and report its key");
         return Next::Wait(Reason::new("NodeNotReady", message));
     };
     match validator.status.as_str() {
@@ -194,13 +194,13 @@ fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
     let after = total.saturating_sub(held).saturating_add(power);
     if 3 * power >= after && power * total > held * after {
         let message = format!(
-            "the stake gives it power {power} of {after}, and nobody comes to hold a third: until others have more it keeps the power {held} that it has in the set; or ask for less stake"
+            "the stake would give it power {power} of {after}, but no validator may reach a third; it keeps power {held} until the others have more; wait, or lower spec.stake"
         );
         return Reason::new("ShareTooLarge", message);
     }
     let epoch = view.set.epoch.saturating_add(1);
     let message = format!(
-        "the set has it with power {held}, and the next epoch's, {epoch}, as the stake says, unless changes of a third of the power come before it; then it waits its turn"
+        "its current power is {held}; the change takes effect in epoch {epoch}, or later if the changes queued before it amount to a third of the power"
     );
     Reason::new("Queued", message)
 }
@@ -213,7 +213,7 @@ fn leave(view: &OwnerView, owner: &[u8; 32]) -> Next {
     if view.may_vote(owner) {
         let epoch = view.set.epoch;
         let message = format!(
-            "it may still vote; the set of epoch {epoch} is the last there is, and it leaves with one whose changes are below a third of the power and that keeps four validators"
+            "the validator can still vote (latest validator set: epoch {epoch}); it leaves in the first epoch whose changes stay below a third of the power and leave at least four validators"
         );
         return Next::Wait(Reason::new("Leaving", message));
     }
@@ -226,7 +226,7 @@ fn release(view: &OwnerView, amount: u64) -> Next {
         return Next::Step(Operation::Release(amount));
     }
     let message =
-        format!("{UNBONDING_MAX} parts of the stake unbond already; the next is released when one of them is back");
+        format!("{UNBONDING_MAX} stake releases are already unbonding; the next starts when one of them completes");
     Next::Wait(Reason::new("Unbonding", message))
 }
 
@@ -245,7 +245,7 @@ fn outwards(view: &OwnerView, owner: &[u8; 32]) -> Next {
         None => Next::Done,
         Some(last) => {
             let message = format!(
-                "the stake is back on the balance at epoch {last}; the set of epoch {} is the last there is",
+                "the stake returns to the balance in epoch {last}; the latest validator set is for epoch {}",
                 view.set.epoch
             );
             Next::Wait(Reason::new("Unbonding", message))

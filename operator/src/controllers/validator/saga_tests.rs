@@ -110,7 +110,7 @@ fn what_is_missing_is_said_and_nothing_is_sent() {
     let poor = World::new(599);
     let (reason, message) = told(&poor, &member(600), 0);
     assert_eq!(reason, "InsufficientBalance");
-    assert!(message.contains("has 599 and needs 600") && message.contains("1 are missing"), "{message}");
+    assert!(message.contains("has 599 and needs 600") && message.ends_with("add at least 1"), "{message}");
     assert_eq!(told(&World::new(600), &member(600), 1).0, "InsufficientBalance", "the fee comes on top");
 
     let mut world = World::new(1_000);

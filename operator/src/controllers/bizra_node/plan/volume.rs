@@ -31,7 +31,7 @@ impl Planner<'_> {
         let storage = &self.node.spec.template.storage;
         let Some(existing) = &self.observed.claim else {
             if self.observed.network.is_none() {
-                self.stall("NetworkMissing", format!("there is no Network {network}, and the volume is gone"));
+                self.stall("NetworkMissing", format!("Network {network} and the node's PVC are both missing; recreate the Network"));
                 return Ok(None);
             }
             if self.plan.genesis_hash.is_none() && !self.is_of_network() {
@@ -47,11 +47,11 @@ impl Planner<'_> {
             }
             // The first volume is no news; that there is another, empty one is.
             let had_volume = self.node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
-            let message = format!("created volume claim {}; its volume is a new one", names::claim(&self.name));
+            let message = format!("created PVC {} with a new volume", names::claim(&self.name));
             let event = had_volume.then(|| Reason::new("VolumeClaimCreated", message));
             // The uid of the new claim goes into everything else, so the rest has to wait for it.
             self.step(Write::Create(Manifest::of(&claim)?), event);
-            self.wait("VolumePending", "the volume claim is being created");
+            self.wait("VolumePending", "the PVC is being created");
             return Ok(None);
         };
         let label = |key| pod::label(&existing.metadata, key);
@@ -59,7 +59,7 @@ impl Planner<'_> {
             self.stall(
                 "NameTaken",
                 format!(
-                    "PersistentVolumeClaim {0} belongs to somebody else; delete or rename it, or label it {1}={network} and {2}={3} if its data is this node's",
+                    "PersistentVolumeClaim {0} is not labeled for this node; delete or rename it, or label it {1}={network} and {2}={3} if it holds this node's data",
                     names::claim(&self.name), labels::NETWORK, labels::NODE, self.name,
                 ),
             );
@@ -91,11 +91,11 @@ impl Planner<'_> {
             if is_going {
                 self.wait(
                     "VolumeTerminating",
-                    format!("volume claim {name} was deleted and goes when the pod ends, and the validator's key with it; rotate the key before that"),
+                    format!("PVC {name} was deleted; it and the validator's key will be lost when the pod terminates; rotate the key before then"),
                 );
             } else {
                 let message = format!(
-                    "volume claim {name} has lost its volume, and the validator's key with it; bring the volume back, or delete the claim and rotate the key"
+                    "PVC {name} has lost its volume, which holds the validator's key; restore the volume, or delete the PVC and rotate the key"
                 );
                 self.stall("VolumeLost", message);
             }
@@ -103,15 +103,15 @@ impl Planner<'_> {
         }
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         if let Some(pod) = pod.filter(|pod| ownership(&pod.metadata, self.node) == Ownership::Ours) {
-            let event = Reason::new("VolumeReplaced", format!("deleting pod {}: its volume is gone", self.name));
+            let event = Reason::new("VolumeReplaced", format!("deleting pod {}: its volume is lost", self.name));
             self.step(Write::delete(pod), Some(event));
         }
         if !is_going {
             let event =
-                Reason::new("VolumeReplaced", format!("deleting volume claim {name}, which has lost its volume"));
+                Reason::new("VolumeReplaced", format!("deleting PVC {name}, which has lost its volume"));
             self.step(Write::delete(existing), Some(event));
         }
-        self.wait("VolumeReplaced", "the volume is gone; the node gets a new one and fetches the chain from its peers");
+        self.wait("VolumeReplaced", "the volume is lost; the node gets a new one and resyncs the chain from its peers");
     }
 
     /// The pod of a validator goes with a permit only, even if it does not run: what it has finalised may be needed. Its own
@@ -122,21 +122,21 @@ impl Planner<'_> {
         let is_going = existing.metadata.deletion_timestamp.is_some();
         let word = if is_going { "VolumeTerminating" } else { "VolumeLost" };
         let what = if is_going { "was deleted" } else { "has lost its volume" };
-        let next = format!("the node gets a new one with a new key, and Validator {keeper} rotates to it");
+        let next = format!("the node gets a new volume and a new key, and Validator {keeper} rotates to that key");
         let Some(pod) = &self.observed.pod else {
             if is_going {
-                self.wait(word, format!("volume claim {name} {what} and is about to go; {next}"));
+                self.wait(word, format!("PVC {name} {what} and is terminating; {next}"));
             } else if self.quorum_is_safe() {
-                let event = Reason::new("VolumeReplaced", format!("deleting volume claim {name}, which {what}"));
+                let event = Reason::new("VolumeReplaced", format!("deleting PVC {name}, which {what}"));
                 self.step(Write::delete(existing), Some(event));
-                self.wait(word, format!("volume claim {name} {what}; {next}"));
+                self.wait(word, format!("PVC {name} {what}; {next}"));
             } else {
-                self.stall_without_quorum(&format!("volume claim {name} {what}"));
+                self.stall_without_quorum(&format!("PVC {name} {what}"));
             }
             return;
         };
         if pod.metadata.deletion_timestamp.is_some() || ownership(&pod.metadata, self.node) != Ownership::Ours {
-            self.wait(word, format!("volume claim {name} {what}; {next} when the pod has ended"));
+            self.wait(word, format!("PVC {name} {what}; once the pod has terminated, {next}"));
             return;
         }
         let uid = pod.uid().unwrap_or_default();
@@ -145,15 +145,15 @@ impl Planner<'_> {
         let Some(repair) = known else {
             let kind = (RepairCause::VolumeLost, RepairAction::NewVolume);
             self.plan.healing.repair = Some(heal::order(self.observed.now, kind, uid, 1));
-            self.wait(word, format!("volume claim {name} {what}; {next}"));
+            self.wait(word, format!("PVC {name} {what}; {next}"));
             return;
         };
         let leave = self.leave_to_repair(&repair);
         if leave == Leave::Missing && !self.quorum_is_safe() && !quorum::container_runs(pod) {
-            self.stall_without_quorum(&format!("volume claim {name} {what}"));
+            self.stall_without_quorum(&format!("PVC {name} {what}"));
         } else {
             let message = format!(
-                "volume claim {name} {what}, and the key goes with the pod; as soon as its Network grants a permit, {next}"
+                "PVC {name} {what}, and the key is lost when the pod terminates; once the Network grants a permit, {next}"
             );
             self.wait(word, message);
         }
@@ -175,7 +175,7 @@ impl Planner<'_> {
         [Some(pinned), reported].into_iter().flatten().find(|pinned| *pinned != genesis).map(|pinned| {
             Reason::new(
                 "DataFromAnotherChain",
-                format!("volume claim {name} has pinned genesis {pinned}, this network has genesis {genesis}; delete the claim if its data may be lost, or restore the former genesis"),
+                format!("PVC {name} is pinned to genesis {pinned}, but this network has genesis {genesis}; restore the previous genesis, or delete the PVC if its data is not needed"),
             )
         })
     }
@@ -201,7 +201,7 @@ impl Planner<'_> {
         let next = match growth::judge(existing, &self.node.spec.template.storage, fill, self.observed.now) {
             Growth::Enough => return,
             Growth::To(size) => {
-                let event = Reason::new("VolumeGrows", format!("growing the volume to {size}"));
+                let event = Reason::new("VolumeGrows", format!("expanding the volume to {size}"));
                 let patch = json!({
                     "metadata": {"annotations": {
                         labels::GROWN_AT: growth::grown_at(self.observed.now), labels::ASKED_SIZE: size,
@@ -209,10 +209,10 @@ impl Planner<'_> {
                     "spec": {"resources": {"requests": {"storage": size}}},
                 });
                 self.step(Write::merge(existing, patch), Some(event));
-                format!("it is being grown to {size}")
+                format!("expanding it to {size}")
             }
             Growth::BackTo(size) => {
-                let message = format!("asking for {size} instead of a size that the volume has not grown to");
+                let message = format!("requesting {size} in place of a larger size that the volume has not reached");
                 let patch = json!({
                     "metadata": {"annotations": {labels::ASKED_SIZE: size}},
                     "spec": {"resources": {"requests": {"storage": size}}},
@@ -220,18 +220,18 @@ impl Planner<'_> {
                 self.step(Write::merge(existing, patch), Some(Reason::new("VolumeSizeCorrected", message)));
                 return;
             }
-            Growth::UnderWay => "it is being grown".to_owned(),
-            Growth::NotBefore(at) => format!("it was grown not long ago, and is grown again at {at}"),
+            Growth::UnderWay => "an expansion is in progress".to_owned(),
+            Growth::NotBefore(at) => format!("it was expanded recently; the next expansion is at {at}"),
             Growth::NotAllowed => {
-                "raise storage.size, or set storage.autoGrow with a limit that leaves room".to_owned()
+                "increase storage.size, or set storage.autoGrow with a higher limit".to_owned()
             }
         };
         let trouble = match fill {
             Fill::Full => {
-                Reason::new("VolumeFull", format!("the node has stopped, because its volume is full; {next}"))
+                Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}"))
             }
             Fill::Percent(_) if growth::is_trouble(fill) => {
-                Reason::new("VolumeFilling", format!("the volume fills up, see status.volume; {next}"))
+                Reason::new("VolumeFilling", format!("the volume is filling up (see status.volume); {next}"))
             }
             Fill::Percent(_) | Fill::Unknown => return,
         };
