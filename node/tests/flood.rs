@@ -82,7 +82,7 @@ fn three_honest_validators_go_on_while_the_fourth_floods_them() {
     pay(&devnet);
     for node in 0..HONEST {
         let log = devnet.log(node);
-        let mut shut_out = log.lines().filter(|line| line.contains("a peer is shut out"));
+        let mut shut_out = log.lines().filter(|line| line.contains("a peer is banned"));
         assert!(shut_out.all(|line| line.contains("v3")), "an honest peer is shut out:\n{log}");
         let resident = resident_kibibytes(&devnet, node);
         assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} held {resident} KiB");

@@ -41,7 +41,7 @@ fn check_links(
     executed: Height,
 ) -> Result<u64, VerifyError> {
     let wrong = |epoch: Epoch, what: &dyn std::fmt::Display| {
-        VerifyError::Index(format!("the link from epoch {epoch} to the next is wrong: {what}"))
+        VerifyError::Index(format!("the link from epoch {epoch} to the next is invalid: {what}"))
     };
     let last = store.get(executed)?.map(|stored| stored.block);
     let ended = last.map_or(0, |block| block.epoch.0 + u64::from(block.boundary.is_some()));
@@ -56,7 +56,7 @@ fn check_links(
         let link = Link::decode(link).map_err(|error| wrong(epoch, &error))?;
         let stored = store.get(link.block.height)?;
         if stored.is_some_and(|stored| stored.block != link.block) {
-            return Err(wrong(epoch, &"it is of another block than is stored"));
+            return Err(wrong(epoch, &"it refers to a block other than the stored one"));
         }
         trusted = trusted.advance(&link, verify_signatures).map_err(|error| wrong(epoch, &error))?;
     }
@@ -138,15 +138,15 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
             None => return refuse("has no height"),
         },
         (Some(&keys::LINK), Some(Height(epoch)), _) if epoch < links => return Ok(Ok(())),
-        _ => return refuse("has a key of no kind"),
+        _ => return refuse("has an unknown key type"),
     };
     if height > store.finalized().0 || height == Height(0) {
-        return refuse("is of a block that is not finalised");
+        return refuse("belongs to a block that is not finalized");
     }
-    let Some(stored) = store.get(height)? else { return refuse("is of a block that is missing") };
+    let Some(stored) = store.get(height)? else { return refuse("belongs to a missing block") };
     let digest = stored.block.digest();
     if key.first() == Some(&keys::HEIGHT_OF) && digest_in(key) != Some(digest) {
-        return refuse("names a height that has another block");
+        return refuse("points to the height of a different block");
     }
     if height < oldest {
         // Not walked as part of the chain: kept for light clients, or because a snapshot begins there.
@@ -156,10 +156,10 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
             None => is_base(store, &stored.block, oldest)?,
         };
         if stored.block.height != height || !fits {
-            return refuse("is neither of the last block of an epoch nor where a snapshot begins, and was not pruned");
+            return refuse("should have been pruned: its block neither ends an epoch nor is a snapshot's base");
         }
         if store.height_of(digest)? != Some(height) {
-            return refuse("is of a block whose digest is not indexed");
+            return refuse("belongs to a block whose digest is not indexed");
         }
     }
     Ok(Ok(()))
@@ -174,13 +174,13 @@ fn check_batch_entry(
     payloads: &mut PayloadVerifier,
     sets: Sets<'_>,
 ) -> Checked {
-    let Some(digest) = digest_in(key) else { return refuse("has a key of no kind") };
+    let Some(digest) = digest_in(key) else { return refuse("has an unknown key type") };
     let ordered = store.ordered_at(digest)?;
     match key.first() {
         Some(&keys::BLOCK) => {
             let Some(batch) = store.batch(digest)? else { return refuse("is missing") };
             if batch.digest(checks.genesis_hash()) != digest {
-                return refuse("is another batch");
+                return refuse("holds a batch with a different digest");
             }
             if ordered.is_none() && !store.is_listed_unordered(digest)? {
                 return refuse("is neither ordered nor listed as unordered");
@@ -192,7 +192,7 @@ fn check_batch_entry(
                 return refuse("names a block that does not order it");
             };
             if block.height < oldest && !is_base(store, &block, oldest)? {
-                return refuse("is of a block that was pruned");
+                return refuse("belongs to a pruned block");
             }
         }
         Some(&keys::UNORDERED) => {
@@ -207,7 +207,7 @@ fn check_batch_entry(
                 return Ok(Err(error.to_string()));
             }
         }
-        _ => return refuse("has a key of no kind"),
+        _ => return refuse("has an unknown key type"),
     }
     Ok(Ok(()))
 }
@@ -229,18 +229,18 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
     match key.first() {
         Some(&keys::BLOCK) => {
             let Record::Block(block) = super::store::decode_record(keys::BLOCK, value)? else {
-                return refuse("is no block");
+                return refuse("is not a block");
             };
             if keys::candidate(block.digest()) != key {
-                return refuse("is another block");
+                return refuse("holds a block with a different digest");
             }
         }
         Some(&keys::CERTIFICATE) => {
             let Record::Certificate(certificate) = super::store::decode_record(keys::CERTIFICATE, value)? else {
-                return refuse("is no certificate");
+                return refuse("is not a certificate");
             };
             if keys::certificate(certificate.view(), certificate.vote.kind) != key {
-                return refuse("is another certificate");
+                return refuse("holds a certificate of a different view or kind");
             }
             if let Err(what) = checks.certificate(&certificate, sets) {
                 return Ok(Err(what));
@@ -262,10 +262,10 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
                 .into_iter()
                 .all(|vote| signed_by_key(public, vote, domain) && is_of(public, vote));
             if keys::evidence(public, told.of().0) != key || !sound || !told.is_well_formed() {
-                return refuse("is not a contradiction signed by its key");
+                return refuse("is not equivocation evidence signed by its key");
             }
         }
-        _ => return refuse("has a key of no kind"),
+        _ => return refuse("has an unknown key type"),
     }
     Ok(Ok(()))
 }

@@ -124,7 +124,7 @@ impl BlockStore {
     }
 
     fn require(&self, height: Height) -> Result<StoredBlock, StorageError> {
-        self.get(height)?.ok_or_else(|| StorageError::Corrupt(format!("finalised block {height} is missing")))
+        self.get(height)?.ok_or_else(|| StorageError::Corrupt(format!("finalized block {height} is missing")))
     }
 
     /// Height of a finalised block.
@@ -437,5 +437,5 @@ fn decode<T>(bytes: Vec<u8>, read: impl FnOnce(&mut Reader) -> Result<T, DecodeE
         .version(FORMAT)
         .and_then(|()| read(&mut reader))
         .and_then(|value| reader.end().map(|()| value))
-        .map_err(|error| StorageError::Corrupt(format!("a stored value does not decode: {error}")))
+        .map_err(|error| StorageError::Corrupt(format!("cannot decode a stored value: {error}")))
 }

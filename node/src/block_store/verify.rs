@@ -126,7 +126,7 @@ impl Keys {
     /// Checks that a batch is the one its digest names, and signed by its origin.
     pub(super) fn batch(&mut self, digest: Digest, batch: &Batch, sets: Sets<'_>) -> Result<(), String> {
         if batch.digest(self.genesis_hash) != digest {
-            return Err(format!("its batch {digest} is another one"));
+            return Err(format!("its batch {digest} has a different digest"));
         }
         if !self.signed(batch.epoch, batch.origin, &digest.0, batch.signature, sets)? {
             return Err(format!("its batch {digest} is not signed by its origin"));
@@ -197,11 +197,11 @@ impl<'a> ChainCheck<'a> {
                 || certificate.vote.digest != digest
                 || certificate.vote.epoch != block.epoch
             {
-                return Err(wrong("its certificate finalises another block".to_owned()));
+                return Err(wrong("its certificate finalizes a different block".to_owned()));
             }
             self.keys.certificate(&certificate, sets).map_err(wrong)?;
             if let Some((height, _)) = self.uncertified.drain(..).find(|(_, view)| *view != certificate.view()) {
-                let what = "it is stored with another view than that of its certificate".to_owned();
+                let what = "its stored view differs from the view of its certificate".to_owned();
                 return Err(VerifyError::Block { height, what });
             }
             self.report.certificates += 1;
@@ -215,11 +215,11 @@ impl<'a> ChainCheck<'a> {
                 return Err(wrong(format!("its batch {digest} is missing")));
             };
             if !batch.fits(block.epoch) {
-                return Err(wrong(format!("its batch {digest} is of another epoch")));
+                return Err(wrong(format!("its batch {digest} belongs to a different epoch")));
             }
             self.keys.batch(*digest, &batch, sets).map_err(wrong)?;
             if self.store.ordered_at(*digest)? != Some(height) {
-                return Err(wrong(format!("its batch {digest} is not noted as ordered by it")));
+                return Err(wrong(format!("its batch {digest} is not indexed as ordered by this block")));
             }
             self.waiting.push((height, batch.clone()));
             batches.push(batch);
@@ -233,31 +233,33 @@ impl<'a> ChainCheck<'a> {
 
     fn header(&mut self, height: Height, block: &Block, sets: Sets<'_>) -> Result<(), String> {
         if block.height != height {
-            return Err(format!("block {} is in its place", block.height));
+            return Err(format!("block {} is stored at this height", block.height));
         }
         if let Some(parent) = &self.parent {
             let epoch = self.keys.restarts.after(parent).unwrap_or(parent.epoch);
             if block.parent != parent.digest() || !block.follows(parent) || block.epoch != epoch {
-                return Err("it does not follow the block below".to_owned());
+                return Err("it does not follow the previous block".to_owned());
             }
         }
         let cutoff = Height(block.epoch.next().0.saturating_mul(self.epoch_blocks));
         let set = sets(block.epoch).ok_or("the validators of its epoch are not known")?;
         let protocol = Protocol::known(Version(set.version)).ok_or_else(|| {
-            format!("its epoch has version {} of the protocol, which this build does not know", set.version)
+            format!("its epoch uses protocol version {}, which this build does not support", set.version)
         })?;
         if !block.is_well_formed(cutoff, protocol) {
-            return Err("its header contradicts itself".to_owned());
+            return Err("its header is malformed".to_owned());
         }
         if !self.keys.led(block, sets)? {
-            return Err(format!("its maker {} does not lead in its view {}", block.proposer, block.view));
+            return Err(format!("its proposer {} does not lead in its view {}", block.proposer, block.view));
         }
         if let Some(boundary) = &block.boundary {
             match sets(block.epoch.next()) {
                 Some(next) if (next.hash(), next.version) != (boundary.validators, boundary.version.0) => {
-                    return Err("it names other validators or another version for the next epoch".to_owned());
+                    return Err("it names the wrong validator set or version for the next epoch".to_owned());
                 }
-                None if height <= self.executed => return Err("the validators after it are not known".to_owned()),
+                None if height <= self.executed => {
+                    return Err("the validators of the next epoch are not known".to_owned());
+                }
                 _ => {}
             }
         }
@@ -278,7 +280,7 @@ impl<'a> ChainCheck<'a> {
     pub fn finish(mut self) -> Result<ChainReport, VerifyError> {
         self.check_payloads()?;
         if let Some((height, _)) = self.uncertified.last() {
-            let what = "no certificate finalises the end of the chain".to_owned();
+            let what = "no certificate finalizes the end of the chain".to_owned();
             return Err(VerifyError::Block { height: *height, what });
         }
         Ok(self.report)

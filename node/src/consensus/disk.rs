@@ -169,8 +169,10 @@ impl NodeDisk {
         let finalization = ends.iter().find(|end| end.vote.digest == digest).cloned().or(stored);
         let next = self.ledger.validators_of_epoch(block.epoch.next().0);
         let (Some(finalization), Some(next)) = (finalization, next) else {
-            let what =
-                format!("the last block {} of epoch {} has no finalization or successors", block.height, block.epoch);
+            let what = format!(
+                "the last block {} of epoch {} has no finalization or next validator set",
+                block.height, block.epoch
+            );
             return Err(StorageError::Corrupt(what));
         };
         self.blocks.put_link(writes, &Link { block, finalization, next: next.voters() })
@@ -223,7 +225,7 @@ impl Disk for NodeDisk {
         }
         // S4: two syncs of one commit go to the disk at the same time. Both must succeed.
         let record = self.record.as_ref().ok_or_else(|| DiskError::Failed("a full node cannot sign".to_owned()))?;
-        let gone = || DiskError::Failed("the thread that writes the signing record is gone".to_owned());
+        let gone = || DiskError::Failed("the thread that writes the signing record has exited".to_owned());
         self.metrics.record_syncs.inc();
         record.writes.send(signing).map_err(|_| gone())?;
         let written = self.write(changes, sync);

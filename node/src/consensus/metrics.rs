@@ -38,38 +38,44 @@ impl ConsensusMetrics {
         };
         let buckets = prometheus::exponential_buckets(0.000_1, 2.0, 16)?;
         let turn_seconds = Histogram::with_opts(
-            HistogramOpts::new("bizra_consensus_turn_seconds", "Time of one turn of the driver, syncs included.")
+            HistogramOpts::new("bizra_consensus_turn_seconds", "Duration of one driver turn, including disk syncs.")
                 .buckets(buckets),
         )?;
         registry.register(Box::new(turn_seconds.clone()))?;
         let snapshots = SnapshotMetrics {
-            made_height: gauge("bizra_snapshot_made_height", "Height of the last snapshot that this node has made.")?,
+            made_height: gauge("bizra_snapshot_made_height", "Height of the last snapshot that this node created.")?,
             failures: counter(
                 "bizra_snapshot_failures_total",
-                "Snapshots that could not be made; without its snapshot a node votes for no end of an epoch.",
+                "Snapshots that could not be created. Without its snapshot, a node cannot vote to end an epoch.",
             )?,
         };
         Ok(Self {
-            finalized_height: gauge("bizra_consensus_finalized_height", "Height of the last finalised block.")?,
+            finalized_height: gauge("bizra_consensus_finalized_height", "Height of the last finalized block.")?,
             view: gauge("bizra_consensus_view", "Current view.")?,
             unordered_batches: gauge("bizra_consensus_unordered_batches", "Verified batches not ordered yet.")?,
-            turns: counter("bizra_consensus_turns_total", "Turns of the driver.")?,
+            turns: counter("bizra_consensus_turns_total", "Turns (iterations) of the consensus driver.")?,
             turn_seconds,
-            syncs: counter("bizra_consensus_syncs_total", "Turns that waited for the disk.")?,
+            syncs: counter("bizra_consensus_syncs_total", "Driver turns that waited for a database sync.")?,
             record_syncs: counter(
                 "bizra_consensus_record_syncs_total",
-                "Syncs of the signing record, beside the others.",
+                "Syncs of the signing record, counted separately from database syncs.",
             )?,
-            malformed_frames: counter("bizra_consensus_malformed_frames_total", "Frames that did not decode.")?,
-            evidence: counter("bizra_consensus_evidence_total", "Pairs of contradicting votes seen.")?,
-            protocol_version: gauge("bizra_consensus_protocol_version", "Version of the rules of the present epoch.")?,
+            malformed_frames: counter(
+                "bizra_consensus_malformed_frames_total",
+                "Peer frames that could not be decoded.",
+            )?,
+            evidence: counter(
+                "bizra_consensus_evidence_total",
+                "Equivocations (pairs of conflicting votes) observed.",
+            )?,
+            protocol_version: gauge("bizra_consensus_protocol_version", "Protocol version of the current epoch.")?,
             supported_version: gauge(
                 "bizra_consensus_supported_protocol_version",
-                "Highest version of the rules this binary goes by.",
+                "Highest protocol version that this binary supports.",
             )?,
             newer_power: gauge(
                 "bizra_consensus_newer_protocol_power",
-                "Power of validators that go by a newer version than this binary: above two thirds it must be upgraded.",
+                "Voting power that signals a version newer than this binary supports. Above two thirds, upgrade it.",
             )?,
             snapshots,
         })

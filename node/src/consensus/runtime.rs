@@ -60,7 +60,7 @@ pub enum ConsensusError {
     ChainId,
     /// A restart is pinned, and the key could still sign in an epoch before it.
     #[error(
-        "a restart with epoch {0} is pinned, and the floor of the signing record is in epoch {1}: the record is an older \
+        "a restart with epoch {0} is pinned, but the floor of the signing record is in epoch {1}: the record is an older \
          copy, or the pin was copied here; this key must not sign"
     )]
     FloorNotRaised(Epoch, Epoch),
@@ -71,7 +71,7 @@ pub enum ConsensusError {
     #[error(transparent)]
     Halt(#[from] Halt),
     /// The driver's thread died.
-    #[error("the consensus thread panicked: a bug; the node stops so that nothing unsafe is sent")]
+    #[error("the consensus thread panicked, which is a bug; the node is stopping to avoid sending unsafe messages")]
     Panicked,
 }
 
@@ -392,7 +392,7 @@ fn dispatch(output: Output, network: &NetworkHandle, verifier: &Verifier, metric
     }
     for batch in output.verify {
         if !verifier.check(batch) {
-            tracing::error!("the verifier thread is gone");
+            tracing::error!("the verifier thread has exited");
         }
     }
     for node in output.blamed {
@@ -400,7 +400,12 @@ fn dispatch(output: Output, network: &NetworkHandle, verifier: &Verifier, metric
     }
     for (first, second) in output.evidence {
         metrics.evidence.inc();
-        tracing::error!(validator = first.signer.0, ?first, ?second, "contradicting votes");
+        tracing::error!(
+            validator = first.signer.0,
+            ?first,
+            ?second,
+            "equivocation: a validator signed conflicting votes"
+        );
     }
 }
 

@@ -30,7 +30,9 @@ const NEW_BLOCKS: u64 = 16;
 #[derive(Debug, thiserror::Error)]
 pub enum EventError {
     /// They were pruned here.
-    #[error("this node keeps the events of blocks from {oldest} on; ask one that keeps more, or read from {oldest}:0")]
+    #[error(
+        "this node retains events from block {oldest} onward; read from {oldest}:0 or use a node with more history"
+    )]
     Pruned {
         /// The oldest height.
         oldest: u64,
@@ -54,7 +56,7 @@ pub enum EventError {
         count: u32,
     },
     /// The reader read another chain up to there.
-    #[error("the block below {height} is {found} here: owners restarted the chain, or it is another one")]
+    #[error("the parent of block {height} is {found} on this node: the chain was restarted or is a different chain")]
     OtherChain {
         /// The first height asked for.
         height: u64,
@@ -62,10 +64,10 @@ pub enum EventError {
         found: Digest,
     },
     /// Too many subscriptions are open.
-    #[error("{SUBSCRIPTIONS_MAX} subscriptions are open already; close one or ask another node")]
+    #[error("{SUBSCRIPTIONS_MAX} subscriptions are open already; close one or use another node")]
     Busy,
     /// The subscriber did not read for too long.
-    #[error("the subscriber did not read for {0} seconds; subscribe again behind the last event it got")]
+    #[error("the subscriber did not read for {0} seconds; subscribe again after the last event received")]
     Slow(u64),
     /// Reading failed.
     #[error("the node could not read its event log")]
@@ -108,7 +110,7 @@ pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWr
     let (reads, old_reads) = (Semaphore::new(READS_AT_ONCE_MAX), Semaphore::new(READS_AT_ONCE_MAX));
     let (reads, old_reads) = (Arc::new(reads), Arc::new(old_reads));
     let background = Background::start("old-events", READS_AT_ONCE_MAX);
-    let background = background.map_err(|error| StorageError::Failed(format!("no thread can be started: {error}")))?;
+    let background = background.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?;
     let log = EventLog { database, ledger, blocks, head, room, reads, old_reads, background };
     Ok((EventWriter { head: sender }, log))
 }
@@ -148,7 +150,7 @@ impl EventLog {
     pub(super) fn block(&self, height: u64) -> Result<BlockEvents, EventError> {
         let (BlockView { header, hash, .. }, record) = self.stored(height)?;
         let record = BlockRecord::decode(&record)
-            .ok_or_else(|| StorageError::Corrupt(format!("the record of events of block {height} does not decode")))?;
+            .ok_or_else(|| StorageError::Corrupt(format!("cannot decode the event record of block {height}")))?;
         Ok(BlockEvents::new(header, hash, record))
     }
 
@@ -197,7 +199,7 @@ impl EventLog {
         match self.oldest() {
             // Pruned while it was read: then the record of the block went in the same write.
             Ok(oldest) if height < oldest => EventError::Pruned { oldest },
-            Ok(_) => StorageError::Corrupt(format!("batch {batch}, which a finalised block orders, is missing")).into(),
+            Ok(_) => StorageError::Corrupt(format!("batch {batch}, which a finalized block orders, is missing")).into(),
             Err(error) => error,
         }
     }
@@ -241,7 +243,7 @@ impl EventLog {
             let (key, _) = item?;
             let height = (*key).try_into().map(u64::from_be_bytes);
             let height =
-                height.map_err(|_| StorageError::Corrupt("the key of an event record is no height".to_owned()))?;
+                height.map_err(|_| StorageError::Corrupt("the key of an event record is not a height".to_owned()))?;
             if !(oldest..=last).contains(&height) {
                 return Ok(Some(height));
             }

@@ -75,7 +75,7 @@ impl<T: Send + 'static> Subscription<T> {
             let _room = room;
             if let Err(error) = serve(log, source, follow, &sender).await {
                 if let EventError::Storage(error) = &error {
-                    tracing::error!(%error, "events cannot be read");
+                    tracing::error!(%error, "cannot read events");
                 }
                 // The last word: to a stalled subscriber it may not get through, and then it is dropped without.
                 let _ = sender.send_timeout(Err(error), STALL_TIME_MAX).await;

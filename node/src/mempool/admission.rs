@@ -23,7 +23,7 @@ pub enum Rejection {
     #[error(transparent)]
     Malformed(#[from] DecodeError),
     /// It is meant for another chain.
-    #[error("the transaction is for chain {found}, this is {expected}")]
+    #[error("the transaction is for chain {found}, but this node is on chain {expected}")]
     WrongChain {
         /// The chain it names.
         found: ChainId,
@@ -31,7 +31,7 @@ pub enum Rejection {
         expected: ChainId,
     },
     /// The signature is not the sender's over these bytes.
-    #[error("the signature is not the sender's over these bytes")]
+    #[error("the signature is not valid for this sender and transaction")]
     InvalidSignature,
     /// A key proof or a report in it is not signed by the key that it names. Validators would have to check it in each block.
     #[error("the key proof or report in the transaction is not signed by the key that it names")]
@@ -53,7 +53,7 @@ pub enum Rejection {
         latest: u64,
     },
     /// A later transaction of the sender was applied: this one is a replay, or its nonce was used twice.
-    #[error("the sender's next nonce is {expected}, the transaction has a lower one")]
+    #[error("the sender's next nonce is {expected}, but the transaction has a lower one")]
     NonceTooLow {
         /// The sender's nonce.
         expected: u64,
@@ -66,21 +66,21 @@ pub enum Rejection {
     },
     /// The transactions before it did not come to this node.
     #[error(
-        "the sender's next nonce is {expected}, and no transaction with it has come; submit an account's transactions to one \
-         node, in the order of their nonces"
+        "the sender's next nonce is {expected}, but no transaction with that nonce has arrived; submit an account's \
+         transactions to one node, in nonce order"
     )]
     NonceTooHigh {
         /// The nonce that it waited for.
         expected: u64,
     },
     /// The sender cannot pay: this transaction while nothing of it is pending, or the fees of all that is.
-    #[error("the sender has {balance}, amount and fee need more")]
+    #[error("the sender's balance of {balance} does not cover the amount and fee")]
     InsufficientBalance {
         /// The sender's balance, base units.
         balance: u64,
     },
     /// The same bytes are pending on the same stream, whose client tells transactions apart by their numbers.
-    #[error("the transaction is pending as number {number} of this stream, and is told of under that")]
+    #[error("the transaction is already pending as number {number} of this stream; its result uses that number")]
     Repeated {
         /// The earlier number.
         number: u64,
@@ -89,7 +89,7 @@ pub enum Rejection {
     #[error("the node is busy; submit again in a moment")]
     Busy,
     /// Admitted, but not finalised within the time limit. It may still be ordered.
-    #[error("the transaction was not finalised in time; read its receipt later or submit it again")]
+    #[error("the transaction was not finalized in time; read its receipt later or submit it again")]
     TimedOut,
     /// A node that does not vote does not order transactions. Clients hear it of versions alone that hand nothing on.
     #[error("this node is not a validator; submit to a validator")]

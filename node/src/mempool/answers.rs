@@ -151,7 +151,7 @@ impl Answers {
         }
         for (sink, id) in std::mem::take(&mut self.past) {
             let record = self.ledger.transaction(&id).inspect_err(|error| {
-                tracing::error!(%error, transaction = %id, "the receipt of a final transaction cannot be read");
+                tracing::error!(%error, transaction = %id, "cannot read the receipt of a finalized transaction");
             });
             match record {
                 Ok(Some(record)) => sink.send(StreamEvent::Receipts(vec![(sink.number, record.receipt)])),

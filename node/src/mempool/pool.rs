@@ -123,7 +123,7 @@ impl TransactionPool {
         let pending = Arc::new(Mutex::new(PendingSet::default()));
         let shared = Arc::new(Shared { chain, domains, ledger, metrics, pending, finalized_height, role, relay });
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
-            .map_err(|error| StorageError::Failed(format!("the admission thread cannot start: {error}")))?;
+            .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let room = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
         Ok(Self { shared, admission, room, next_stream: Arc::default(), unread: UnreadTotal::default() })
@@ -238,7 +238,7 @@ impl TransactionPool {
         match self.shared.ledger.transaction(id) {
             Ok(record) => record.map(|record| record.receipt),
             Err(error) => {
-                tracing::error!(%error, transaction = %id, "the receipt of an earlier copy cannot be read");
+                tracing::error!(%error, transaction = %id, "cannot read the receipt of an earlier copy");
                 None
             }
         }

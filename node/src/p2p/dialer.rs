@@ -61,27 +61,27 @@ pub(super) struct Dialer {
 /// Why a stream is not, or no longer, open.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
-    #[error("no connection to {0}: {1}")]
+    #[error("cannot connect to {0}: {1}")]
     Connect(String, io::Error),
     #[error("TLS with {0} failed: {1}")]
     Tls(String, io::Error),
-    #[error("no HTTP/2: {}", with_causes(.0))]
+    #[error("HTTP/2 connection failed: {}", with_causes(.0))]
     Transport(#[from] tonic::transport::Error),
-    #[error("the peer refused: {}", .0.message())]
+    #[error("the peer rejected the stream: {}", .0.message())]
     Refused(Box<tonic::Status>),
     #[error(
         "the peer does not prove for this connection that it holds the consensus key it claims; nothing is sent to it"
     )]
     WrongProof,
-    #[error("the peer holds the consensus key of this node: a copied volume; stop one of the two and rotate its key")]
+    #[error("the peer holds this node's consensus key (copied volume); stop one of the two and rotate its key")]
     OwnKey,
     #[error("the stream ended: {}", .0.message())]
     Ended(Box<tonic::Status>),
-    #[error("its address is now {0}")]
+    #[error("the peer's address changed to {0}")]
     Moved(String),
-    #[error("the peer has opened a stream meanwhile")]
+    #[error("the peer opened an inbound stream during the attempt")]
     Arrived,
-    #[error("no answer in time")]
+    #[error("timed out waiting for a response")]
     Timeout(#[from] tokio::time::error::Elapsed),
 }
 
@@ -249,7 +249,7 @@ impl Dialer {
             Some((Frame { payload }, (peer, handle, closed)))
         });
         let ended = client.send(stream::once(async { hello }).chain(frames)).await;
-        let status = ended.err().unwrap_or_else(|| tonic::Status::ok("the peer wants no more frames"));
+        let status = ended.err().unwrap_or_else(|| tonic::Status::ok("the peer closed the stream"));
         Err(DialError::Ended(Box::new(status)))
     }
 

@@ -100,7 +100,7 @@ impl NetworkHandle {
     pub fn malformed(&self, from: PeerId, error: &dyn fmt::Display) {
         if let Some(peer) = find(&self.shared.directory.table(), from) {
             if peer.warning.allows() {
-                tracing::warn!(peer = peer.name, %error, "a malformed frame");
+                tracing::warn!(peer = peer.name, %error, "received a malformed frame");
             }
             note_malformed(peer, &self.shared.metrics);
         }
@@ -116,7 +116,7 @@ pub(super) fn note_malformed(peer: &Peer, metrics: &NetworkMetrics) {
     if peer.note_malformed() {
         metrics.shut_out.inc();
         let seconds = peer.shut_out().map_or(0, |left| left.as_secs());
-        tracing::warn!(peer = peer.name, seconds, "a peer is shut out: too many of its frames are malformed");
+        tracing::warn!(peer = peer.name, seconds, "a peer is banned temporarily: too many malformed frames");
     }
 }
 
@@ -164,7 +164,7 @@ impl Senders {
                 tracing::warn!(
                     peer = peer.name,
                     lane = lane.name(),
-                    "the queue to a peer is full; old frames are dropped"
+                    "the queue to a peer is full; dropping the oldest frames"
                 );
             }
         }

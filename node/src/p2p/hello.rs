@@ -31,7 +31,7 @@ pub(super) struct Hello {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum HelloError {
     #[error(
-        "the caller speaks version {0} of the peer protocol and this node speaks version {VERSION}: upgrade the older"
+        "the caller speaks version {0} of the peer protocol and this node speaks version {VERSION}: upgrade the older node"
     )]
     Version(u8),
     #[error("the first frame is not a Hello")]

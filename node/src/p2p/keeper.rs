@@ -49,7 +49,10 @@ impl Keeper {
         let changes = self.directory.change(wanted);
         self.metrics.peers.set((self.directory.table().len() as u64).cast_signed());
         for name in &changes.refused {
-            tracing::error!(peer = name, "too many different peers since the start; restart the node to add this one");
+            tracing::error!(
+                peer = name,
+                "no peer IDs left: too many distinct peers since startup; restart the node to add this one"
+            );
         }
         while self.dialers.try_join_next().is_some() {}
         for peer in changes.added {

@@ -81,9 +81,9 @@ impl Guests {
             refused.inc();
         }
         if self.warning.allows() {
-            tracing::warn!(%address, %error, "a connection is refused before it could say anything");
+            tracing::warn!(%address, %error, "rejected a connection before its first request");
         } else {
-            tracing::debug!(%address, %error, "a connection is refused");
+            tracing::debug!(%address, %error, "rejected a connection");
         }
     }
 }
@@ -130,7 +130,7 @@ pub(crate) fn accept(
                 }
             };
             if !doorkeeper.admits(address.ip()) {
-                guests.note_refusal(address, &io::Error::other("this address begins too many handshakes"));
+                guests.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
                 continue;
             }
             let acceptor = TlsAcceptor::from(tls.server(audience));
@@ -144,7 +144,7 @@ pub(crate) fn accept(
                 }
             });
             if handshakes.add(address.ip(), handshake.abort_handle()) {
-                guests.note_refusal(address, &io::Error::other("too many handshakes are unfinished; the oldest ends"));
+                guests.note_refusal(address, &io::Error::other("too many pending handshakes; aborting the oldest"));
             }
         }
     });

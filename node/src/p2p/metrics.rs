@@ -46,16 +46,21 @@ impl NetworkMetrics {
             registry.register(Box::new(gauge.clone()))?;
             Ok(gauge)
         };
-        let frames = counters("bizra_network_frames_total", "Frames to and from peers.", &["direction", "lane"])?;
-        let bytes = counters("bizra_network_bytes_total", "Frame bytes to and from peers.", &["direction", "lane"])?;
+        let frames =
+            counters("bizra_network_frames_total", "Frames sent to and received from peers.", &["direction", "lane"])?;
+        let bytes = counters(
+            "bizra_network_bytes_total",
+            "Frame bytes sent to and received from peers.",
+            &["direction", "lane"],
+        )?;
         let dropped = counters(
             "bizra_network_frames_dropped_total",
-            "Frames to peers dropped because a queue was full or the frame too long.",
+            "Frames to peers dropped because a queue was full or the frame was too long.",
             &["lane"],
         )?;
         let delayed = counters(
             "bizra_network_frames_delayed_total",
-            "Frames of peers that waited because the peer had used up its budget.",
+            "Inbound frames delayed because the peer exceeded its rate limit.",
             &["lane"],
         )?;
         let lane = |lane: Lane| LaneMetrics {
@@ -68,27 +73,27 @@ impl NetworkMetrics {
         };
         Ok(Self {
             peers: gauge("bizra_network_peers", "Configured peers.")?,
-            connected_peers: gauge("bizra_network_connected_peers", "Peers that accept our frames.")?,
+            connected_peers: gauge("bizra_network_connected_peers", "Peers that accept this node's frames.")?,
             connections_refused: counter(
                 "bizra_network_connections_refused_total",
-                "Connections that ended in the TLS handshake or for want of a place.",
+                "Inbound connections rejected in the TLS handshake or by a connection limit.",
             )?,
             questions_refused: counter(
                 "bizra_network_questions_refused_total",
-                "Questions of peers left unanswered because the peer had used up its budget of answers.",
+                "Peer requests dropped because the peer exceeded its response budget.",
             )?,
             shut_out: counter(
                 "bizra_network_peers_shut_out_total",
-                "Times a peer was shut out for a while after too many malformed frames.",
+                "Temporary bans of peers that sent too many malformed frames.",
             )?,
             streams_refused: counters(
                 "bizra_network_streams_refused_total",
-                "Streams of peers refused at their Hello.",
+                "Inbound peer streams rejected at their Hello frame.",
                 &["reason"],
             )?,
             peers_refused: counters(
                 "bizra_network_peers_refused_total",
-                "Peers dialled and not sent to, because of what they did not prove.",
+                "Outbound connections abandoned because the peer's consensus key proof was rejected.",
                 &["reason"],
             )?,
             lanes: Lane::ALL.map(lane),

@@ -86,7 +86,7 @@ impl Incoming {
     /// Waits until a frame of this cost fits.
     pub(super) async fn reserve(&self, cost_bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
         let cost = u32::try_from(cost_bytes.min(self.unconsumed_max_bytes))
-            .map_err(|_| Status::internal("a frame's cost fits 32 bits"))?;
+            .map_err(|_| Status::internal("the frame's cost exceeds 32 bits"))?;
         Arc::clone(&self.unconsumed).acquire_many_owned(cost).await.map_err(|_| Status::unavailable("shutting down"))
     }
 }

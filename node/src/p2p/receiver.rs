@@ -57,13 +57,13 @@ enum Refusal {
     UnknownName(String),
     #[error("the certificate does not name {name:?}; it names {certified:?}")]
     WrongCertificate { name: String, certified: Arc<Vec<String>> },
-    #[error("{name:?} is on the chain with genesis or last restart {theirs}, this node on the one with {ours}")]
+    #[error("{name:?} is on the chain with genesis or last restart {theirs}, but this node is on {ours}")]
     WrongChain { name: String, theirs: bizra_simplex::types::Digest, ours: bizra_simplex::types::Digest },
-    #[error("{name:?} is shut out for {seconds} more seconds after too many malformed frames")]
+    #[error("{name:?} is banned for {seconds} more seconds after too many malformed frames")]
     ShutOut { name: String, seconds: u64 },
     #[error("{0:?} does not prove for this connection that it holds the consensus key it claims")]
     WrongProof(String),
-    #[error("{0:?} holds the consensus key of this node: a copied volume; stop one of the two and rotate its key")]
+    #[error("{0:?} holds this node's consensus key (copied volume); stop one of the two and rotate its key")]
     OwnKey(String),
 }
 
@@ -143,7 +143,7 @@ impl Receiver {
         let table = self.directory.table();
         let peer = table.iter().find(|peer| Some(peer.name.as_str()) == name);
         if peer.map_or(&self.stranger_warning, |peer| &peer.warning).allows() {
-            tracing::warn!(peer = name, reason = %refusal, "a peer's stream is refused");
+            tracing::warn!(peer = name, reason = %refusal, "rejected a peer's stream");
         }
         Status::new(refusal.code(), refusal.to_string())
     }
@@ -163,7 +163,7 @@ impl Receiver {
     async fn receive(&self, caller: Caller, mut frames: Streaming<Frame>) -> Result<SendResponse, Status> {
         let first = tokio::time::timeout(HELLO_TIMEOUT, frames.message())
             .await
-            .map_err(|_| Status::deadline_exceeded("no Hello came in time"))??
+            .map_err(|_| Status::deadline_exceeded("no Hello received before the timeout"))??
             .ok_or_else(|| Status::invalid_argument("the stream ended without a Hello"))?;
         let hello = Hello::decode(&first.payload).map_err(|error| self.refuse(&error.into(), None))?;
         let peer = self
@@ -235,7 +235,7 @@ fn may_go_on(peer: &Peer, is_newest: bool) -> Result<(), Status> {
     if *peer.removed.borrow() {
         Err(Status::permission_denied("no longer a configured peer of this node"))
     } else if peer.shut_out().is_some() {
-        Err(Status::resource_exhausted("shut out for a while: too many malformed frames"))
+        Err(Status::resource_exhausted("banned temporarily: too many malformed frames"))
     } else if is_newest {
         Ok(())
     } else {

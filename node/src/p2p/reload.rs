@@ -66,18 +66,18 @@ impl Follower {
         self.seen = Some(read);
         match parsed {
             Err(error) => {
-                tracing::warn!(%error, "the changed configuration is refused; what is in use stays");
+                tracing::warn!(%error, "rejected the changed configuration; keeping the current one");
                 Changes::default()
             }
             Ok(new) => {
                 let used = &mut self.configuration;
                 let rest = Configuration { peers: used.peers.clone(), signing: used.signing, ..new.clone() };
                 if rest != *used {
-                    tracing::warn!(%path, "more has changed in the configuration than peers and signing: a restart takes that up");
+                    tracing::warn!(%path, "settings other than peers and signing changed; restart the node to apply them");
                 }
                 let mut changes = Changes::default();
                 if new.peers != used.peers {
-                    tracing::info!(peers = new.peers.len(), "new peers are in use");
+                    tracing::info!(peers = new.peers.len(), "applied the new peer list");
                     used.peers.clone_from(&new.peers);
                     changes.peers = Some(new.peers);
                 }
@@ -97,7 +97,7 @@ impl Follower {
             return Ok(new);
         }
         // Its list of peers would hold this node itself, and not the one it is for.
-        let what = format!("is {:?}, and this is {:?}", new.node_name, self.configuration.node_name);
+        let what = format!("is {:?}, but this node is {:?}", new.node_name, self.configuration.node_name);
         Err(ConfigurationError::Field { field: "node_name".to_owned(), what })
     }
 }

@@ -125,9 +125,9 @@ async fn renew(
                     );
                     sender.send_replace(Arc::new(prepared));
                 }
-                Err(error) => tracing::warn!(%error, "new certificates are refused; the old ones stay in use"),
+                Err(error) => tracing::warn!(%error, "rejected the new certificates; keeping the current ones"),
             },
-            Err(error) => tracing::warn!(%error, "certificates cannot be renewed; the old ones stay in use"),
+            Err(error) => tracing::warn!(%error, "cannot reload the certificates; keeping the current ones"),
         }
     }
 }

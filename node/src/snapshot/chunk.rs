@@ -27,7 +27,7 @@ pub enum ChunkError {
     #[error("the chunk's format is not supported")]
     Version,
     /// An item is cut short, or of an unknown section.
-    #[error("an item of the chunk does not decode")]
+    #[error("cannot decode an item of the chunk")]
     Item,
     /// Items are not in ascending order, or there is none.
     #[error("the items of the chunk are not in order")]

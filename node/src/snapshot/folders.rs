@@ -121,7 +121,7 @@ impl DatabaseFolders {
                 self.rename(&self.database(), &self.replaced())?;
             }
             self.rename(&self.joined(), &self.database())?;
-            tracing::info!("the database begins at a snapshot from peers now");
+            tracing::info!("the database begins at a snapshot downloaded from peers");
         }
         Self::remove(&self.replaced())
     }
@@ -129,7 +129,7 @@ impl DatabaseFolders {
     /// Marks the database as damaged, by the node that has just stopped for it.
     pub fn mark_corrupt(&self) -> Result<(), StorageError> {
         let path = self.database().join(MARK);
-        File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("make", &path))
+        File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("create", &path))
     }
 
     /// Takes the mark away: the database was opened after all.
@@ -211,8 +211,8 @@ fn carry_over(from: &Path, to: &Path, genesis: &Block) {
         Ok(votes.len() + evidence.len())
     };
     match copy() {
-        Ok(count) => tracing::info!(count, "votes and evidence of the old database are kept"),
-        Err(error) => tracing::warn!(%error, "the old database cannot be read; what it knew of others' votes is lost"),
+        Ok(count) => tracing::info!(count, "copied votes and evidence from the old database"),
+        Err(error) => tracing::warn!(%error, "cannot read the old database; the peer votes that it recorded are lost"),
     }
 }
 

@@ -249,7 +249,7 @@ impl Joiner {
     }
 
     fn distrust(&mut self, peer: PeerId, now: Millis, what: &dyn std::fmt::Display) {
-        tracing::warn!(%peer, "a peer's answer is wrong and the peer not asked for a minute: {what}");
+        tracing::warn!(%peer, "invalid response from a peer; not querying it for one minute: {what}");
         self.pause(peer, now.plus(LIAR_PAUSE));
     }
 
@@ -356,7 +356,9 @@ impl Joiner {
                     return Ok((database, true));
                 }
                 Ok(_) => {}
-                Err(StorageError::Corrupt(what)) => tracing::warn!("a snapshot on its way is damaged: {what}"),
+                Err(StorageError::Corrupt(what)) => {
+                    tracing::warn!("a partially downloaded snapshot is corrupt: {what}")
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -454,7 +456,7 @@ impl Joiner {
             self.walked.push(link);
             self.note_proven();
             if let Err(error) = self.pass_restarts() {
-                tracing::error!(%error, "a pinned restart does not fit the chain that leads to it");
+                tracing::error!(%error, "a pinned restart does not match the preceding chain");
                 return;
             }
         }
@@ -470,7 +472,7 @@ impl Joiner {
             return Ok(());
         }
         if snapshot_root(&hashes) != fetching.root {
-            self.distrust(from, now, &"its list of chunks has another root than the boundary names");
+            self.distrust(from, now, &"the manifest does not match the snapshot root in the boundary");
             return Ok(());
         }
         let mut missing = BTreeSet::new();
@@ -483,7 +485,7 @@ impl Joiner {
             height = cutoff.0,
             chunks = hashes.len(),
             missing = missing.len(),
-            "the snapshot's chunks are known"
+            "received the snapshot manifest"
         );
         fetching.manifest = hashes;
         fetching.missing = missing;
@@ -510,7 +512,7 @@ impl Joiner {
             return Ok(());
         }
         if fetching.manifest.get(index as usize) != Some(&chunk_hash(chunk)) {
-            self.distrust(from, now, &format_args!("chunk {index} has another hash than the snapshot's"));
+            self.distrust(from, now, &format_args!("chunk {index} does not match its hash in the manifest"));
             return Ok(());
         }
         // A quorum vouches for these bytes. What does not decode all the same is a format that this build does not know.
@@ -537,7 +539,7 @@ impl Joiner {
         let checkpoint = match seal_snapshot(&fetching.database, fetching.cutoff.0) {
             Err(StorageError::Corrupt(what)) => {
                 // Every chunk was right when it came: this disk has lost something since.
-                tracing::error!("{what}; it is fetched anew");
+                tracing::error!("{what}; downloading the snapshot again");
                 self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
                 self.looked = false;
                 return self.folders.forget_joining();
@@ -547,11 +549,11 @@ impl Joiner {
         let named = fetching.boundary.checkpoint;
         if named.height == fetching.cutoff && named != checkpoint {
             return Err(StorageError::Failed(format!(
-                "the snapshot at {} has state {}, and the header of block {} names {}: the validators contradict themselves",
+                "the snapshot at {} has state {}, but the header of block {} names {}: the validators signed conflicting data",
                 fetching.cutoff, checkpoint.state, fetching.boundary.height, named.state
             )));
         }
-        tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "the snapshot is whole; its commitment is right");
+        tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "snapshot downloaded and its commitment verified");
         fetching.sealed = true;
         fetching.last_progress = now;
         Ok(())
@@ -602,7 +604,7 @@ impl Joiner {
         }
         drop(database);
         self.folders.finish_joining()?;
-        tracing::info!(height = cutoff.0, "the database is made from the snapshot; the node starts on it now");
+        tracing::info!(height = cutoff.0, "database created from the snapshot; restarting on it");
         Ok(())
     }
 }

@@ -83,7 +83,7 @@ fn run(
             Err(SnapshotError::Stopped) => return,
             Err(error) => {
                 told.1.failures.inc();
-                tracing::error!(%error, "a snapshot cannot be made; without it this node votes for no end of an epoch");
+                tracing::error!(%error, "cannot create a snapshot; without it this node cannot vote to end an epoch");
             }
         }
         if woken.recv().is_err() {
@@ -112,7 +112,7 @@ fn make_missing(
         let root = store.make(database, cutoff, needed, stopped)?;
         let chunks = store.manifest(cutoff).map_or(0, |manifest| manifest.hashes.len());
         let milliseconds = start.elapsed().as_millis() as u64;
-        tracing::info!(cutoff, %root, chunks, milliseconds, "snapshot made");
+        tracing::info!(cutoff, %root, chunks, milliseconds, "snapshot created");
         metrics.made_height.set(cutoff.cast_signed());
         made();
     }

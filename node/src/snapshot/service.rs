@@ -179,7 +179,10 @@ impl Worker {
         };
         let joiner = if setup.configuration.snapshot {
             let joiner = Joiner::new(chain, setup.folders.clone(), policy);
-            Some(joiner.map_err(|error| StorageError::Failed(format!("the genesis cannot be walked from: {error}")))?)
+            Some(
+                joiner
+                    .map_err(|error| StorageError::Failed(format!("cannot verify epochs from the genesis: {error}")))?,
+            )
         } else {
             None
         };

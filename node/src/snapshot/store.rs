@@ -45,10 +45,10 @@ pub enum SnapshotError {
         source: io::Error,
     },
     /// The node stops.
-    #[error("the node stops before the snapshot is whole")]
+    #[error("the node is stopping before the snapshot is complete")]
     Stopped,
     /// The state is larger than a manifest can list.
-    #[error("the state at {0} is larger than a snapshot may be: {CHUNKS_MAX} chunks of {CHUNK_BYTES_MAX} bytes")]
+    #[error("the state at {0} exceeds the snapshot size limit: {CHUNKS_MAX} chunks of {CHUNK_BYTES_MAX} bytes")]
     TooLarge(u64),
 }
 
@@ -177,7 +177,7 @@ impl SnapshotStore {
         let read = File::open(self.path(cutoff).join(CHUNKS)).and_then(|file| file.read_exact_at(&mut chunk, *start));
         let whole = read.is_ok() && manifest.hashes.get(index) == Some(&chunk_hash(&chunk));
         if !whole {
-            tracing::warn!(cutoff, index, "a chunk of a stored snapshot is damaged and not served");
+            tracing::warn!(cutoff, index, "a chunk of a stored snapshot is corrupt; not serving it");
         }
         whole.then_some(chunk)
     }

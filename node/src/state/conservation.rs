@@ -27,8 +27,8 @@ pub enum ConservationError {
     Storage(#[from] StorageError),
     /// Money appeared or vanished.
     #[error(
-        "money is not conserved at height {}: {} accounts hold {}, stakes {} of {}, the fee pool {}, slashed are {}, but the \
-         supply is {}",
+        "funds are not conserved at height {}: {} accounts hold {}, stakes hold {} (recorded: {}), the fee pool \
+         holds {} and {} were slashed, but the supply is {}",
         .0.totals.height, .0.accounts, .0.balances, .0.stakes, .0.totals.staked, .0.totals.fees, .0.totals.slashed,
         .0.totals.supply
     )]

@@ -17,7 +17,7 @@ use crate::storage::{Database, Family};
 fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerError> {
     let invalid = |what: String| LedgerError::Genesis(what);
     let chain = ChainId::new(&genesis.chain_id)
-        .ok_or_else(|| invalid(format!("{:?} does not name a chain", genesis.chain_id)))?;
+        .ok_or_else(|| invalid(format!("{:?} is not a valid chain id", genesis.chain_id)))?;
     let mut accounts = Vec::with_capacity(genesis.accounts.len());
     let invalid_supply = || invalid("the supply is too large".to_owned());
     let mut staked: u64 = 0;

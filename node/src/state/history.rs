@@ -93,7 +93,7 @@ pub(super) fn decode_log(height: u64, bytes: &[u8]) -> Result<Vec<Change>, Stora
         }
         Some(changes)
     };
-    read().ok_or_else(|| corrupt("a log of changes"))
+    read().ok_or_else(|| corrupt("a change log"))
 }
 
 /// Reads the log of a block; empty if it became history.
@@ -130,7 +130,7 @@ pub(super) fn split_history_key(key: &[u8]) -> Result<(EntryKey, u64), StorageEr
         let (entry, checkpoint) = key.split_last_chunk()?;
         Some((EntryKey(entry.try_into().ok()?), u64::from_be_bytes(*checkpoint)))
     };
-    split().ok_or_else(|| corrupt("the key of a former value"))
+    split().ok_or_else(|| corrupt("a history key"))
 }
 
 pub(super) fn decode_history(checkpoint: u64, bytes: &[u8]) -> Result<Vec<(u64, Value)>, StorageError> {

@@ -33,10 +33,12 @@ pub enum LedgerError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The genesis is not one that `Genesis::check` accepts.
-    #[error("the genesis cannot become a ledger: {0}")]
+    #[error("cannot initialize the ledger from the genesis: {0}")]
     Genesis(String),
     /// The database belongs to another chain.
-    #[error("the database holds the ledger of chain {found} with supply {found_supply}, not of {wanted} with {supply}")]
+    #[error(
+        "the database holds the ledger of chain {found} with supply {found_supply}, but the genesis is for chain {wanted} with supply {supply}"
+    )]
     AnotherChain {
         /// Chain of the database.
         found: ChainId,
@@ -243,7 +245,7 @@ impl Ledger {
             executed;
         effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
         for Report { owner, failure, .. } in &reports {
-            tracing::warn!(height, %owner, ?failure, "a block reports a validator that contradicted itself");
+            tracing::warn!(height, %owner, ?failure, "a block reports a validator for equivocation");
         }
         let mut receipts = Vec::with_capacity(placed.len());
         for (receipt, place) in placed {

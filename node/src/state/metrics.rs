@@ -26,7 +26,7 @@ impl LedgerMetrics {
             )?,
             skipped: prometheus::IntCounter::new(
                 "bizra_ledger_duplicates_total",
-                "Ordered transactions that were skipped: they had a receipt, or it was not their turn.",
+                "Ordered transactions that were skipped because they already had a receipt or were not executable yet.",
             )?,
             executed_height: IntGauge::new("bizra_ledger_executed_height", "Height of the last executed block.")?,
             execution_seconds: Histogram::with_opts(

@@ -14,27 +14,27 @@ use crate::storage::StorageError;
 /// Longest path in a block: it holds fewer than 2^32 transactions.
 const PATH_MAX: usize = 32;
 
-/// Leads from a receipt to the receipts root of the checkpoint that covers its block. Bytes are lower-case hex.
+/// Merkle proof from a receipt to the receipts root of the checkpoint that covers its block. Bytes are lowercase hex.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct InclusionProof {
-    /// The transaction.
+    /// ID of the transaction.
     pub transaction_id: String,
-    /// Height of its block.
+    /// Height of the block that executed the transaction.
     pub height: u64,
-    /// Position among the transactions the block executed.
+    /// Position among the transactions that the block executed.
     pub index: u32,
-    /// Number of its failure; 0 if it was applied.
+    /// Failure code, or 0 if the transaction was applied.
     pub outcome: u8,
-    /// How many transactions the block executed.
+    /// Number of transactions that the block executed.
     pub transactions: u32,
-    /// From the transaction's id to the block's transactions root.
+    /// Merkle path from the transaction ID to the block's transactions root.
     pub transaction_path: Vec<String>,
-    /// From the receipt to the block's receipts root.
+    /// Merkle path from the receipt to the block's receipts root.
     pub receipt_path: Vec<String>,
     /// Height of the checkpoint.
     pub checkpoint: u64,
-    /// From the block to the checkpoint's receipts root.
+    /// Merkle path from the block to the checkpoint's receipts root.
     pub block_path: Vec<String>,
 }
 

@@ -79,7 +79,7 @@ impl LedgerReader {
         let bytes = self
             .database
             .get(Family::Ledger, STATE_KEY)?
-            .ok_or_else(|| StorageError::Corrupt("the ledger was never opened".to_owned()))?;
+            .ok_or_else(|| StorageError::Corrupt("the ledger is not initialized".to_owned()))?;
         let State { executed, supply, fees, transactions, money, next_cutoff, .. } = State::decode(&bytes)?;
         let Money { staked, slashed } = money;
         Ok(Totals { height: executed, supply, fees, transactions, staked, slashed, next_cutoff })
@@ -89,7 +89,7 @@ impl LedgerReader {
     pub fn parameters(&self) -> Result<Parameters, StorageError> {
         let bytes = self.database.get(Family::State, &EntryKey::single(Domain::Parameters).0)?.unwrap_or_default();
         let fixed = bytes.as_slice().try_into();
-        let fixed = fixed.map_err(|_| StorageError::Corrupt("stored parameters do not decode".to_owned()))?;
+        let fixed = fixed.map_err(|_| StorageError::Corrupt("cannot decode the stored parameters".to_owned()))?;
         Ok(Parameters::decode(fixed))
     }
 

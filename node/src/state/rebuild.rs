@@ -196,11 +196,11 @@ pub fn compare_ledgers(
                         alike += 1;
                         continue;
                     }
-                    (key, "is not what the blocks lead to")
+                    (key, "differs from the replayed value")
                 }
-                (Some((key, _)), Some((other, _))) if key < other => (key, "does not come from any block"),
+                (Some((key, _)), Some((other, _))) if key < other => (key, "was not written by any block"),
                 (_, Some((other, _))) => (other, "is missing"),
-                (Some((key, _)), None) => (key, "does not come from any block"),
+                (Some((key, _)), None) => (key, "was not written by any block"),
             };
             return Ok(Err(Difference { family, key: hex::encode(difference.0), what: difference.1 }));
         }

@@ -58,7 +58,7 @@ pub(super) struct State {
 }
 
 pub(super) fn corrupt(what: &str) -> StorageError {
-    StorageError::Corrupt(format!("{what} of the ledger does not decode"))
+    StorageError::Corrupt(format!("cannot decode {what} in the ledger"))
 }
 
 impl TransactionRecord {

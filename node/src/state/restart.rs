@@ -43,7 +43,7 @@ pub enum RestartError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The document is of another chain of blocks.
-    #[error("restart {number} begins after block {wanted} at height {height}, and block {found} is there")]
+    #[error("restart {number} begins after block {wanted} at height {height}, but this node has block {found}")]
     Block {
         /// The restart.
         number: u64,
@@ -55,7 +55,7 @@ pub enum RestartError {
         found: Digest,
     },
     /// The blocks lead to another state.
-    #[error("restart {number} names state {wanted} after height {height}, and the blocks lead to {found}")]
+    #[error("restart {number} expects state {wanted} after height {height}, but this node computed {found}")]
     State {
         /// The restart.
         number: u64,
@@ -81,7 +81,7 @@ pub enum RestartError {
         total: u64,
     },
     /// The validators of that epoch are not kept.
-    #[error("restart {number} is for the owners of epoch {epoch} to decide, and its validators are not known here")]
+    #[error("restart {number} must be signed by the owners of epoch {epoch}, whose validator set is unknown here")]
     NoSet {
         /// The restart.
         number: u64,

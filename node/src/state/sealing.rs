@@ -87,7 +87,9 @@ pub(super) fn recent_blocks(database: &Database, height: u64) -> Result<VecDeque
 pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, StorageError> {
     let (lattice, State { executed: checkpoint, .. }) = read_lattice(database)?;
     if checkpoint != executed - executed % CHECKPOINT_INTERVAL {
-        return Err(StorageError::Corrupt(format!("the state commitment is of height {checkpoint}, not of the last")));
+        return Err(StorageError::Corrupt(format!(
+            "the state commitment is for height {checkpoint}, not for the last checkpoint"
+        )));
     }
     let (mut changes, mut leaves) = (Vec::new(), Vec::new());
     for height in checkpoint + 1..=executed {

@@ -277,7 +277,7 @@ pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, Sto
     if found != checkpoint.state || totals.executed != cutoff {
         let named = checkpoint.state;
         return Err(StorageError::Corrupt(format!(
-            "the snapshot at {cutoff} has commitment {found}, and says itself {named}"
+            "the snapshot at {cutoff} has commitment {found}, but its checkpoint states {named}"
         )));
     }
     let mut writes = database.writes();

@@ -83,7 +83,7 @@ pub(super) fn stored(
     Ok(database.scan(Family::State, &[])?.map(|item| {
         let (key, value) = item?;
         let key = <[u8; EntryKey::BYTES]>::try_from(&*key)
-            .map_err(|_| StorageError::Corrupt("the key of a state entry has another width".to_owned()))?;
+            .map_err(|_| StorageError::Corrupt("the key of a state entry has the wrong length".to_owned()))?;
         Ok((EntryKey(key), value.into_vec()))
     }))
 }

@@ -97,8 +97,8 @@ pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
             let bytes = std::fs::read(&path).map_err(cannot("read", &path))?;
             report.records += check_log(&bytes).map_err(|offset| {
                 StorageError::Corrupt(format!(
-                    "{} has no sound record at byte {offset} of {}: damage, or, after a crash, a write that was never \
-                     acknowledged and that the next start of the node forgets",
+                    "{} has an invalid record at byte {offset} of {}: either corruption, or a write that a crash \
+                     interrupted before it was acknowledged and that the node discards at its next start",
                     path.display(),
                     bytes.len()
                 ))

@@ -43,12 +43,12 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
         if (is_log || is_number(name.strip_prefix("MANIFEST-")))
             && let Some(offset) = recycled_record(&path).map_err(cannot("read", &path))?
         {
-            return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an impossible type")));
+            return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an invalid type")));
         }
     }
     if was_open && !has_log {
         let what =
-            format!("the write-ahead log (*.log) in {} is gone, and the last blocks with it", directory.display());
+            format!("the write-ahead log (*.log) in {} is missing; the latest blocks are lost", directory.display());
         return Err(StorageError::Corrupt(what));
     }
     Ok(())

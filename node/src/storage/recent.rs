@@ -77,7 +77,7 @@ fn write(tables: &RwLock<Tables>) -> RwLockWriteGuard<'_, Tables> {
 /// One entry, if its widths are right.
 pub(super) fn entry(key: &[u8], value: &[u8]) -> Result<(Key, Value), StorageError> {
     let read = || Some((key.try_into().ok()?, value.try_into().ok()?));
-    read().ok_or_else(|| StorageError::Corrupt("a receipt or its transaction's id has another width".to_owned()))
+    read().ok_or_else(|| StorageError::Corrupt("a receipt or its transaction's id has the wrong length".to_owned()))
 }
 
 impl Recent {
@@ -88,8 +88,9 @@ impl Recent {
         for item in database.iterator_cf(family, IteratorMode::Start) {
             let (number, entries) = item.map_err(failed)?;
             let number = (*number).try_into().map(u64::from_be_bytes);
-            let number =
-                number.map_err(|_| StorageError::Corrupt("the number of a turn has another width".to_owned()))?;
+            let number = number.map_err(|_| {
+                StorageError::Corrupt("the sequence number of recent receipts has the wrong length".to_owned())
+            })?;
             for bytes in entries.chunks(KEY_BYTES + RECEIPT_BYTES) {
                 let (key, value) = bytes.split_at_checked(KEY_BYTES).unwrap_or_default();
                 tables.growing.extend([entry(key, value)?]);

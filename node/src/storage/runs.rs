@@ -67,7 +67,7 @@ impl Run {
 }
 
 fn corrupt() -> StorageError {
-    StorageError::Corrupt("the history of a checkpoint does not decode".to_owned())
+    StorageError::Corrupt("cannot decode the history of a checkpoint".to_owned())
 }
 
 /// A stored run, read in place.

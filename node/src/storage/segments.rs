@@ -52,7 +52,7 @@ impl Place {
             let [segment, offset, bytes] = [segment, offset, bytes].map(u64::from_be_bytes);
             Some(Self { segment, offset, bytes, sum: u32::from_be_bytes(sum.try_into().ok()?) })
         };
-        read().ok_or_else(|| StorageError::Corrupt("the place of a body has another width".to_owned()))
+        read().ok_or_else(|| StorageError::Corrupt("the location of a batch body has the wrong length".to_owned()))
     }
 
     fn pointer(self) -> Vec<u8> {
@@ -223,13 +223,13 @@ fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
 fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
     let file = File::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => {
-            StorageError::Corrupt(format!("{} is gone, and bodies of blocks with it", path.display()))
+            StorageError::Corrupt(format!("{} is missing; the batch bodies in it are lost", path.display()))
         }
         _ => cannot("open", path)(error),
     })?;
     let bytes = file.metadata().map_err(cannot("open", path))?.len();
     if bytes < place.end() {
-        let what = format!("{} is cut off: it has {bytes} bytes, and had at least {}", path.display(), place.end());
+        let what = format!("{} is truncated: it has {bytes} bytes, expected at least {}", path.display(), place.end());
         return Err(StorageError::Corrupt(what));
     }
     Ok(file)
@@ -239,7 +239,7 @@ fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
 fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
     let path = path_of(database, segment);
     let file = File::create_new(&path).map_err(cannot("create", &path))?;
-    crate::folder::sync_parent(&path).map_err(cannot("sync the folder of", &path))?;
+    crate::folder::sync_parent(&path).map_err(cannot("sync the directory of", &path))?;
     Ok(file)
 }
 

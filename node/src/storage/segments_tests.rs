@@ -135,9 +135,9 @@ fn a_segment_that_is_changed_cut_off_or_gone_is_damage() {
     assert_damage(check_files(folder.path()), "checksum");
     assert_damage(Database::open(folder.path()).unwrap().get(Family::Batches, &[2]), "checksum");
     fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
-    assert_damage(Database::open(folder.path()), "cut off");
+    assert_damage(Database::open(folder.path()), "truncated");
     fs::remove_file(&path).unwrap();
-    assert_damage(Database::open(folder.path()), "is gone");
-    assert_damage(check_files(folder.path()), "is gone");
+    assert_damage(Database::open(folder.path()), "is missing");
+    assert_damage(check_files(folder.path()), "is missing");
     assert_eq!(segments(folder.path()), [2], "a refusal removes nothing");
 }

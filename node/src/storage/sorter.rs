@@ -33,7 +33,7 @@ impl Sorter {
             crate::background::yield_here();
             sort()
         });
-        *last = Some(thread.map_err(|error| StorageError::Failed(format!("no thread can be started: {error}")))?);
+        *last = Some(thread.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?);
         Ok(())
     }
 
@@ -58,7 +58,7 @@ impl Drop for Sorter {
 
 fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
     let Some(thread) = last.take() else { return Ok(()) };
-    thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the thread that sorts tables died".to_owned())))
+    thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the table sorter thread panicked".to_owned())))
 }
 
 /// Makes a table of ascending entries, at least one, in the file `name`, and has RocksDB take it into a family. The entries must be of

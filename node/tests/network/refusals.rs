@@ -269,7 +269,7 @@ async fn a_peer_of_many_malformed_frames_is_shut_out_for_a_while() {
     assert_eq!(refusal.code(), Code::ResourceExhausted, "{refusal}");
     let alpha = reader.await.unwrap();
     let refusal = caller.send(vec![first]).await.unwrap_err();
-    assert!(refusal.message().contains("shut out"), "{refusal}");
+    assert!(refusal.message().contains("banned"), "{refusal}");
     assert_eq!(alpha.count("bizra_network_peers_shut_out_total", &[]), 1);
     assert_eq!(alpha.count(REFUSED, &["shut_out"]), 1);
 }
