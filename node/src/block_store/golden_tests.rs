@@ -1,4 +1,4 @@
-//! The stored form of everything that blocks and consensus leave in the database: keys and values.
+//! Golden test of every key and value that the block store and consensus write to the database.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,5 +1,5 @@
-//! Checks everything the store holds beside the chain itself: that each key names what is stored under it, and that
-//! nothing is there that should not be.
+//! Verifies the block store's entries other than the chain itself: each key must match its value, and no unexpected
+//! entry may exist.
 
 use bizra_driver::light::Link;
 use bizra_driver::{PublicKey, Restarts};
@@ -22,7 +22,7 @@ use crate::storage::{Family, StorageError};
 pub struct IndexReport {
     /// Blocks, digests and certificates of the chain.
     pub blocks: u64,
-    /// Batches and what orders them.
+    /// Batches and their ordering indexes.
     pub batches: u64,
     /// Votes, certificates, proposals and evidence above the last finalised block.
     pub consensus: u64,
@@ -32,8 +32,8 @@ fn wrong(family: Family, key: &[u8], what: &str) -> VerifyError {
     VerifyError::Index(format!("the entry {} of {family:?} {what}", hex::encode(key)))
 }
 
-/// Follows the links between epochs from the genesis; returns how many there are. All up to the epoch of the block above
-/// `executed` must be there.
+/// Follows the epoch links from the genesis and returns their number. All links up to the epoch of the block after
+/// `executed` must exist.
 fn check_links(
     store: &BlockStore,
     genesis: &LoadedGenesis,
@@ -63,8 +63,8 @@ fn check_links(
     Ok(ended)
 }
 
-/// Checks every entry of the store's families against its key. Blocks from `oldest` up to the last finalised one were
-/// checked as a chain before; below, only the last blocks of epochs are kept.
+/// Checks every entry of the store's families against its key. The blocks from `oldest` to the last finalized one must
+/// already be verified as a chain. Below `oldest`, only the last block of each epoch is retained.
 pub fn verify_indexes(
     store: &BlockStore,
     genesis: &LoadedGenesis,
@@ -101,10 +101,10 @@ pub fn verify_indexes(
     Ok(report)
 }
 
-/// The outer error is one of reading, the inner one says what is wrong.
+/// The outer error is a read failure. The inner error describes an invalid entry.
 type Checked = Result<Result<(), String>, StorageError>;
 
-// Wrapped, because every check ends with it.
+// Wrapped because every check returns this value directly.
 #[allow(clippy::unnecessary_wraps)]
 fn refuse(what: &str) -> Checked {
     Ok(Err(what.to_owned()))
@@ -120,8 +120,8 @@ fn digest_in(key: &[u8]) -> Option<Digest> {
     Some(Digest(digest.try_into().ok()?))
 }
 
-/// True if the block is the one at the cut-off of the snapshot that the database began at: the first block that is kept names
-/// it as its parent.
+/// True if this is the cut-off block of the snapshot that the database started from, that is, the parent of the first
+/// retained block.
 fn is_base(store: &BlockStore, block: &Block, oldest: Height) -> Result<bool, StorageError> {
     let first = store.get(oldest)?.filter(|_| block.height.next() == oldest);
     Ok(first.is_some_and(|first| first.block.parent == block.digest()))
@@ -149,7 +149,7 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
         return refuse("points to the height of a different block");
     }
     if height < oldest {
-        // Not walked as part of the chain: kept for light clients, or because a snapshot begins there.
+        // Not verified as part of the chain. It is retained for light clients or as the base of a snapshot.
         let certificate = store.finalization(height)?;
         let fits = match stored.block.boundary {
             Some(_) => certificate.is_some_and(|certificate| certificate.vote.digest == digest),

@@ -1,4 +1,4 @@
-//! Keys of the families: one letter for the kind, then big-endian numbers or a digest.
+//! Keys of the block store's families: a one-letter prefix for the kind, then big-endian numbers or a digest.
 
 use bizra_driver::PublicKey;
 use bizra_simplex::VoteKind;

@@ -1,4 +1,4 @@
-//! What light clients ask for (E5): the link from each epoch to the next, and headers with a finalization.
+//! Data for light clients (E5): the link from each epoch to the next, and headers with a finalization.
 
 use bizra_driver::light::{HEADERS_MAX, Headers, Link};
 use bizra_simplex::types::{Epoch, Height};
@@ -10,8 +10,8 @@ use super::keys;
 use crate::storage::{Family, StorageError, Writes};
 
 impl BlockStore {
-    /// Keeps the link from an epoch to the next, for ever: pruned nodes serve it too, long after the ledger has forgotten
-    /// the validators.
+    /// Stores the link from an epoch to the next permanently. Pruned nodes serve it too, long after the ledger has
+    /// dropped the validator set.
     pub fn put_link(&self, writes: &mut Writes<'_>, link: &Link) -> Result<(), StorageError> {
         writes.put(Family::Blocks, &keys::link(link.block.epoch), &link.encode())
     }
@@ -29,8 +29,8 @@ impl BlockStore {
         Ok(links)
     }
 
-    /// The finalised headers from `from` up to the first one that has a finalization of its own; `None` if blocks are
-    /// missing, or there is none within [`HEADERS_MAX`].
+    /// The finalized headers from `from` up to the first that has its own finalization. Returns `None` if blocks are
+    /// missing or there is no finalization within [`HEADERS_MAX`] blocks.
     pub fn headers(&self, from: Height) -> Result<Option<Headers>, StorageError> {
         let (top, _) = self.finalized();
         let mut blocks = Vec::new();
@@ -49,7 +49,7 @@ impl BlockStore {
     /// Height of the first finalised header that names this checkpoint; `None` if no header does. `oldest` is the oldest
     /// height that is kept.
     pub fn naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError> {
-        // Named checkpoints never fall from one block to the next.
+        // The checkpoint height in headers never decreases from one block to the next.
         let (mut low, (mut high, _)) = (checkpoint.next().max(oldest), self.finalized());
         let named = |height| Ok::<_, StorageError>(self.get(height)?.map(|stored| stored.block.checkpoint.height));
         while low < high {

@@ -1,8 +1,9 @@
-//! Finalised blocks, their certificates and bodies, and the records above them.
+//! Stores finalized blocks, their certificates and batch bodies, and the consensus records above the last finalized
+//! block.
 //!
-//! Owns the families `Blocks`, `Batches` and `Consensus`. What enters: the changes of a driver's turn
-//! ([`BlockStore::apply`]), on the driver thread. What leaves: blocks, certificates and bodies for the driver, for peers
-//! and for the edge.
+//! This module owns the column families `Blocks`, `Batches` and `Consensus`. Its input is the changes of each driver
+//! turn, written through [`BlockStore`] on the driver thread. Its output is blocks, certificates and bodies for the
+//! driver, for peers and for the `api` module.
 
 #[cfg(test)]
 mod golden_tests;

@@ -19,7 +19,7 @@ pub struct BlockView {
     pub view: u64,
 }
 
-/// Finalised blocks, read from any thread. Implemented by the owner of the blocks.
+/// Reads finalized blocks from any thread. The block store implements it.
 pub trait BlockReader: Send + Sync {
     /// The finalised block at a height; `None` above the last finalised one, or where blocks were pruned.
     fn block(&self, height: Height) -> Result<Option<BlockView>, StorageError>;
@@ -29,7 +29,7 @@ pub trait BlockReader: Send + Sync {
     fn batch(&self, digest: &Digest) -> Result<Option<Batch>, StorageError>;
     /// Up to `limit` links from one epoch to the next, encoded, of consecutive epochs from `from` on.
     fn epoch_links(&self, from: Epoch, limit: usize) -> Result<Vec<Bytes>, StorageError>;
-    /// The headers from a height up to the first with a finalization; `None` if they are not all there.
+    /// The headers from a height up to the first with a finalization, or `None` if any is missing.
     fn finalised_headers(&self, from: Height) -> Result<Option<Headers>, StorageError>;
     /// Height of the first header that names a checkpoint; `oldest` is the oldest height kept.
     fn header_naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError>;

@@ -27,7 +27,7 @@ pub struct StoredBlock {
     pub view: View,
 }
 
-/// Blocks and bodies of one chain. Cheap to clone; reads are safe from any thread, changes come from one.
+/// Blocks and batch bodies of one chain. Cheap to clone. Any thread may read, but only one may write.
 #[derive(Clone)]
 pub struct BlockStore {
     database: Database,
@@ -36,8 +36,8 @@ pub struct BlockStore {
     live: Arc<Mutex<Live>>,
 }
 
-/// What is stored above the last finalised block. Looking it up in the database at every finalised block would step over
-/// everything ever deleted there.
+/// In-memory index of the records above the last finalized block. Scanning the database for them at every finalized
+/// block would iterate over all past deletions.
 #[derive(Default)]
 struct Live {
     candidates: BTreeSet<(Height, Digest)>,
@@ -56,7 +56,7 @@ impl Live {
         }
     }
 
-    /// Takes out what a finalised block of this height and view makes obsolete; returns the keys.
+    /// Removes the records that a finalized block of this height and view makes obsolete, and returns their keys.
     fn take_obsolete(&mut self, height: Height, view: View) -> Vec<Vec<u8>> {
         let mut obsolete = Vec::new();
         let is_below = |(candidate, _): &(Height, Digest)| *candidate <= height;
@@ -151,7 +151,7 @@ impl BlockStore {
         value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
     }
 
-    /// True if the batch is listed among those that no block orders.
+    /// True if the batch is in the index of unordered batches.
     pub(super) fn is_listed_unordered(&self, batch: Digest) -> Result<bool, StorageError> {
         Ok(self.database.get(Family::Batches, &keys::unordered(batch))?.is_some())
     }
@@ -189,7 +189,7 @@ impl BlockStore {
         Ok(blocks.into_iter().map(Record::Block).chain(certificates.into_iter().map(Record::Certificate)).collect())
     }
 
-    /// The highest vote seen of each key.
+    /// The highest vote seen from each key.
     pub fn highest_votes(&self) -> Result<Vec<(PublicKey, SignedVote)>, StorageError> {
         self.values(Family::Consensus, keys::VOTE, read_vote)
     }
@@ -206,7 +206,7 @@ impl BlockStore {
             let batch = self.batch(digest)?;
             batches.push(batch.ok_or_else(|| StorageError::Corrupt(format!("batch {digest} is missing")))?);
         }
-        // Each origin's own order, as it was sent.
+        // Restore the order in which each origin sent its batches.
         batches.sort_by_key(|batch| (batch.sequence, batch.origin));
         Ok(batches)
     }
@@ -245,7 +245,7 @@ impl BlockStore {
         writes.put(Family::Consensus, &key, &value)
     }
 
-    /// Remembers the highest vote of a key.
+    /// Stores the highest vote of a key.
     pub fn put_vote(&self, writes: &mut Writes<'_>, key: PublicKey, vote: &SignedVote) -> Result<(), StorageError> {
         let mut value = vec![FORMAT];
         value.extend_from_slice(&key.0);
@@ -253,13 +253,13 @@ impl BlockStore {
         writes.put(Family::Consensus, &keys::vote(key), &value)
     }
 
-    /// Keeps a verified batch.
+    /// Stores a verified batch.
     pub fn put_batch(&self, writes: &mut Writes<'_>, digest: Digest, batch: &Batch) -> Result<(), StorageError> {
         writes.put(Family::Batches, &keys::batch(digest), &encode_batch(batch))?;
         self.list_if_unordered(writes, digest)
     }
 
-    /// Keeps verified batches in a segment; see [`Writes::put_bodies`].
+    /// Stores verified batches in a segment. See [`Writes::put_bodies`].
     pub fn put_batches_in_segment(
         &self,
         writes: &mut Writes<'_>,
@@ -278,7 +278,7 @@ impl BlockStore {
         writes.put(Family::Batches, &keys::unordered(batch), &[])
     }
 
-    /// Keeps a contradiction of a key.
+    /// Stores evidence that a key equivocated.
     pub fn put_evidence(
         &self,
         writes: &mut Writes<'_>,
@@ -293,7 +293,7 @@ impl BlockStore {
         writes.put(Family::Consensus, &keys::evidence(key, first.vote.epoch), &value)
     }
 
-    /// Contradictions kept, each with the key that signed both votes.
+    /// The stored equivocations, each with the key that signed both votes.
     pub fn evidence(&self) -> Result<Vec<(PublicKey, Contradiction)>, StorageError> {
         self.values(Family::Consensus, keys::EVIDENCE, read_evidence)
     }
@@ -307,7 +307,8 @@ impl BlockStore {
         Ok(())
     }
 
-    /// Makes blocks final: ascending, the certificate finalises the last. Records they make obsolete are removed.
+    /// Finalizes blocks, given in ascending order with the certificate of the last one. Removes the records that they
+    /// make obsolete.
     pub fn finalize(
         &self,
         writes: &mut Writes<'_>,
@@ -331,7 +332,7 @@ impl BlockStore {
         value.put_certificate(certificate);
         writes.put(Family::Blocks, &keys::finalization(last.height), &value)?;
         writes.put(Family::Blocks, keys::LAST_FINALIZED, &number(last.height.0))?;
-        // Views begin anew after the last block of an epoch: nothing of the old one is of use then.
+        // View numbers restart after the last block of an epoch, so all records of that epoch are obsolete.
         let (height, view) = match last.boundary {
             Some(_) => (Height(u64::MAX), View(u64::MAX)),
             None => (last.height, certificate.view()),
@@ -342,9 +343,9 @@ impl BlockStore {
         Ok(())
     }
 
-    /// Removes a finalised block, the bodies it orders and its certificate. The last block of an epoch stays, with its
-    /// certificate, for light clients (E5); its bodies go too. Called from the pruning thread, far below the
-    /// last finalised block.
+    /// Removes a finalized block, the bodies that it orders and its certificate. For the last block of an epoch, only
+    /// the bodies are removed, because light clients need the rest (E5). The pruning thread calls this far below the
+    /// last finalized block.
     pub fn prune(&self, writes: &mut Writes<'_>, height: Height) -> Result<(), StorageError> {
         let Some(StoredBlock { block, .. }) = self.get(height)? else { return Ok(()) };
         for batch in &block.batches {
@@ -359,7 +360,7 @@ impl BlockStore {
         Ok(())
     }
 
-    /// To be called when the writes of [`Self::finalize`] are applied.
+    /// Advances the finalized height. Call it after the writes of [`Self::finalize`] are applied.
     pub fn finalized_to(&self, block: &Block) {
         self.set_last((block.height, block.digest()));
     }
@@ -403,7 +404,7 @@ fn read_evidence(reader: &mut Reader) -> Result<(PublicKey, Contradiction), Deco
     Ok((PublicKey(reader.digest()?.0), reader.contradiction()?))
 }
 
-/// Reads a record above the last finalised block, of the kind its key says.
+/// Decodes a record above the last finalized block. `kind` is the prefix of its key.
 pub(super) fn decode_record(kind: u8, value: Vec<u8>) -> Result<Record, StorageError> {
     decode(value, |reader| match kind {
         keys::BLOCK => reader.block().map(Record::Block),
@@ -430,7 +431,7 @@ fn number(number: u64) -> Vec<u8> {
     [&[FORMAT][..], &number.to_be_bytes()].concat()
 }
 
-/// Reads one stored value whole.
+/// Decodes a stored value and rejects trailing bytes.
 fn decode<T>(bytes: Vec<u8>, read: impl FnOnce(&mut Reader) -> Result<T, DecodeError>) -> Result<T, StorageError> {
     let mut reader = Reader::new(bytes.into());
     reader

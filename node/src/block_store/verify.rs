@@ -17,10 +17,10 @@ use crate::configuration::LoadedGenesis;
 use crate::mempool::PayloadVerifier;
 use crate::storage::StorageError;
 
-/// Payloads checked at one time; their signatures are verified together.
+/// Number of payloads whose signatures are verified together.
 const PAYLOADS_AT_ONCE: usize = 16;
 
-/// What was checked.
+/// Counts of the verified items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChainReport {
     /// Finalised blocks.
@@ -31,13 +31,13 @@ pub struct ChainReport {
     pub batches: u64,
 }
 
-/// The first thing that is wrong.
+/// The first problem that verification found.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// A value cannot be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A block is not what the chain says it is.
+    /// A block is inconsistent with the chain.
     #[error("block {height}: {what}")]
     Block {
         /// Its height.
@@ -45,18 +45,18 @@ pub enum VerifyError {
         /// What is wrong.
         what: String,
     },
-    /// Something beside the chain is not what its key says.
+    /// An entry outside the chain does not match its key.
     #[error("{0}")]
     Index(String),
-    /// The chain id of the genesis names no chain.
+    /// The chain id in the genesis is invalid.
     #[error("the genesis has no valid chain id")]
     ChainId,
 }
 
-/// The validators of any epoch that the caller knows.
+/// Looks up the validator set of an epoch, if the caller knows it.
 pub type Sets<'a> = &'a dyn Fn(Epoch) -> Option<Arc<ValidatorSetRecord>>;
 
-/// The keys of epochs, made from their validators once.
+/// Caches the verification keys of each epoch's validators.
 pub(super) struct Keys {
     genesis_hash: Digest,
     restarts: Restarts,
@@ -73,7 +73,7 @@ impl Keys {
         Self { genesis_hash, restarts, epochs: BTreeMap::new() }
     }
 
-    /// What votes of an epoch are signed with.
+    /// The signing domain of an epoch's votes.
     pub(super) fn domain(&self, epoch: Epoch) -> Digest {
         self.restarts.domain(self.genesis_hash, epoch)
     }
@@ -90,7 +90,7 @@ impl Keys {
         })
     }
 
-    /// True if the block's maker led in its view.
+    /// True if the block's proposer was the leader of its view.
     fn led(&mut self, block: &Block, sets: Sets<'_>) -> Result<bool, String> {
         Ok(self.of(block.epoch, sets)?.set.leader(block.view) == block.proposer)
     }
@@ -123,7 +123,7 @@ impl Keys {
         Ok(())
     }
 
-    /// Checks that a batch is the one its digest names, and signed by its origin.
+    /// Checks that a batch matches its digest and is signed by its origin.
     pub(super) fn batch(&mut self, digest: Digest, batch: &Batch, sets: Sets<'_>) -> Result<(), String> {
         if batch.digest(self.genesis_hash) != digest {
             return Err(format!("its batch {digest} has a different digest"));
@@ -139,14 +139,14 @@ impl Keys {
     }
 }
 
-/// Walks a chain upwards, from the genesis or from the oldest block that is kept.
+/// Verifies a chain in height order, from the genesis or from the oldest retained block.
 pub struct ChainCheck<'a> {
     store: &'a BlockStore,
     epoch_blocks: u64,
     keys: Keys,
     payloads: PayloadVerifier,
     parent: Option<Block>,
-    /// Above it, bodies and the validators of the next epoch may be missing.
+    /// The executed height. Above it, bodies and the next epoch's validators may be missing.
     executed: Height,
     /// Blocks that the next certificate finalises, and the view they were stored with.
     uncertified: Vec<(Height, View)>,
@@ -155,8 +155,8 @@ pub struct ChainCheck<'a> {
 }
 
 impl<'a> ChainCheck<'a> {
-    /// Begins above `parent`; without one, at a block whose parent is not kept. Blocks up to `executed` must have
-    /// their bodies; of those above, a node that was stopped while it caught up may lack some.
+    /// Starts above `parent`, or at a block whose parent is not retained if `parent` is `None`. Blocks up to `executed`
+    /// must have their bodies. Later blocks may lack some if the node was stopped while catching up.
     pub fn new(
         store: &'a BlockStore,
         genesis: &LoadedGenesis,
@@ -190,7 +190,7 @@ impl<'a> ChainCheck<'a> {
         self.report.blocks += 1;
         self.uncertified.push((height, view));
         if let Some(certificate) = self.store.finalization(height)? {
-            // E6: the owners' word makes the last block before a restart final, with its notarization.
+            // E6: the owners' signatures finalize the last block before a restart, together with its notarization.
             let restarted = self.keys.restarts.at(height, digest).is_some();
             if !(certificate.vote.kind == VoteKind::Finalize
                 || (restarted && certificate.vote.kind == VoteKind::Notarize))
@@ -276,7 +276,7 @@ impl<'a> ChainCheck<'a> {
         Ok(())
     }
 
-    /// The end of the chain was reached.
+    /// Completes the verification at the end of the chain.
     pub fn finish(mut self) -> Result<ChainReport, VerifyError> {
         self.check_payloads()?;
         if let Some((height, _)) = self.uncertified.last() {

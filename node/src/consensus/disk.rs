@@ -1,4 +1,4 @@
-//! The real disk: RocksDB for blocks, batches and the ledger, a file for the signing record.
+//! The driver's `Disk` implementation: RocksDB for blocks, batches and the ledger, and a file for the signing record.
 
 use std::sync::{Arc, mpsc};
 
@@ -17,7 +17,8 @@ use crate::snapshot::{SnapshotMaker, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, RestartError};
 use crate::storage::{Database, StorageError, Writes};
 
-/// Bodies that are written together go into a segment from this size on. Below it the sync and the last page cost more than the second copy.
+/// Minimum total size for writing bodies to a segment. Below it, the sync and the partial last page cost more than a
+/// second copy.
 const SEGMENT_BYTES_MIN: usize = 8 << 10;
 
 /// Called with every executed block, in height order, after its effects are applied.
@@ -34,14 +35,15 @@ pub struct NodeDisk {
     snapshots: SnapshotStore,
     maker: SnapshotMaker,
     epoch_blocks: u64,
-    /// True while something written may not be durable: also at the start, of what another process wrote.
+    /// True while some writes may not be durable. It starts as true because of the previous process's writes.
     unsynced: bool,
-    /// Bodies of turns that had nothing else and asked for no sync. They go first in the next write, and share its sync of the segment.
+    /// Bodies from turns that had no other changes and requested no sync. They go first in the next write and share its
+    /// segment sync.
     waiting: Vec<(Digest, Batch)>,
 }
 
 impl NodeDisk {
-    /// `record` is `None` for a full node. An error means that its thread could not be started.
+    /// `record` is `None` for a full node. Fails if the thread that writes the record cannot be started.
     pub fn new(
         database: Database,
         blocks: BlockStore,
@@ -69,12 +71,13 @@ impl NodeDisk {
         })
     }
 
-    /// Power of the set computed last that signals this version or a higher one (P1).
+    /// Voting power in the latest computed set that signals this version or a higher one (P1).
     pub fn power_signalling(&self, version: Version) -> u64 {
         self.ledger.power_signalling(version.0)
     }
 
-    /// Writes the effects of the blocks since the last checkpoint: the database of a node that was stopped is whole without executing anything.
+    /// Writes the effects of the blocks since the last checkpoint, so that a stopped node's database is complete
+    /// without re-execution.
     pub(super) fn close(self) -> Result<(), DiskError> {
         let mut writes = self.database.writes_deferring_effects();
         self.put_batches(&mut writes, &self.waiting).map_err(disk_error)?;
@@ -102,7 +105,7 @@ impl NodeDisk {
             return Ok(());
         }
         let mut writes = self.database.writes_deferring_effects();
-        // First: a batch that is kept and ordered in the same write must not stay listed as unordered.
+        // Batches go first: one that is stored and ordered in the same write must not stay listed as unordered.
         self.put_batches(&mut writes, &self.waiting)?;
         self.waiting.clear();
         let mut outcomes = Vec::new();
@@ -152,7 +155,8 @@ impl NodeDisk {
 }
 
 impl NodeDisk {
-    /// The validators of an epoch: a restart's from the block below it on, all others as the state names them.
+    /// The validators of an epoch. They come from a restart once the block before it is executed, and otherwise from
+    /// the state.
     fn set(&self, epoch: Epoch) -> Result<Option<Arc<ValidatorSetRecord>>, DiskError> {
         let restarted = self.ledger.restarted_set(epoch.0).map_err(|error| match error {
             RestartError::Storage(error) => disk_error(error),
@@ -161,8 +165,8 @@ impl NodeDisk {
         Ok(restarted.or_else(|| self.ledger.validators_of_epoch(epoch.0)))
     }
 
-    /// Keeps the link to the next epoch for light clients, once its last block is executed (E5). `ends` are
-    /// finalizations of this turn, not readable yet.
+    /// Stores the link to the next epoch for light clients once the epoch's last block is executed (E5). `ends` holds
+    /// this turn's finalizations, which are not readable yet.
     fn put_link(&self, writes: &mut Writes<'_>, block: Block, ends: &[Certificate]) -> Result<(), StorageError> {
         let stored = self.blocks.finalization(block.height)?;
         let digest = block.digest();
@@ -179,11 +183,11 @@ impl NodeDisk {
     }
 }
 
-/// Writes and syncs the signing record while the driver's thread does the same with the database. The thread ends when
+/// Writes and syncs the signing record while the driver thread writes and syncs the database. The thread exits when
 /// this is dropped.
 struct Recorder {
     writes: mpsc::Sender<Vec<BlockWrite>>,
-    /// One answer for each write.
+    /// One result per write.
     results: mpsc::Receiver<Result<(), RecordFileError>>,
 }
 
@@ -223,7 +227,7 @@ impl Disk for NodeDisk {
         if signing.is_empty() {
             return self.write(changes, sync).map_err(disk_error);
         }
-        // S4: two syncs of one commit go to the disk at the same time. Both must succeed.
+        // S4: the two syncs of a commit run concurrently. Both must succeed.
         let record = self.record.as_ref().ok_or_else(|| DiskError::Failed("a full node cannot sign".to_owned()))?;
         let gone = || DiskError::Failed("the thread that writes the signing record has exited".to_owned());
         self.metrics.record_syncs.inc();
@@ -313,7 +317,7 @@ mod tests {
         NodeDisk::new(database, blocks, ledger, None, Box::new(drop), metrics, (store, maker.unwrap())).unwrap()
     }
 
-    /// Two of them are worth a segment.
+    /// Commits a body. Two such bodies reach the minimum segment size.
     fn keep(disk: &mut NodeDisk, number: u8, sync: bool) {
         let (payload, signature) = (vec![number; SEGMENT_BYTES_MIN / 2].into(), Signature([0; 64]));
         let batch = Batch { epoch: Epoch(0), origin: ValidatorIndex(0), sequence: number.into(), payload, signature };

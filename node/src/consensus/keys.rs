@@ -1,4 +1,4 @@
-//! Signing and checking votes with Ed25519 under ZIP-215 rules.
+//! Signs and verifies votes with Ed25519 under ZIP-215 rules.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,14 +10,15 @@ use ed25519_zebra::VerificationKey;
 
 use crate::identity::ConsensusKey;
 
-/// The node's key, and the keys it checks with, ready for use.
+/// The node's signing key and a cache of verification keys.
 pub struct NodeKeys {
     own: Arc<ConsensusKey>,
-    /// Unpacking a key costs a tenth of a check. Holds the validators of a few epochs; bytes that are no key are `None`.
+    /// Decompressing a key costs a tenth of a verification. Holds the validators of a few epochs, with `None` for
+    /// invalid keys.
     known: Mutex<BTreeMap<PublicKey, Option<VerificationKey>>>,
 }
 
-/// Most keys kept ready.
+/// Maximum number of cached keys.
 const KNOWN_MAX: usize = 4 * VALIDATORS_MAX;
 
 impl NodeKeys {
@@ -26,7 +27,7 @@ impl NodeKeys {
         Self { own, known: Mutex::default() }
     }
 
-    /// Checks signatures without keeping the keys; true if every one is valid.
+    /// Verifies signatures without caching the keys. True if all are valid.
     pub fn are_valid(checks: &[(PublicKey, Vec<u8>, Signature)]) -> bool {
         checks.iter().all(|(signer, message, signature)| {
             let key = VerificationKey::try_from(signer.0);

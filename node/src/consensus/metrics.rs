@@ -5,7 +5,7 @@ use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge};
 
 use crate::snapshot::SnapshotMetrics;
 
-/// What the driver thread counts.
+/// Prometheus metrics of the driver thread.
 #[derive(Clone)]
 pub struct ConsensusMetrics {
     pub(super) finalized_height: IntGauge,

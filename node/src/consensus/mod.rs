@@ -1,7 +1,8 @@
-//! The driver on real ground: a thread of its own, RocksDB and the signing record, the node's keys, the network.
+//! Runs the consensus driver on a dedicated thread, with RocksDB, the signing record, the node's keys and the `p2p`
+//! network.
 //!
-//! What enters: frames of peers, payloads of the transaction pool. What leaves: frames, executed blocks
-//! ([`crate::state::BlockOutcome`], after they are applied), and the node's status.
+//! The inputs are peer frames and payloads from the `mempool`. The outputs are frames, executed blocks
+//! ([`crate::state::BlockOutcome`], after they are applied) and the node's status.
 
 mod disk;
 mod keys;

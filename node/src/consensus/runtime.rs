@@ -1,4 +1,4 @@
-//! The driver's thread: collects what has happened, takes a turn, sends what came out.
+//! The driver thread. Each iteration collects inputs, runs one driver turn and dispatches the output.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,28 +34,28 @@ use crate::snapshot::{DatabaseFolders, Progress, SnapshotMaker, SnapshotService,
 use crate::state::Ledger;
 use crate::storage::Database;
 
-/// Inputs of one turn at most: keeps a turn short when much is waiting.
+/// Maximum inputs per turn, which keeps turns short under a backlog.
 const INPUTS_PER_TURN_MAX: usize = 512;
 
-/// A node this many blocks behind counts as catching up.
+/// A node more than this many blocks behind counts as catching up.
 const IN_SYNC_BLOCKS: u64 = 3;
 
-/// The longest sleep: also the longest silence of the status.
+/// Maximum sleep between turns, and therefore the maximum interval between status updates.
 const WAKE_MAX: Duration = Duration::from_secs(1);
 
-/// The status is renewed at most this often: whoever waits for it is woken each time, and turns are many.
+/// Minimum interval between status updates. Each update wakes all watchers, and turns are frequent.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What can keep consensus from starting.
+/// Why consensus failed to start or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum ConsensusError {
-    /// The signer folder refuses.
+    /// The signer directory is unusable.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The signing record refuses.
+    /// The signing record is unusable.
     #[error(transparent)]
     Record(#[from] RecordFileError),
-    /// The chain id cannot travel in transactions.
+    /// The chain id cannot be encoded in transactions.
     #[error("the genesis has no valid chain id")]
     ChainId,
     /// A restart is pinned, and the key could still sign in an epoch before it.
@@ -70,7 +70,7 @@ pub enum ConsensusError {
     /// The driver stopped.
     #[error(transparent)]
     Halt(#[from] Halt),
-    /// The driver's thread died.
+    /// The driver thread panicked.
     #[error("the consensus thread panicked, which is a bug; the node is stopping to avoid sending unsafe messages")]
     Panicked,
 }
@@ -97,10 +97,10 @@ impl From<ConsensusError> for Termination {
     }
 }
 
-/// Takes payloads that consensus gives back.
+/// Receives the payloads that consensus returns unordered.
 pub type ReturnedPayloads = Box<dyn Fn(&[u8]) + Send>;
 
-/// Everything consensus is made of.
+/// Dependencies and settings of consensus.
 pub struct ConsensusSetup {
     /// The chain.
     pub genesis: Arc<LoadedGenesis>,
@@ -112,7 +112,7 @@ pub struct ConsensusSetup {
     pub key: Arc<ConsensusKey>,
     /// Identity of the volume; see S1.
     pub volume_id: String,
-    /// The highest version of the protocol this node goes by (P1).
+    /// The highest protocol version that this node supports (P1).
     pub supported: Protocol,
     /// Whether this node may sign at all.
     pub fence: Fence,
@@ -122,38 +122,38 @@ pub struct ConsensusSetup {
     pub blocks: BlockStore,
     /// Its ledger.
     pub ledger: Ledger,
-    /// Where executed blocks go.
+    /// Receives executed blocks.
     pub executed: ExecutedBlocks,
     /// Snapshots for peers.
     pub snapshots: SnapshotStore,
     /// The database's folders.
     pub folders: DatabaseFolders,
-    /// How to come to the present.
+    /// How the node catches up.
     pub sync: SyncConfiguration,
-    /// True if the node keeps everything.
+    /// True for an archive node.
     pub archive: bool,
-    /// True if the database was made by this start.
+    /// True if this start created the database.
     pub empty: bool,
     /// The sending side of the network.
     pub network: NetworkHandle,
-    /// What the network brings.
+    /// Events from the `p2p` network.
     pub events: mpsc::Receiver<NetworkEvent>,
-    /// Payloads of the transaction pool.
+    /// Payloads from the `mempool`.
     pub payloads: mpsc::Receiver<PackedBatch>,
-    /// Where those go back that this node may not send into the chain any more.
+    /// Receives the payloads that this node may no longer submit to the chain.
     pub returned: ReturnedPayloads,
-    /// Where the node's picture of itself goes.
+    /// Receives the node's status.
     pub status: StatusHandle,
     /// Metrics.
     pub metrics: ConsensusMetrics,
 }
 
-/// Why the thread ended without a failure.
+/// Why the thread exited without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// It was told to.
+    /// A stop was requested.
     Stopped,
-    /// A snapshot from peers waits to become the database, with the next start.
+    /// A snapshot from peers will become the database at the next start.
     SnapshotReady,
 }
 
@@ -164,15 +164,16 @@ pub struct Consensus {
     ended: oneshot::Receiver<()>,
 }
 
-/// What the thread is told, and tells.
+/// Lifecycle signals to and from the thread.
 struct Signals {
     recovered: oneshot::Sender<()>,
     stopped: oneshot::Receiver<()>,
 }
 
 impl Consensus {
-    /// Starts the thread, and returns when it has executed again what the last process left unwritten: nobody is told less than that one
-    /// had told. Failures, also of the recovery, come out of [`Self::ended`] and [`Self::stop`].
+    /// Starts the thread and returns once it has re-executed the blocks whose effects the previous process did not
+    /// write. The node therefore never reports an older state than it did before. [`Self::ended`] and [`Self::stop`]
+    /// report failures, including those of the recovery.
     pub async fn start(setup: ConsensusSetup) -> Result<Self, ConsensusError> {
         let (stop, stopped) = oneshot::channel();
         let (recovered, recovery) = oneshot::channel();
@@ -188,13 +189,13 @@ impl Consensus {
         Ok(Self { thread, stop, ended })
     }
 
-    /// Waits until the thread ends by itself: a failure, or a snapshot that is ready.
+    /// Waits until the thread exits on its own, after a failure or because a snapshot is ready.
     pub async fn ended(&mut self) {
-        // An error means the thread died without a word.
+        // An error means that the thread panicked.
         let _ = (&mut self.ended).await;
     }
 
-    /// Ends the thread after its turn and returns why it had ended, if it had.
+    /// Stops the thread after its current turn and returns why it exited.
     pub fn stop(self) -> Result<Ended, ConsensusError> {
         // The thread may have ended already.
         let _ = self.stop.send(());
@@ -203,7 +204,7 @@ impl Consensus {
 }
 
 fn run(setup: ConsensusSetup, signals: Signals) -> Result<Ended, ConsensusError> {
-    // A test of what watching nodes see: this one does not believe its peers that its key signs elsewhere (S5).
+    // Fault injection to test what observers see: this node ignores peers' reports that its key signs elsewhere (S5).
     #[cfg(feature = "planted")]
     bizra_simplex::planted::plant(
         std::env::var_os("BIZRA_PLANTED").map(|_| bizra_simplex::planted::Bug::ClaimUnchecked),
@@ -212,12 +213,12 @@ fn run(setup: ConsensusSetup, signals: Signals) -> Result<Ended, ConsensusError>
     runtime.block_on(turns(setup, signals))
 }
 
-/// What the record of a key on this volume belongs to (S1).
+/// The chain, volume and key that a signing record is bound to (S1).
 pub(crate) fn binding(genesis_hash: Digest, volume_id: &str, public_key: [u8; 32]) -> Binding {
     Binding { genesis_hash, volume: Digest(Sha256::digest(volume_id.as_bytes()).into()), public_key }
 }
 
-/// Opens the record of a validator; on the first start of its key makes it.
+/// Opens a validator's signing record, creating it on the first start with its key.
 pub(crate) fn open_record(
     signer: &SignerFolder,
     binding: &Binding,
@@ -230,7 +231,7 @@ pub(crate) fn open_record(
     Ok(RecordFile::open(Path::new(&path), binding)?)
 }
 
-/// True if the record of this key refuses for good: what was signed with it is not known any more.
+/// True if this key's signing record is permanently unusable, so that its past votes are unknown.
 pub(crate) fn is_record_refused(signer: &SignerFolder, binding: &Binding) -> Result<bool, ConsensusError> {
     if signer.may_make_record() {
         return Ok(false);
@@ -272,12 +273,12 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         timing: Timing::default(),
         epoch_blocks: Some(genesis.genesis.parameters.epoch_blocks),
         supported,
-        // Nobody has proven a key yet. Until they have, nobody counts as a validator, whatever its name.
+        // No peer has proven a key yet. Until it does, a peer does not count as a validator, regardless of its name.
         nodes: BTreeMap::new(),
         restarts,
         fence,
     };
-    // Who is no validator now may be one in a later epoch.
+    // A node that is not a validator now may become one in a later epoch.
     let binding = binding(genesis.hash, &volume_id, key.public_key());
     let (file, record) = open_record(&signer, &binding)?;
     if let Some(restart) = settings.restarts.last().filter(|restart| record.floor().0 < restart.epoch) {
@@ -290,7 +291,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
     let (verifier, _thread) = Verifier::start(chain, answers)?;
     let clock = Instant::now();
     let now = || Millis(clock.elapsed().as_millis() as u64);
-    // A vote may wait for a snapshot: a tick makes the driver look again.
+    // A vote may be waiting for a snapshot. A tick makes the driver check again.
     let made = Box::new(move || {
         let _ = made.send(Input::Tick);
     });
@@ -320,7 +321,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         validator = driver.core().config().me.map(|index| index.0),
         "consensus started"
     );
-    // Nobody waits if the node is stopping.
+    // The receiver is gone if the node is stopping.
     let _ = recovered.send(());
     let mut status_due = Instant::now();
     loop {
@@ -386,7 +387,7 @@ fn dispatch(output: Output, network: &NetworkHandle, verifier: &Verifier, metric
             Destination::All if matches!(message, PeerMessage::Batch(_)) => peers.broadcast_batch(frame),
             Destination::All => peers.broadcast(frame),
             Destination::One(node) if message.is_question() => peers.send(PeerId(node), frame),
-            // Nothing but questions and answers goes to one node.
+            // Only requests and responses are sent to a single node.
             Destination::One(node) => peers.answer(PeerId(node), frame),
         }
     }
@@ -468,7 +469,7 @@ fn publish(
     });
 }
 
-/// What an event of the network is to the driver, which knows peers by the network's numbers.
+/// Converts a network event to a driver input. The driver identifies peers by their `p2p` ids.
 fn input(
     event: NetworkEvent,
     network: &NetworkHandle,
@@ -488,7 +489,7 @@ fn input(
                 }
             }
         }
-        // A last word of a peer that was removed meanwhile is not one of a peer.
+        // Ignore a late event from a peer that has been removed.
         NetworkEvent::Proven(peer, key) => {
             let name = network.name(peer)?;
             tracing::info!(peer = name, public_key = hex::encode(key), "a peer has proven its consensus key");

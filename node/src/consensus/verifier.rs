@@ -1,7 +1,8 @@
-//! Checks the transactions of other validators' batches on a thread of its own, many signatures at once (D5). The origin's
-//! signature is the driver's to check: a digest is remembered as invalid only if its origin vouched for it.
+//! Batch-verifies the transactions in other validators' batches on a dedicated thread (D5). The driver checks the
+//! origin's signature, so a digest is recorded as invalid only if its origin signed it.
 //!
-//! Origins take turns, batch by batch: one that floods waits behind itself, and delays another's batch by one round.
+//! Origins are served round-robin, one batch each. A flooding origin mostly delays itself, and delays another origin's
+//! batch by one round.
 
 use std::collections::VecDeque;
 use std::sync::mpsc;
@@ -14,14 +15,15 @@ use bizra_transaction::ChainId;
 
 use crate::mempool::PayloadVerifier;
 
-/// Payload bytes checked in one go; enough for the largest batches, small enough to answer soon.
+/// Payload bytes verified per round. This fits the largest batches and keeps latency low.
 const BYTES_AT_ONCE: usize = 1 << 20;
 
-/// From this size on, some 16 transactions, a batch shows that there is load, and the next ones are waited for: checked
-/// together they are cheaper.
+/// A batch of this size, about 16 transactions, indicates load. The thread then waits for more batches, because
+/// verifying them together is cheaper.
 const BUSY_BYTES: usize = 4 << 10;
 
-/// What is checked without waiting for more, some 48 transactions. Such batches were collected for long, and so come too seldom to be worth a wait.
+/// From this size on, about 48 transactions, verification starts without waiting. Such batches took long to collect, so
+/// they arrive too rarely to wait for.
 const ENOUGH_BYTES: usize = 12 << 10;
 
 /// How long the first batch waits for others.
@@ -36,12 +38,12 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    /// Starts the thread; answers go to `answers`.
+    /// Starts the thread, which sends its results to `answers`.
     pub(super) fn start(
         chain: ChainId,
         answers: tokio::sync::mpsc::UnboundedSender<Input>,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
-        // Unbounded, but fed only by the driver, which caps the bytes of an origin that are being checked or unordered.
+        // Unbounded, but only the driver sends, and it caps each origin's bytes that are being verified or unordered.
         let (sender, receiver) = mpsc::channel::<Unchecked>();
         let thread = std::thread::Builder::new().name("verifier".to_owned()).spawn(move || {
             let mut verifier = PayloadVerifier::new(chain);
@@ -63,13 +65,13 @@ impl Verifier {
         Ok((Self { sender }, thread))
     }
 
-    /// Queues a batch; false if the thread is gone.
+    /// Queues a batch. Returns false if the thread has exited.
     pub(super) fn check(&self, batch: Unchecked) -> bool {
         self.sender.send(batch).is_ok()
     }
 }
 
-/// What is to be checked next, as soon as there is something; none when the driver is gone.
+/// Waits for the next batches to verify. Returns `None` when the driver has exited.
 fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unchecked>) -> Option<Vec<Unchecked>> {
     if waiting.is_empty() {
         waiting.add(receiver.recv().ok()?);

@@ -1,13 +1,14 @@
-//! The append-only event log (H3): what finalised blocks brought about, in one order, on every node the same,
-//! so that a height and an index name the same event for ever.
+//! The append-only event log (H3). It records the effects of finalized blocks in the same order on every node, so a
+//! height and an index identify an event permanently.
 //!
-//! Which events a block has, and in which order, is told by [`bizra_ledger::events`]. Stored is only what block and bodies do not say
-//! ([`BlockRecord`]); the events are made when somebody reads. Writing costs a transaction a few nanoseconds, and a correlation id is
-//! the trace id that travels in the batch.
+//! [`bizra_ledger::events`] defines the events of a block and their order. Only the data that cannot be derived from
+//! the block and its bodies is stored ([`BlockRecord`]), and events are built on read. Writing costs a few nanoseconds
+//! per transaction. The correlation id is the trace id carried in the batch.
 //!
-//! Owns the family `Events`. What enters: outcomes of executed blocks ([`append`], into the turn's atomic write) and the
-//! news that they are applied ([`EventWriter::applied`]). What leaves: [`Subscription`]s from any position
-//! ([`EventLog`]). Blocks and bodies are read through the gateway's `BlockReader`.
+//! This module owns the column family `Events`. Its inputs are the outcomes of executed blocks ([`append`], as part of
+//! the turn's atomic write) and notifications that they are applied ([`EventWriter::applied`]). Its output is
+//! [`Subscription`]s from any position ([`EventLog`]). It reads blocks and bodies through the `BlockReader` of
+//! `block_store`.
 
 mod store;
 mod subscription;

@@ -1,4 +1,4 @@
-//! The log on disk, and its readers' way in.
+//! The stored event log and its read interface.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,20 +16,20 @@ use crate::block_store::{BlockReader, BlockView};
 use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// Most open subscriptions: each holds a few thousand events and one body at most.
+/// Maximum open subscriptions. Each holds at most a few thousand events and one body.
 pub(super) const SUBSCRIPTIONS_MAX: usize = 64;
 
-/// Most subscriptions that read new events at the same time, and most that read old ones; the others wait their turn. Who reads old ones
-/// also lets everything else on the node go first.
+/// Maximum concurrent reads of new events, and separately of old events. Further reads wait. Reads of old events also
+/// run at a lower priority than everything else on the node.
 const READS_AT_ONCE_MAX: usize = 2;
 
-/// Events of blocks below so many of the latest are old.
+/// Events count as old if their block is more than this many blocks below the head.
 const NEW_BLOCKS: u64 = 16;
 
-/// Why events cannot be had.
+/// Why events cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EventError {
-    /// They were pruned here.
+    /// This node has pruned the events.
     #[error(
         "this node retains events from block {oldest} onward; read from {oldest}:0 or use a node with more history"
     )]
@@ -37,10 +37,10 @@ pub enum EventError {
         /// The oldest height.
         oldest: u64,
     },
-    /// They have not happened yet.
+    /// The block does not exist yet.
     #[error("block {height} does not exist yet: the last one is {executed}; read from {}:0 at most", executed.saturating_add(1))]
     Future {
-        /// The height asked for.
+        /// The requested height.
         height: u64,
         /// The last executed height.
         executed: u64,
@@ -50,17 +50,17 @@ pub enum EventError {
     NoSuchIndex {
         /// The block.
         height: u64,
-        /// The index asked for.
+        /// The requested index.
         index: u32,
-        /// How many events it has.
+        /// Number of events in the block.
         count: u32,
     },
-    /// The reader read another chain up to there.
+    /// The reader was following a different chain.
     #[error("the parent of block {height} is {found} on this node: the chain was restarted or is a different chain")]
     OtherChain {
-        /// The first height asked for.
+        /// The first requested height.
         height: u64,
-        /// Digest of the block below.
+        /// Digest of its parent on this node.
         found: Digest,
     },
     /// Too many subscriptions are open.
@@ -77,13 +77,13 @@ pub enum EventError {
     Stopping,
 }
 
-/// Tells readers how far the log has grown. There is one, with the owner of the ledger.
+/// Notifies readers when the log grows. The owner of the ledger holds the only instance.
 pub struct EventWriter {
     head: watch::Sender<u64>,
 }
 
 impl EventWriter {
-    /// To be called when the writes of [`append`] are applied, for every block, in height order.
+    /// Call this for every block, in height order, after the writes of [`append`] are applied.
     pub fn applied(&self, height: Height) {
         self.head.send_replace(height.0);
     }
@@ -102,7 +102,7 @@ pub struct EventLog {
     background: Background,
 }
 
-/// The log of a database whose ledger was opened before.
+/// Opens the event log. The ledger must already have been opened on this database.
 pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWriter, EventLog), StorageError> {
     let ledger = LedgerReader::new(database.clone());
     let (sender, head) = watch::channel(ledger.totals()?.height);
@@ -119,12 +119,12 @@ fn key(height: u64) -> [u8; 8] {
     height.to_be_bytes()
 }
 
-/// Adds what is stored of an executed block's events to the writes that hold its other effects.
+/// Adds an executed block's event record to the writes that hold its other effects.
 pub fn append(writes: &mut Writes<'_>, outcome: &BlockOutcome) -> Result<(), StorageError> {
     writes.put(Family::Events, &key(outcome.height.0), &BlockRecord::of(outcome).encode())
 }
 
-/// Removes the events of blocks from `before` up to but without `oldest`.
+/// Removes the events of blocks from `before` up to but excluding `oldest`.
 pub fn prune_events(writes: &mut Writes<'_>, before: u64, oldest: u64) -> Result<(), StorageError> {
     writes.delete_range(Family::Events, &key(before), &key(oldest))
 }
@@ -135,13 +135,13 @@ pub fn stored_record(database: &Database, height: u64) -> Result<Option<Vec<u8>>
 }
 
 impl EventLog {
-    /// Height of the last block whose events are there: of the last executed block, so who was told of a transaction finds its
-    /// events. [`EventWriter::applied`] only wakes those that wait, and a moment later.
+    /// Height of the last block with readable events. This is the last executed block, so a client that has seen a
+    /// receipt can read its events. [`EventWriter::applied`] only wakes waiting readers, slightly later.
     pub fn head(&self) -> Result<u64, StorageError> {
         Ok(self.ledger.totals()?.height)
     }
 
-    /// The oldest height whose events are kept; the first block's at least.
+    /// The oldest height whose events are retained, at least 1.
     pub fn oldest(&self) -> Result<u64, EventError> {
         Ok(self.ledger.oldest()?.max(1))
     }
@@ -154,9 +154,9 @@ impl EventLog {
         Ok(BlockEvents::new(header, hash, record))
     }
 
-    /// A block, and what is stored of its events.
+    /// A block and its encoded event record.
     pub(super) fn stored(&self, height: u64) -> Result<(BlockView, Vec<u8>), EventError> {
-        // Whoever follows reads what the writer has told of: that needs no look at the ledger.
+        // Followers read heights that the writer has announced, which needs no ledger read.
         if height > *self.head.borrow() {
             let executed = self.head()?;
             if height > executed {
@@ -175,7 +175,7 @@ impl EventLog {
         Ok((block, record))
     }
 
-    /// Digest of a finalised block, if it is here.
+    /// Digest of a finalized block, if this node has it.
     pub(super) fn hash(&self, height: u64) -> Result<Option<Digest>, StorageError> {
         Ok(self.blocks.block(Height(height))?.map(|block| block.hash))
     }
@@ -194,17 +194,17 @@ impl EventLog {
         self.blocks.batch(&digest)?.ok_or_else(|| self.missing(height, digest))
     }
 
-    /// Why a batch of a finalised block is not there.
+    /// The error for a missing batch of a finalized block.
     fn missing(&self, height: u64, batch: Digest) -> EventError {
         match self.oldest() {
-            // Pruned while it was read: then the record of the block went in the same write.
+            // Pruned during the read. The same write removed the block's record.
             Ok(oldest) if height < oldest => EventError::Pruned { oldest },
             Ok(_) => StorageError::Corrupt(format!("batch {batch}, which a finalized block orders, is missing")).into(),
             Err(error) => error,
         }
     }
 
-    /// All events of a block, for a caller that knows that they fit into memory.
+    /// All events of a block. The caller must know that they fit in memory.
     pub fn events_of(&self, height: u64) -> Result<Vec<Event>, EventError> {
         let mut block = self.block(height)?;
         let mut events = Vec::new();
@@ -214,7 +214,7 @@ impl EventLog {
         Ok(events)
     }
 
-    /// What was asked for by the transactions at these places of a block.
+    /// The `TransactionSubmitted` events of the transactions at these positions in a block.
     pub fn submitted(&self, height: u64, places: Range<u32>) -> Result<Vec<Event>, EventError> {
         let mut block = self.block(height)?;
         let mut found = Vec::new();
@@ -235,7 +235,7 @@ impl EventLog {
         Ok(block.index().into())
     }
 
-    /// A height with events that is not between these, if there is one.
+    /// A height outside `oldest..=last` that has events, if any.
     pub fn stray(&self, oldest: u64, last: u64) -> Result<Option<u64>, StorageError> {
         let first = self.database.scan(Family::Events, &[])?.next();
         let above = self.database.scan(Family::Events, &key(last.saturating_add(1)))?.next();
@@ -251,7 +251,7 @@ impl EventLog {
         Ok(None)
     }
 
-    /// Has the events at a height read, when it is their turn.
+    /// Runs a read of the events at a height once the concurrency limit allows it.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         height: u64,
@@ -270,8 +270,8 @@ impl EventLog {
         result.ok_or(EventError::Stopping)
     }
 
-    /// Subscribes from a position on. Everything that can be said against the position is said here. `form` makes of events what the
-    /// subscriber wants, where they are read.
+    /// Subscribes from a position. An invalid position is rejected here rather than later in the stream. `form`
+    /// converts events to the subscriber's format on the reading thread.
     pub async fn subscribe<T: Send + 'static>(
         &self,
         request: SubscriptionRequest,
@@ -284,7 +284,7 @@ impl EventLog {
         Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow, room))
     }
 
-    /// Hands out whole blocks from a height on; `parent` is the digest of the block below, if the reader knows it.
+    /// Streams whole blocks from a height. `parent` is the digest of the preceding block, if the reader knows it.
     pub async fn whole_blocks(
         &self,
         from: u64,
@@ -296,13 +296,13 @@ impl EventLog {
         Ok(Subscription::start(self.clone(), blocks, follow, room))
     }
 
-    /// Finds the place of a position. Without one it is behind the last block.
+    /// Resolves a position. The default is the position after the last block.
     fn start(&self, from: Option<Position>, after: bool) -> Result<Start, EventError> {
         let executed = self.head()?;
         let Some(Position { height, index }) = from else {
             return Ok(Start { height: executed + 1, skip: 0 });
         };
-        // The event behind an event that was read may be the first of the next block.
+        // The event after the given one may be the first event of the next block.
         let Some(skip) = index.checked_add(u32::from(after)) else {
             return Err(EventError::NoSuchIndex { height, index, count: 0 });
         };
@@ -310,7 +310,7 @@ impl EventLog {
             return Ok(Start { height, skip });
         }
         if height == 0 && skip == 0 {
-            // The genesis has no events: whoever wants everything may say so.
+            // The genesis has no events, but 0:0 is accepted to mean "from the beginning".
             return self.start(Some(Position { height: 1, index }), false);
         }
         let mut block = self.block(height)?;

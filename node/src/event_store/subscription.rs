@@ -1,10 +1,10 @@
-//! Subscriptions: history and what comes live, in one order, without a gap between the two, and never more in memory
-//! than a few parts of blocks.
+//! Subscriptions deliver past and live events in one order, without a gap, and hold only a few parts of blocks in
+//! memory.
 //!
-//! There is no seam to get wrong: a subscription only ever reads the log behind its own position, and waits for the
-//! head to move when it has reached it. What it read goes in parts of [`EVENTS_PER_PART`] into a channel of [`PARTS_WAITING_MAX`] places;
-//! while those are taken it reads nothing, so a slow subscriber costs what it holds and nobody waits for it. One that takes nothing for
-//! [`STALL_TIME_MAX`] is dropped, so that it does not keep its place for ever.
+//! There is no switch from history to live events. A subscription always reads the log after its own position, and
+//! waits for the head to advance when it catches up. It sends parts of [`EVENTS_PER_PART`] events into a channel with
+//! capacity [`PARTS_WAITING_MAX`] and reads nothing while that is full. A slow subscriber therefore uses bounded memory
+//! and blocks nothing. A subscriber that receives nothing for [`STALL_TIME_MAX`] is dropped to free its slot.
 
 use std::time::Duration;
 
@@ -17,25 +17,25 @@ use super::store::{EventError, EventLog};
 /// Parts waiting for the subscriber.
 const PARTS_WAITING_MAX: usize = 2;
 
-/// Most events that the subscriber gets at once. As many are read together at least; the last body may add some 12,000.
+/// Maximum events per part. One read collects at least this many if available, and its last body may add about 12,000.
 const EVENTS_PER_PART: usize = 1_024;
 
-/// Blocks read in one go, so that a filter which wants nothing of them does not keep others from reading.
+/// Maximum blocks per read, so that a filter that matches nothing does not starve other readers.
 pub(super) const BLOCKS_PER_READ_MAX: u32 = 64;
 
-/// A subscriber that takes nothing for so long is dropped.
+/// A subscriber that receives nothing for this long is dropped.
 const STALL_TIME_MAX: Duration = Duration::from_mins(1);
 
-/// What a subscriber wants.
+/// The parameters of a subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionRequest {
-    /// Where to begin; behind the last block if absent.
+    /// The start position. The default is the position after the last block.
     pub from: Option<Position>,
-    /// Begin behind that position: it was read before.
+    /// Start after `from`, because the subscriber has already read that event.
     pub after: bool,
     /// The kinds of events.
     pub filter: EventFilter,
-    /// Go on with events as they happen; else end at the last block there is.
+    /// Continue with new events instead of ending at the current last block.
     pub follow: bool,
 }
 
@@ -51,15 +51,15 @@ pub struct Subscription<T> {
     parts: mpsc::Receiver<Result<T, EventError>>,
 }
 
-/// What a subscription reads, from its place on.
+/// The data that a subscription reads, with its current position.
 pub(super) trait Source: Send + 'static {
-    /// What the subscriber gets at once.
+    /// The unit of delivery to the subscriber.
     type Part: Send + 'static;
 
     /// Height of the next block.
     fn height(&self) -> u64;
 
-    /// Reads on, up to `head`. Gives up early rather than to read much.
+    /// Reads the next parts, up to `head`. Returns early to keep each read short.
     fn read(&mut self, log: &EventLog, head: u64) -> Result<Vec<Self::Part>, EventError>;
 }
 
@@ -77,14 +77,14 @@ impl<T: Send + 'static> Subscription<T> {
                 if let EventError::Storage(error) = &error {
                     tracing::error!(%error, "cannot read events");
                 }
-                // The last word: to a stalled subscriber it may not get through, and then it is dropped without.
+                // A stalled subscriber may not receive this final error, and is then dropped without it.
                 let _ = sender.send_timeout(Err(error), STALL_TIME_MAX).await;
             }
         });
         Self { parts }
     }
 
-    /// The next events, in order; `None` when there are no more to come. After an error there are none.
+    /// The next events, in order, or `None` at the end. An error ends the subscription.
     pub async fn next(&mut self) -> Option<Result<T, EventError>> {
         self.parts.recv().await
     }
@@ -93,11 +93,11 @@ impl<T: Send + 'static> Subscription<T> {
 /// The events that a subscriber wants.
 pub(super) struct Events<T> {
     height: u64,
-    /// Events of the block that are not wanted any more.
+    /// Number of leading events of the block to skip.
     skip: u32,
     block: Option<BlockEvents>,
     filter: EventFilter,
-    /// Makes of them what the subscriber wants, where they are read.
+    /// Converts events to the subscriber's format on the reading thread.
     form: fn(Vec<Event>) -> T,
 }
 
@@ -147,7 +147,7 @@ async fn serve<S: Source>(
     sender: &mpsc::Sender<Result<S::Part, EventError>>,
 ) -> Result<(), EventError> {
     let mut news = log.head.clone();
-    // Who does not follow gets what there is now.
+    // Without `follow`, the subscription ends at the current head.
     let last = log.head()?;
     loop {
         let head = if follow { *news.borrow_and_update() } else { last };

@@ -62,7 +62,7 @@ fn the_events_of_a_block_come_in_the_order_of_its_life() {
     assert_eq!(fifth[15].transaction.unwrap().index, 3);
     let EventData::TransactionFailed { sender, failure, charged, request } = &fifth[15].data else { panic!() };
     assert_eq!((*sender, *failure, *charged), (address(1), Failure::BadNonce, None));
-    // What failed is told whole: what was asked for, and in the first event its terms.
+    // A failure event carries the full request, and the first event carries its terms.
     assert_eq!((request.kind, request.recipient.is_some(), request.amount.is_some()), ("Transfer", true, true));
     let EventData::TransactionSubmitted { request: submitted, .. } = &fifth[3].data else { panic!() };
     assert_eq!(submitted, request);
@@ -208,7 +208,7 @@ fn version_1_of_the_stored_record_never_changes() {
     assert!((0..bytes.len()).all(|length| BlockRecord::decode(&bytes[..length]).is_none()));
     assert_golden("event_store/golden/record.txt", &(hex::encode(bytes) + "\n"));
 
-    // Version 3 keeps more; without that it is what the versions before kept.
+    // Version 3 stores more fields. Without them, the record equals that of earlier versions.
     let member = Member {
         owner: Address([7; 32]),
         name: "v1".to_owned(),
@@ -256,7 +256,7 @@ async fn whole_blocks_are_what_readers_need_to_make_the_same_events_and_nothing_
     assert!(events == all(&chain));
     assert_eq!((blocks.len(), blocks[0].finalized_height), (120, 120));
 
-    // Readers go on at any height, of the chain that they know.
+    // Readers can resume at any height of the chain that they know.
     let parent = blocks[79].hash;
     let mut assembler = Assembler::new(GENESIS_HASH, 80, Some(parent));
     let later = parts(81, Some(parent)).await.unwrap();
@@ -269,7 +269,7 @@ async fn whole_blocks_are_what_readers_need_to_make_the_same_events_and_nothing_
     }
     assert!(matches!(parts(122, None).await, Err(EventError::Future { height: 122, executed: 120 })));
 
-    // A part that is changed, missing or of another chain is found out.
+    // A part that is modified, missing or from another chain is detected.
     let refusal = |genesis, parent, parts: &[v1::BlockPart]| {
         let mut assembler = Assembler::new(genesis, 0, parent);
         parts.iter().find_map(|part| assembler.take(part.clone()).err())
@@ -332,7 +332,7 @@ async fn positions_that_cannot_be_read_are_refused_with_a_reason() {
     assert!(matches!(error(from(5, u32::MAX)).await, EventError::NoSuchIndex { .. }));
     assert!(log.subscribe(from(5, 21), |events| events).await.is_ok(), "behind the last event of a block");
     assert!(log.subscribe(from(41, 0), |events| events).await.is_ok(), "what comes next");
-    // Who reads of a transaction's end before the writer tells of its block may ask for that block's events at once.
+    // A client that sees a receipt before the writer announces its block can read that block's events immediately.
     chain.run_to(42);
     assert!(collect(&log, from(42, 0)).await.unwrap()[0].position == Position { height: 42, index: 0 });
 
@@ -370,7 +370,7 @@ async fn who_follows_while_blocks_come_sees_no_gap_and_a_slow_one_holds_up_nobod
     let live = SubscriptionRequest { follow: true, ..SubscriptionRequest::default() };
     slow.pop();
     let mut live = loop {
-        // Its place is free when its task has noticed.
+        // The slot is freed once the subscription's task notices the drop.
         match log.subscribe(live, |events| events).await {
             Ok(live) => break live,
             Err(_) => tokio::task::yield_now().await,
@@ -400,7 +400,7 @@ async fn who_follows_while_blocks_come_sees_no_gap_and_a_slow_one_holds_up_nobod
     let events = all(&chain);
     assert!(seen == events);
     assert!(seen_live.iter().eq(events.iter().filter(|event| event.position.height > 10)));
-    // The node stops: every subscription ends and says so.
+    // When the node stops, every subscription ends with an error.
     drop(writer);
     assert!(matches!(subscription.next().await, Some(Err(EventError::Stopping))));
     assert!(subscription.next().await.is_none());

@@ -1,5 +1,5 @@
-//! Hands out finalised blocks whole: header, record and batches, as they are stored. Who reads them makes the events, which here would
-//! cost as much as executing the block.
+//! Streams whole finalized blocks as stored: header, record and batches. The reader builds the events, because building
+//! them here would cost as much as executing the block.
 
 use std::collections::VecDeque;
 
@@ -10,18 +10,18 @@ use bizra_simplex::types::Digest;
 use super::store::{EventError, EventLog};
 use super::subscription::{BLOCKS_PER_READ_MAX, Source};
 
-/// Bytes of batches after which the reader gets what there is. The last batch may add half a mebibyte.
+/// Bytes of batches after which a read returns. The last batch may add half a MiB.
 const BYTES_PER_READ: usize = 1 << 20;
 
-/// A place in the chain.
+/// A reader's position in the chain.
 pub(super) struct WholeBlocks {
     height: u64,
-    /// Batches of the block that were not read yet, if its head was.
+    /// The block's unread batches, once its head has been read.
     open: Option<VecDeque<Digest>>,
 }
 
 impl WholeBlocks {
-    /// The first block wanted may be the next one that there will be.
+    /// Starts at `from`, which may be the next block to be executed.
     pub(super) fn start(log: &EventLog, from: u64, parent: Option<Digest>) -> Result<Self, EventError> {
         let (height, executed) = (from.max(1), log.head()?);
         if height > executed.saturating_add(1) {
@@ -31,7 +31,7 @@ impl WholeBlocks {
         if height < oldest {
             return Err(EventError::Pruned { oldest });
         }
-        // Without the block below, the reader will see by the next one.
+        // If this node lacks the parent, the reader detects a mismatch from the next block.
         let known = if height <= executed { Some(log.stored(height)?.0.header.parent) } else { log.hash(executed)? };
         match (parent, known) {
             (Some(parent), Some(found)) if parent != found => Err(EventError::OtherChain { height, found }),

@@ -1,5 +1,6 @@
-//! Whether a submitted transaction can be ordered at all: checks from cheap to dear, the signature last. Whether it is its turn, the
-//! sequencer says: it keeps places for sound transactions only, so that nobody takes one in another's name.
+//! Checks whether a submitted transaction can be ordered at all, from the cheapest check to the most expensive, the
+//! signature. The sequencer then checks nonce order. It reserves nonces only for valid transactions, so a forgery
+//! cannot take another sender's nonce.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -16,7 +17,7 @@ use super::signatures::{Item, SignatureChecker};
 use crate::state::{Account, LedgerReader};
 use crate::storage::StorageError;
 
-/// Why a transaction was not accepted, or was given up afterwards.
+/// Why a transaction was rejected, or dropped after admission.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// The bytes are not a transaction.
@@ -30,26 +31,27 @@ pub enum Rejection {
         /// The chain of this node.
         expected: ChainId,
     },
-    /// The signature is not the sender's over these bytes.
+    /// The signature is not valid for this sender and these bytes.
     #[error("the signature is not valid for this sender and transaction")]
     InvalidSignature,
-    /// A key proof or a report in it is not signed by the key that it names. Validators would have to check it in each block.
+    /// A key proof or report in it is not signed by the key that it names. Validators would otherwise have to check it
+    /// in each block.
     #[error("the key proof or report in the transaction is not signed by the key that it names")]
     InvalidProof,
-    /// No block to come may hold it.
+    /// No future block may include it.
     #[error("the transaction expired at height {expiry_height}; sign it again with a later expiry height")]
     Expired {
         /// Its expiry height.
         expiry_height: u64,
     },
-    /// The ledger would refuse it until long after its clients have given it up.
+    /// The ledger would reject it until long after its client has stopped waiting.
     #[error(
         "the expiry height {expiry_height} is too far ahead; sign the transaction again with one of at most {latest}"
     )]
     ExpiryTooFar {
         /// Its expiry height.
         expiry_height: u64,
-        /// The highest that is accepted now.
+        /// The highest expiry height that is currently accepted.
         latest: u64,
     },
     /// A later transaction of the sender was applied: this one is a replay, or its nonce was used twice.
@@ -58,13 +60,13 @@ pub enum Rejection {
         /// The sender's nonce.
         expected: u64,
     },
-    /// Another transaction of the sender with this nonce waits for its order.
+    /// Another transaction of the sender with this nonce is pending.
     #[error("another transaction with nonce {nonce} is pending; wait for its receipt or use the next nonce")]
     NonceTaken {
         /// Its nonce.
         nonce: u64,
     },
-    /// The transactions before it did not come to this node.
+    /// The sender's preceding transactions did not reach this node.
     #[error(
         "the sender's next nonce is {expected}, but no transaction with that nonce has arrived; submit an account's \
          transactions to one node, in nonce order"
@@ -73,25 +75,25 @@ pub enum Rejection {
         /// The nonce that it waited for.
         expected: u64,
     },
-    /// The sender cannot pay: this transaction while nothing of it is pending, or the fees of all that is.
+    /// The sender cannot pay the fees of all its pending transactions or, if none is pending, the cost of this one.
     #[error("the sender's balance of {balance} does not cover the amount and fee")]
     InsufficientBalance {
         /// The sender's balance, base units.
         balance: u64,
     },
-    /// The same bytes are pending on the same stream, whose client tells transactions apart by their numbers.
+    /// The same bytes are pending on the same stream, whose client identifies transactions by number.
     #[error("the transaction is already pending as number {number} of this stream; its result uses that number")]
     Repeated {
         /// The earlier number.
         number: u64,
     },
-    /// The node has as much work as it can hold.
+    /// The node is at capacity.
     #[error("the node is busy; submit again in a moment")]
     Busy,
     /// Admitted, but not finalised within the time limit. It may still be ordered.
     #[error("the transaction was not finalized in time; read its receipt later or submit it again")]
     TimedOut,
-    /// A node that does not vote does not order transactions. Clients hear it of versions alone that hand nothing on.
+    /// A node that does not vote does not order transactions. Clients get this only from versions that do not relay.
     #[error("this node is not a validator; submit to a validator")]
     NotAValidator,
     /// The node is stopping, or cannot read its ledger.
@@ -129,7 +131,7 @@ impl Rejection {
         )
     }
 
-    /// The number in it, for nodes of other versions.
+    /// The rejection's numeric detail, in a form that nodes of other versions can read.
     pub(crate) fn number(&self) -> u64 {
         match *self {
             Self::Expired { expiry_height } => expiry_height,
@@ -141,8 +143,8 @@ impl Rejection {
         }
     }
 
-    /// What another node has said of a transaction that is sound by this node's own checks. Whatever depends on where that node
-    /// is, or is not known here, may pass.
+    /// Converts a peer's rejection of a transaction that passed this node's checks. A reason that depends on the peer's
+    /// height, or that is unknown here, is treated as transient.
     pub(crate) fn from_peer(reason: &str, number: u64) -> Self {
         let known = [
             Self::InvalidSignature,
@@ -159,7 +161,7 @@ impl Rejection {
     }
 }
 
-/// The answer to one submitted transaction.
+/// The admission result of one submitted transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admission {
     /// Its id; `None` if the bytes could not be decoded.
@@ -169,29 +171,29 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// The answer that turns away whatever `bytes` are for a reason of the node's own.
+    /// Rejects `bytes`, which need not be a valid transaction.
     pub(super) fn refuse(bytes: &[u8], rejection: Rejection) -> Self {
         let id = Transaction::decode(bytes).is_ok().then(|| TransactionId::of(bytes));
         Self { id, result: Err(rejection) }
     }
 }
 
-/// What is known of a transaction that can be ordered.
+/// The fields of a transaction that passed validation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sound {
     pub(super) id: TransactionId,
     pub(super) sender: Address,
     pub(super) nonce: u64,
     pub(super) fee: u64,
-    /// Amount and fee; `None` if they come to more than there can be.
+    /// Amount plus fee, or `None` on overflow.
     pub(super) cost: Option<u64>,
     pub(super) expiry_height: u64,
 }
 
-/// What the checks say of one transaction.
+/// The result of checking one transaction.
 #[derive(Clone, Debug)]
 pub(super) enum Verdict {
-    /// It needs nothing but its turn. The account is its sender's.
+    /// The transaction is valid, pending the nonce order check. The account is the sender's.
     Sound(Sound, Account),
     /// It has a receipt.
     Final(TransactionId),
@@ -200,16 +202,16 @@ pub(super) enum Verdict {
 
 /// A transaction that passed the checks so far.
 struct Candidate<'a> {
-    /// Its place in the round.
+    /// Its index in the round.
     place: usize,
     sound: Sound,
     transaction: Transaction<'a>,
 }
 
-/// What votes of an epoch are signed with: the genesis hash, unless owners have restarted the chain.
+/// Maps an epoch to the signing domain of its votes: the genesis hash, unless the owners have restarted the chain.
 pub type VoteDomains = Arc<dyn Fn(Epoch) -> Digest + Send + Sync>;
 
-/// Everything that is checked against.
+/// The context that transactions are checked against.
 pub(super) struct Checks<'a> {
     pub(super) chain: ChainId,
     pub(super) domains: &'a VoteDomains,
@@ -219,7 +221,8 @@ pub(super) struct Checks<'a> {
 }
 
 impl Checks<'_> {
-    /// Checks one round of submissions; the verdicts are in its order. Accounts are as they were at some time during the check.
+    /// Checks one round of submissions and returns the verdicts in the same order. The accounts are read at some point
+    /// during the check.
     pub(super) fn run(
         &self,
         round: &[Bytes],
@@ -254,7 +257,7 @@ impl Checks<'_> {
                 candidates.clear();
             }
         }
-        // What is pending has been checked: the id is over the signature as well.
+        // Pending transactions are already verified, and the id covers the signature.
         let known = pending::lock(pending);
         candidates.retain(|candidate| !known.contains(&candidate.sound.id));
         drop(known);
@@ -278,7 +281,7 @@ impl Checks<'_> {
         if expiry_height <= self.finalized_height {
             return Err(Rejection::Expired { expiry_height });
         }
-        // Of the next block, which is the first that may hold it.
+        // Counted from the next block, which is the first that can include the transaction.
         let latest = self.finalized_height.saturating_add(1 + RECEIPT_BLOCKS);
         if expiry_height > latest {
             return Err(Rejection::ExpiryTooFar { expiry_height, latest });
@@ -294,11 +297,11 @@ impl Checks<'_> {
         Ok(Candidate { place, sound, transaction })
     }
 
-    /// Judges candidates by receipts and accounts.
+    /// Checks candidates against receipts and accounts.
     fn check_state(&self, candidates: &[Candidate<'_>]) -> Result<Vec<Verdict>, StorageError> {
         let senders: Vec<_> = candidates.iter().map(|candidate| candidate.sound.sender).collect();
         let accounts = self.ledger.accounts(&senders)?;
-        // Nearly all have a nonce that is not used, and then there is nothing to look for among all transactions there ever were.
+        // Nearly all candidates have an unused nonce, which makes a receipt lookup unnecessary.
         let all = self.ledger.has_free_failures(self.finalized_height)?;
         let is_doubtful =
             |(candidate, account): &(&Candidate<'_>, &Account)| all || candidate.sound.nonce < account.nonce;
@@ -318,7 +321,7 @@ impl Checks<'_> {
         Ok(candidates.iter().zip(accounts).map(judge).collect())
     }
 
-    /// Whether what an operation claims of consensus keys is signed by them.
+    /// True if the operation's key proof or report is signed by the consensus key that it names.
     fn is_proven(&self, transaction: &Transaction<'_>) -> bool {
         let Action::Operation(operation) = &transaction.action else { return true };
         match &**operation {
@@ -332,7 +335,7 @@ impl Checks<'_> {
         }
     }
 
-    /// The places of those whose signature is not the sender's.
+    /// The indexes of the candidates with an invalid signature.
     fn forged(&self, candidates: &[Candidate<'_>], signatures: &mut SignatureChecker) -> Vec<usize> {
         if candidates.is_empty() || !self.chain.is_signed() {
             return Vec::new();

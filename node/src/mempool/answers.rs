@@ -1,5 +1,5 @@
-//! The way back of answers: those of one request in its order and together, those of a stream as they come. What is handed to a
-//! validator is answered when that has.
+//! Routes admission results to submitters. A request gets its results together and in order, and a stream gets them as
+//! they become available. A relayed transaction gets its result when the validator responds.
 
 use std::collections::BTreeMap;
 
@@ -12,23 +12,23 @@ use super::events::{EventSink, StreamEvent};
 use super::metrics::TransactionMetrics;
 use crate::state::LedgerReader;
 
-/// Where the answers to a request go.
+/// The destination of a request's results.
 pub(super) enum Reply {
     Once(oneshot::Sender<Vec<Admission>>),
     Stream(EventSink),
 }
 
-/// Where the answer to one transaction goes.
+/// The destination of one transaction's result.
 #[derive(Clone)]
 pub(super) enum AnswerTo {
-    /// The place in a request that is answered as a whole.
+    /// A position in a request that gets a single response.
     Place { request: u64, place: usize },
     /// A stream.
     Stream(EventSink),
 }
 
 impl AnswerTo {
-    /// Who hears of the transaction's finality.
+    /// The stream to notify when the transaction is finalized.
     pub(super) fn sink(&self) -> Option<&EventSink> {
         match self {
             Self::Place { .. } => None,
@@ -37,24 +37,24 @@ impl AnswerTo {
     }
 }
 
-/// A request of which some transactions are not answered yet.
+/// A request with outstanding results.
 struct Open {
     reply: oneshot::Sender<Vec<Admission>>,
     answers: Vec<Option<Admission>>,
     missing: usize,
 }
 
-/// See the module.
+/// Collects admission results and delivers them.
 pub(super) struct Answers {
     metrics: TransactionMetrics,
     ledger: LedgerReader,
     open: HashMap<u64, Open>,
     next_request: u64,
-    /// What streams are told next.
+    /// Results queued for each stream.
     streams: BTreeMap<u64, (EventSink, Vec<(u64, Admission)>)>,
-    /// What was final before it was admitted, and the streams that get its receipt after the answer.
+    /// Transactions that were already finalized on submission, and the streams that get their receipt after the result.
     past: Vec<(EventSink, TransactionId)>,
-    /// Who waits for a validator's answer.
+    /// Submitters that wait for a validator's response.
     relayed: HashMap<TransactionId, Vec<AnswerTo>>,
 }
 
@@ -71,12 +71,12 @@ impl Answers {
         }
     }
 
-    /// Expects the answers to a request of so many transactions, and says where each goes.
+    /// Registers a request of `count` transactions and returns the destination of each result.
     pub(super) fn expect(&mut self, reply: Reply, count: usize) -> Vec<AnswerTo> {
         match reply {
             Reply::Stream(sink) => (0..count).map(|place| AnswerTo::Stream(sink.after(place))).collect(),
             Reply::Once(reply) if count == 0 => {
-                // Who hung up needs no answer.
+                // The client may have disconnected.
                 let _ = reply.send(Vec::new());
                 Vec::new()
             }
@@ -89,7 +89,7 @@ impl Answers {
         }
     }
 
-    /// Answers for one transaction. Streams hear it with [`Self::deliver`].
+    /// Records one transaction's result. Streams receive it on [`Self::deliver`].
     pub(super) fn answer(&mut self, to: AnswerTo, admission: Admission) {
         match &admission.result {
             Ok(()) => self.metrics.admitted.inc(),
@@ -109,42 +109,42 @@ impl Answers {
                 if open.missing == 0
                     && let Some(open) = self.open.remove(&request)
                 {
-                    // Who hung up needs no answer; the transactions stay admitted.
+                    // The client may have disconnected. The transactions stay admitted.
                     let _ = open.reply.send(open.answers.into_iter().flatten().collect());
                 }
             }
         }
     }
 
-    /// Answers for a transaction that is final: it was admitted, and a stream gets its receipt.
+    /// Reports an already finalized transaction as admitted. A stream also gets its receipt.
     pub(super) fn answer_final(&mut self, to: AnswerTo, id: TransactionId) {
         self.past.extend(to.sink().map(|sink| (sink.clone(), id)));
         self.answer(to, Admission { id: Some(id), result: Ok(()) });
     }
 
-    /// Leaves the answer to a validator.
+    /// Defers the result until a validator responds.
     pub(super) fn relay(&mut self, id: TransactionId, to: AnswerTo) {
         self.relayed.entry(id).or_default().push(to);
     }
 
-    /// True if a validator's answer is waited for.
+    /// True if a validator's response is outstanding.
     pub(super) fn is_relayed(&self, id: &TransactionId) -> bool {
         self.relayed.contains_key(id)
     }
 
-    /// Who waits for a validator's answer, which has come.
+    /// Takes the submitters that were waiting for a validator's response.
     pub(super) fn take_relayed(&mut self, id: &TransactionId) -> Vec<AnswerTo> {
         self.relayed.remove(id).unwrap_or_default()
     }
 
-    /// Refuses a whole request for a reason of the node's own.
+    /// Rejects a whole request because of the node's own condition.
     pub(super) fn refuse(&mut self, reply: Reply, transactions: &[bytes::Bytes], rejection: &Rejection) {
         for (to, bytes) in self.expect(reply, transactions.len()).into_iter().zip(transactions) {
             self.answer(to, Admission::refuse(bytes, rejection.clone()));
         }
     }
 
-    /// Tells the streams, each in the order of its answers.
+    /// Sends the queued results to each stream, in order.
     pub(super) fn deliver(&mut self) {
         for (sink, admissions) in std::mem::take(&mut self.streams).into_values() {
             sink.send(StreamEvent::Admissions(admissions));
@@ -155,7 +155,7 @@ impl Answers {
             });
             match record {
                 Ok(Some(record)) => sink.send(StreamEvent::Receipts(vec![(sink.number, record.receipt)])),
-                // Its time has run out while a validator was asked.
+                // The transaction timed out while it was being relayed.
                 _ => sink.give_up(id, Rejection::TimedOut),
             }
         }

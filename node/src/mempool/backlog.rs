@@ -1,19 +1,19 @@
-//! How many admitted transactions may wait for finality. More than the chain finalises within a moment would only wait
-//! longer: their clients are better told at once.
+//! Limits the number of admitted transactions that wait for finality. Admitting more than the chain can finalize soon
+//! would only add latency, so it is better to reject them immediately.
 
 use std::time::{Duration, Instant};
 
-/// How long the last of the backlog should wait for its finality, about.
+/// Target wait for finality of the last transaction in the backlog.
 const WAIT_AIM: Duration = Duration::from_secs(2);
 
-/// So many may always wait: a burst after silence, or while the chain stands still for a moment.
+/// Minimum limit, which absorbs a burst after an idle period or during a short stall of the chain.
 const BACKLOG_MIN: usize = 8_192;
 
-/// More never wait, whatever the rate; about 200 bytes each.
+/// Maximum limit at any rate. Each transaction takes about 200 bytes.
 const BACKLOG_MAX: usize = 262_144;
 
-/// Counts what became final of the transactions admitted here, in windows of [`WAIT_AIM`]: a backlog of as many takes about
-/// that long (Little's law).
+/// Counts the locally admitted transactions that were finalized, in windows of [`WAIT_AIM`]. A backlog of that size
+/// takes about one window to drain (Little's law).
 pub(super) struct Backlog {
     window_start: Instant,
     in_this_window: usize,
@@ -25,13 +25,13 @@ impl Backlog {
         Self { window_start: now, in_this_window: 0, in_last_window: 0 }
     }
 
-    /// One of them is final.
+    /// Counts one finalized transaction.
     pub(super) fn finalised(&mut self, now: Instant) {
         self.turn(now);
         self.in_this_window = self.in_this_window.saturating_add(1);
     }
 
-    /// How many may wait now.
+    /// The current backlog limit.
     pub(super) fn limit(&mut self, now: Instant) -> usize {
         self.turn(now);
         self.in_this_window.max(self.in_last_window).clamp(BACKLOG_MIN, BACKLOG_MAX)

@@ -1,4 +1,4 @@
-//! The admission thread: collects what is submitted for a moment, admits it in one go, packs it into batches.
+//! The admission thread. It collects submissions for a short window, admits them together and packs them into batches.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,29 +18,31 @@ use super::relaying::{Answer, Role};
 use super::sequencer::{Round, Sequencer, Submission};
 use super::signatures::{SIGNATURES_AT_ONCE_MAX, SignatureChecker};
 
-/// How long submissions are collected after the first. A batch leaves this long after it, plus the time of its checks.
+/// Batching window, measured from the first submission. A batch is sent after this time plus the time of its checks.
 const COLLECT_TIME: Duration = Duration::from_millis(10);
 
-/// How long they are collected when many come: a batch costs every validator a message, a signature check and a record,
-/// and the signatures of a larger one are cheaper to check.
+/// Batching window under load. Each batch costs every validator a message, a signature check and a record, and larger
+/// batches are cheaper to verify per signature.
 const COLLECT_TIME_BUSY: Duration = Duration::from_millis(25);
 
-/// How long they are collected when very many come.
+/// Batching window under heavy load.
 const COLLECT_TIME_FULL: Duration = Duration::from_millis(45);
 
-/// So many transactions within [`COLLECT_TIME`] are many.
+/// Number of transactions within [`COLLECT_TIME`] that indicates load.
 const BUSY_TRANSACTIONS: usize = 16;
 
-/// So many within [`COLLECT_TIME_BUSY`] are very many: with four such nodes some 8,000 a second.
+/// Number of transactions within [`COLLECT_TIME_BUSY`] that indicates heavy load: about 8,000 per second over four such
+/// nodes.
 const FULL_TRANSACTIONS: usize = 48;
 
-/// Where checking what [`COLLECT_TIME_BUSY`] brings takes so long, the processor is short, and even fewer are very many.
+/// If checking the transactions of one [`COLLECT_TIME_BUSY`] window takes this long, the CPU is saturated. The longest
+/// window then applies at a lower transaction count.
 const CHECKS_TIME_SLOW: Duration = Duration::from_micros(600);
 
-/// How soon a batch that consensus had no room for is offered again.
+/// Retry interval for a batch that consensus had no capacity for.
 const STALLED_RETRY: Duration = Duration::from_millis(5);
 
-/// How often pending transactions are looked through for those to give up.
+/// Interval between scans for pending transactions to drop.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A payload of admitted, verified transactions for consensus to sign, disseminate and order.
@@ -50,18 +52,19 @@ pub struct PackedBatch {
     pub payload: Bytes,
 }
 
-/// See the module.
+/// The state of the admission thread.
 pub(super) struct Batcher {
     shared: Arc<Shared>,
     outbound: mpsc::Sender<PackedBatch>,
-    /// Requests that are not checked yet. Only streams wait here for long, and hold their clients with the room they take.
+    /// Unchecked requests. Only streams wait here for long, and the queue capacity that they hold applies backpressure
+    /// to their clients.
     waiting: VecDeque<Request>,
     sequencer: Sequencer,
-    /// The height at which what is held back was looked at last.
+    /// The height at which held transactions were last reevaluated.
     sequenced_at: u64,
     answers: Answers,
-    /// Admitted batches that consensus had no room for. Nothing is admitted while there are any, so there are never
-    /// more than one round of submissions makes.
+    /// Admitted batches that consensus had no capacity for. Admission pauses while there are any, so they never exceed
+    /// one round of submissions.
     stalled: VecDeque<PackedBatch>,
     released_at: Instant,
     signatures: SignatureChecker,
@@ -86,7 +89,7 @@ impl Batcher {
         }
     }
 
-    /// Runs until every handle of the pool is gone.
+    /// Runs until all handles of the pool are dropped.
     pub(super) fn run(mut self, inputs: &Receiver<Input>) {
         loop {
             match inputs.recv_timeout(self.patience()) {
@@ -102,7 +105,7 @@ impl Batcher {
         }
     }
 
-    /// Takes what arrives until the collect time has passed or one check's worth of signatures is there.
+    /// Collects requests until the batching window ends or there are enough signatures for one batch verification.
     fn collect(&mut self, first: Request, inputs: &Receiver<Input>) {
         let start = Instant::now();
         let mut count = first.transactions.len();
@@ -124,7 +127,7 @@ impl Batcher {
         }
     }
 
-    /// Passes on what validators say of the transactions that were handed to them.
+    /// Forwards the validators' results for relayed transactions to the submitters.
     fn hear(&mut self, answers: Vec<Answer>) {
         let shared = Arc::clone(&self.shared);
         let mut pending = pending::lock(&shared.pending);
@@ -157,7 +160,8 @@ impl Batcher {
         }
     }
 
-    /// Admits what waits, as far as there is room. Without room requests are refused, and streams are held.
+    /// Admits waiting requests while there is capacity. Without capacity, single requests are rejected and streams
+    /// wait.
     fn admit(&mut self) {
         if self.outbound.is_closed() {
             self.give_up_held(Some(&Rejection::Unavailable));
@@ -191,7 +195,7 @@ impl Batcher {
         self.stalled.is_empty() && !pending::lock(&self.shared.pending).is_full(Instant::now())
     }
 
-    /// Requests with one check's worth of signatures.
+    /// Takes enough requests for one batch verification.
     fn next_round(&mut self) -> Vec<Request> {
         let mut count = 0;
         let mut round = Vec::new();
@@ -235,7 +239,7 @@ impl Batcher {
         });
     }
 
-    /// What a block has skipped because it was ordered too early leaves again when its turn has come.
+    /// Resubmits transactions that a block skipped as too early, once their nonce is next.
     fn send_early(&mut self) {
         let shared = Arc::clone(&self.shared);
         let senders = pending::lock(&shared.pending).early_senders();
@@ -249,7 +253,7 @@ impl Batcher {
                     senders.iter().zip(accounts).flat_map(|(sender, account)| pending.take_due(sender, account.nonce));
                 let due: Vec<_> = due.collect();
                 drop(pending);
-                // Of a transaction that was handed to a validator, that one takes care.
+                // A relayed transaction is resubmitted by the validator that admitted it.
                 if self.orders() {
                     self.pack(&due);
                     self.offer_stalled();
@@ -259,7 +263,7 @@ impl Batcher {
         }
     }
 
-    /// What is held back may have its turn after each block, and is refused when it has waited for long enough.
+    /// Reevaluates held transactions after each block, and rejects those that have waited too long.
     fn follow_held(&mut self) {
         if self.sequencer.is_empty() {
             return;
@@ -289,7 +293,7 @@ impl Batcher {
         }
     }
 
-    /// Gives transactions their turns, and packs what is admitted.
+    /// Runs a sequencer step and packs the admitted transactions.
     fn sequence(&mut self, step: impl FnOnce(&mut Sequencer, &mut Round<'_>)) {
         let shared = Arc::clone(&self.shared);
         let mut pending = pending::lock(&shared.pending);
@@ -302,7 +306,7 @@ impl Batcher {
         shared.metrics.set_pending(pending.len());
         drop(pending);
         self.answer_late(late);
-        // First the answers, then the batch: no receipt overtakes the admission of its transaction.
+        // Send the results before the batch, so that no receipt overtakes its transaction's admission.
         self.answers.deliver();
         self.pack(&admitted);
         self.offer_stalled();

@@ -1,4 +1,4 @@
-//! What a stream of submissions hears back: admissions and receipts, in one order, without a task per transaction.
+//! The events of a submission stream: admissions and receipts, in one order, without a task per transaction.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,27 +9,28 @@ use tokio::sync::mpsc;
 use super::admission::{Admission, Rejection};
 use crate::state::Receipt;
 
-/// Most events kept for a stream that does not read, about 64 bytes each. Beyond, the stream is closed: the receipts
-/// stay readable by id, and a client that never reads cannot fill the node's memory.
+/// Maximum unread events per stream, about 64 bytes each. Beyond it, the stream is closed, so a client that never reads
+/// cannot exhaust the node's memory. Receipts stay readable by id.
 const UNREAD_EVENTS_MAX: usize = 65_536;
 
-/// Most events kept for all streams together. Beyond, those with more than a small share are closed: one client may open many.
+/// Maximum unread events over all streams, since one client may open many. Beyond it, streams that hold more than a
+/// small share are closed.
 const UNREAD_EVENTS_TOTAL_MAX: usize = 1 << 20;
 const UNREAD_EVENTS_SHARE: usize = 2_048;
 
-/// How a stream's client tells its transactions apart.
+/// How a stream's client identifies its transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Naming {
-    /// By id: bytes that come twice are admitted twice and have one receipt.
+    /// By id. A transaction submitted twice is admitted twice and has one receipt.
     ById,
-    /// By their numbers on the stream, each of which comes to an end of its own.
+    /// By sequence number on the stream. Each number gets its own final result.
     ByNumber,
 }
 
-/// Something a submitting stream hears, of each transaction with its number on the stream.
+/// An event on a submission stream. Each transaction is identified by its number on the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamEvent {
-    /// The outcome of one request, in its order; or an admitted transaction that was given up.
+    /// The results of one request, in order, or an admitted transaction that was dropped.
     Admissions(Vec<(u64, Admission)>),
     /// Transactions of this stream that one block finalised.
     Receipts(Vec<(u64, Receipt)>),
@@ -49,7 +50,7 @@ impl StreamEvent {
 #[error("too many events of this stream were not read; read receipts by transaction id and submit on a new stream")]
 pub struct Overflowed;
 
-/// Events that all streams have not read.
+/// The number of unread events over all streams.
 #[derive(Clone, Default)]
 pub(super) struct UnreadTotal(Arc<AtomicUsize>);
 
@@ -60,7 +61,7 @@ struct Unread {
 }
 
 impl Unread {
-    /// Makes room for so many; false if the stream has had its share.
+    /// Counts new unread events. Returns false if the stream exceeds its limit.
     fn add(&self, events: usize) -> bool {
         let mine = self.count.fetch_add(events, Ordering::Relaxed) + events;
         let all = self.total.0.fetch_add(events, Ordering::Relaxed) + events;
@@ -84,13 +85,13 @@ impl Drop for Unread {
 pub(super) struct EventSink {
     pub(super) stream: u64,
     pub(super) naming: Naming,
-    /// Of that transaction; of a request's first.
+    /// The stream number of that transaction, or of a request's first transaction.
     pub(super) number: u64,
     sender: mpsc::UnboundedSender<StreamEvent>,
     unread: Arc<Unread>,
 }
 
-/// Receiving side. Ends when the stream's submitter is gone and all its transactions are finalised or given up.
+/// Receiving side. It ends when the submitter is dropped and all its transactions are finalized or dropped.
 pub struct StreamEvents {
     receiver: mpsc::UnboundedReceiver<StreamEvent>,
     unread: Arc<Unread>,
@@ -103,17 +104,17 @@ pub(super) fn event_channel(stream: u64, naming: Naming, total: UnreadTotal) -> 
 }
 
 impl EventSink {
-    /// True if nobody will read another event.
+    /// True if the receiver is closed.
     pub(super) fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 
-    /// Tells of this sink's own transaction that it is given up.
+    /// Reports that this sink's transaction was dropped.
     pub(super) fn give_up(&self, id: TransactionId, rejection: Rejection) {
         self.send(StreamEvent::Admissions(vec![(self.number, Admission { id: Some(id), result: Err(rejection) })]));
     }
 
-    /// The sink of the transaction so many after this one's.
+    /// The sink of the transaction that is `transactions` positions later.
     pub(super) fn after(&self, transactions: usize) -> Self {
         Self { number: self.number + transactions as u64, ..self.clone() }
     }
@@ -127,7 +128,7 @@ impl EventSink {
             self.unread.overflowed.store(true, Ordering::Relaxed);
             self.unread.remove(weight);
         } else if self.sender.send(event).is_err() {
-            // A closed stream has lost interest; its receipts stay readable by id.
+            // The receiver is closed. The receipts stay readable by id.
             self.unread.remove(weight);
         }
     }

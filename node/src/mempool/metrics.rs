@@ -3,7 +3,7 @@
 use bizra_monitoring::Registry;
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts};
 
-/// What admission counts.
+/// Prometheus metrics of admission.
 #[derive(Clone)]
 pub struct TransactionMetrics {
     pub(super) admitted: IntCounter,
@@ -17,11 +17,11 @@ pub struct TransactionMetrics {
     pub(super) finality_seconds: Histogram,
 }
 
-/// Bounds of the time to finality. The objectives are 0.2 s for 95 and 0.5 s for 99 of 100.
+/// Histogram buckets of the time to finality. The objectives are 0.2 s at percentile 95 and 0.5 s at percentile 99.
 const FINALITY_SECONDS: [f64; 12] = [0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0, 20.0, 120.0];
 
 impl TransactionMetrics {
-    /// Makes and registers the metrics; fails if they are registered already.
+    /// Creates and registers the metrics. Fails if they are already registered.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let histogram = |name: &str, help: &str, start: f64, count: usize| -> Result<Histogram, prometheus::Error> {
             let buckets = prometheus::exponential_buckets(start, 2.0, count)?;

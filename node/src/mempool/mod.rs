@@ -1,10 +1,10 @@
-//! Signed transactions on their way to an order: their stateless validity, and their admission. The encoding is in
-//! `bizra-transaction`.
+//! The mempool validates and admits signed transactions and tracks them until they are finalized. Their encoding is
+//! defined in `bizra-transaction`.
 //!
-//! What enters: encoded transactions of clients ([`TransactionPool`]), payloads of other validators
-//! ([`PayloadVerifier`]), and the outcome of each finalised block ([`TransactionPool::on_finalized`]). What leaves:
-//! [`PackedBatch`]es for consensus, or [`Outgoing`] transactions for validators if the node is none, and receipts for whoever
-//! waits. Owns no storage; reads the ledger through `LedgerReader`.
+//! The inputs are encoded client transactions ([`TransactionPool`]), payloads of other validators ([`PayloadVerifier`])
+//! and the outcome of each finalized block ([`TransactionPool::on_finalized`]). The outputs are [`PackedBatch`]es for
+//! consensus, or [`Outgoing`] transactions for validators if this node is not one, and receipts for waiting clients.
+//! This module owns no storage and reads the ledger through `LedgerReader`.
 
 mod admission;
 mod answers;

@@ -1,4 +1,4 @@
-//! Transactions that were admitted here and are not finalised yet, and whoever waits for a receipt.
+//! Tracks locally admitted transactions until they are finalized, and the clients that wait for receipts.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
@@ -17,10 +17,10 @@ use super::events::{EventSink, Naming};
 use super::senders::Senders;
 use crate::state::{Receipt, Skip, Skipped};
 
-/// Most requests waiting for a receipt at a time. Bounds memory against clients that only wait.
+/// Maximum concurrent requests that wait for a receipt. Bounds the memory used by clients that only wait.
 const WAITERS_MAX: usize = 65_536;
 
-/// How long an admitted transaction is remembered without being finalised.
+/// How long an admitted transaction is tracked without being finalized.
 const PENDING_TIME_MAX: Duration = Duration::from_mins(2);
 
 struct Pending {
@@ -32,10 +32,10 @@ struct Pending {
     sinks: SmallVec<[EventSink; 1]>,
 }
 
-/// See the module.
+/// The pending transactions and the receipt waiters.
 pub(super) struct PendingSet {
     entries: HashMap<TransactionId, Pending>,
-    /// Those that a block has skipped because their turn had not come, by sender and nonce.
+    /// Transactions that a block skipped as too early, by sender and nonce.
     early: BTreeMap<(Address, u64), (TraceId, Bytes)>,
     backlog: Backlog,
     senders: Senders,
@@ -44,10 +44,10 @@ pub(super) struct PendingSet {
     next_waiter: u64,
 }
 
-/// Events grouped by stream, to be sent when the lock is free.
+/// Events grouped by stream, to be sent after the lock is released.
 pub(super) type Notices = HashMap<u64, (EventSink, Vec<(u64, Receipt)>)>;
 
-/// Locks the set. A panic of another holder leaves it usable: every change is complete in itself.
+/// Locks the set. It stays usable after another holder panics, because every change is self-contained.
 pub(super) fn lock(set: &Mutex<PendingSet>) -> MutexGuard<'_, PendingSet> {
     set.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -67,7 +67,7 @@ impl Default for PendingSet {
 }
 
 impl PendingSet {
-    /// Whether as many wait as will be final in a moment.
+    /// True if the backlog has reached its limit.
     pub(super) fn is_full(&mut self, now: Instant) -> bool {
         self.entries.len() >= self.backlog.limit(now)
     }
@@ -80,12 +80,12 @@ impl PendingSet {
         self.entries.contains_key(id)
     }
 
-    /// What is under way of each sender.
+    /// The pending nonces of each sender.
     pub(super) fn senders(&self) -> &Senders {
         &self.senders
     }
 
-    /// Adds a transaction whose turn it is.
+    /// Adds a transaction whose nonce is next.
     pub(super) fn insert(&mut self, sound: &Sound, sink: Option<&EventSink>) {
         let Sound { id, sender, nonce, fee, expiry_height, .. } = *sound;
         let sinks = sink.cloned().into_iter().collect();
@@ -93,7 +93,7 @@ impl PendingSet {
         self.senders.insert(sender, nonce, fee);
     }
 
-    /// Somebody has submitted a pending transaction: a stream hears of its end, once.
+    /// Handles the resubmission of a pending transaction. Each stream is notified of its outcome once.
     pub(super) fn join(&mut self, id: &TransactionId, sink: Option<&EventSink>) -> Result<(), Rejection> {
         let Some((pending, sink)) = self.entries.get_mut(id).zip(sink) else { return Ok(()) };
         match pending.sinks.iter().find(|known| known.stream == sink.stream) {
@@ -113,8 +113,9 @@ impl PendingSet {
         Some(pending)
     }
 
-    /// Takes note of what a block has skipped. What comes too early keeps its place and leaves again; of what cannot be paid its
-    /// streams hear; what has expired [`Self::release`] gives up, and what is known has a receipt.
+    /// Handles a transaction that a block skipped. One that was too early keeps its nonce and is resubmitted. One that
+    /// cannot be paid is dropped and reported to its streams. [`Self::release`] drops expired ones, and known ones
+    /// already have a receipt.
     pub(super) fn skip(&mut self, skipped: &Skipped) {
         let Some(pending) = self.entries.get(&skipped.id) else { return };
         match skipped.reason {
@@ -128,19 +129,20 @@ impl PendingSet {
         }
     }
 
-    /// True if anything waits that was skipped.
+    /// True if any skipped transaction awaits resubmission.
     pub(super) fn has_early(&self) -> bool {
         !self.early.is_empty()
     }
 
-    /// The senders of what was skipped.
+    /// The senders of the skipped transactions.
     pub(super) fn early_senders(&self) -> Vec<Address> {
         let mut senders: Vec<_> = self.early.keys().map(|(sender, _)| *sender).collect();
         senders.dedup();
         senders
     }
 
-    /// Takes what was skipped of a sender and has its turn now, in the order of the nonces, and gives up whose nonce was used.
+    /// Takes a sender's skipped transactions that are now executable, in nonce order, and drops those whose nonce was
+    /// consumed.
     pub(super) fn take_due(&mut self, sender: &Address, account_nonce: u64) -> Vec<(TraceId, Bytes)> {
         let used: Vec<_> = self
             .early
@@ -153,8 +155,8 @@ impl PendingSet {
         (account_nonce..).map_while(|nonce| self.early.remove(&(*sender, nonce))).collect()
     }
 
-    /// Takes note of a final receipt: wakes who waits, and adds it to the notices of its stream. Returns how long it took since the
-    /// transaction was admitted here.
+    /// Handles a final receipt: wakes its waiters and adds it to the notices of its streams. Returns the time since
+    /// this node admitted the transaction.
     pub(super) fn resolve(
         &mut self,
         receipt: &Receipt,
@@ -176,14 +178,14 @@ impl PendingSet {
         {
             self.waiting -= waiters.len();
             for (_, waiter) in waiters {
-                // Who stopped waiting needs no answer.
+                // The waiter may have been dropped.
                 let _ = waiter.send(*receipt);
             }
         }
         took
     }
 
-    /// Gives up what can no longer be applied, or was not finalised in time. Returns how many, and tells their streams.
+    /// Drops expired and timed-out transactions, notifies their streams, and returns their number.
     pub(super) fn release(&mut self, finalized_height: u64, now: Instant) -> u64 {
         let give_up = |pending: &Pending| {
             if pending.expiry_height <= finalized_height {
@@ -203,7 +205,7 @@ impl PendingSet {
         lost.into_iter().filter(|(id, rejection)| self.give_up(id, rejection)).count() as u64
     }
 
-    /// Forgets a pending transaction and tells its streams why; false if it is none.
+    /// Drops a pending transaction and reports the reason to its streams. Returns false if it is not pending.
     pub(super) fn give_up(&mut self, id: &TransactionId, rejection: &Rejection) -> bool {
         let Some(pending) = self.remove(id, false) else { return false };
         for sink in pending.sinks {
@@ -237,7 +239,7 @@ impl PendingSet {
     }
 }
 
-/// Waits for the receipt of one transaction, wherever it was submitted. Leaves nothing behind when dropped.
+/// Waits for the receipt of one transaction, wherever it was submitted. Unregisters itself when dropped.
 pub struct FinalityWaiter {
     set: Arc<Mutex<PendingSet>>,
     id: TransactionId,
@@ -246,7 +248,7 @@ pub struct FinalityWaiter {
 }
 
 impl FinalityWaiter {
-    /// Registers; `None` if too many wait already.
+    /// Registers a waiter. Returns `None` if there are too many.
     pub(super) fn register(set: &Arc<Mutex<PendingSet>>, id: TransactionId) -> Option<Self> {
         let (number, receiver) = lock(set).add_waiter(id)?;
         Some(Self { set: set.clone(), id, number, receiver })

@@ -1,4 +1,4 @@
-//! The handle through which the gateway submits and waits, and through which the node reports finality.
+//! The mempool handle. The `api` module uses it to submit and wait, and the node uses it to report finalized blocks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc as thread_mpsc};
@@ -20,13 +20,13 @@ use super::relaying::{Answer, Outgoing, Role};
 use crate::state::{BlockOutcome, LedgerReader, Skip};
 use crate::storage::StorageError;
 
-/// Most transactions one request may carry.
+/// Maximum transactions per request.
 pub const REQUEST_TRANSACTIONS_MAX: usize = 1_024;
 
-/// Most transactions waiting for admission, at most 708 bytes each. What does not fit is `Busy`, or holds its stream.
+/// Maximum transactions queued for admission, at most 708 bytes each. Beyond it, requests get `Busy` and streams wait.
 const QUEUED_TRANSACTIONS_MAX: usize = 16_384;
 
-/// The pool has stopped, or nobody reads the stream's events any more.
+/// The pool has stopped, or the stream's event receiver is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the node is stopping, or the stream is closed")]
 pub struct PoolClosed;
@@ -36,14 +36,14 @@ pub(super) struct Request {
     pub(super) transactions: Vec<Bytes>,
     pub(super) trace: TraceId,
     pub(super) reply: Reply,
-    /// Room in the queue, given back when the request was answered.
+    /// Queue capacity, released when the request is answered.
     pub(super) _room: OwnedSemaphorePermit,
 }
 
-/// What the admission thread works on.
+/// An input of the admission thread.
 pub(super) enum Input {
     Request(Request),
-    /// Of validators, for transactions that were handed to them.
+    /// Validators' results for relayed transactions.
     Answers(Vec<Answer>),
 }
 
@@ -56,19 +56,19 @@ pub(super) struct Shared {
     pub(super) pending: Arc<Mutex<PendingSet>>,
     pub(super) finalized_height: watch::Sender<u64>,
     pub(super) role: watch::Receiver<Role>,
-    /// Leads to validators.
+    /// Channel to the relay, which forwards to validators.
     pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
 }
 
 /// Where admitted transactions go.
 pub struct Outlets {
-    /// Leads to consensus.
+    /// Channel to consensus.
     pub consensus: mpsc::Sender<PackedBatch>,
-    /// Leads to other validators. Never holds more than may be pending.
+    /// Channel to the relay, which forwards to validators. It is bounded by the limit on pending transactions.
     pub relay: mpsc::UnboundedSender<Vec<Outgoing>>,
 }
 
-/// Admits transactions and tells when they are final. Cheap to clone; the admission thread ends with the last clone.
+/// Admits transactions and reports their finality. Cheap to clone. The admission thread exits with the last clone.
 #[derive(Clone)]
 pub struct TransactionPool {
     shared: Arc<Shared>,
@@ -78,8 +78,8 @@ pub struct TransactionPool {
     unread: UnreadTotal,
 }
 
-/// The running admission thread. The last handle waits for it: it reads the database, and a process that ends while a
-/// thread still closes RocksDB crashes in its clean-up.
+/// Handle to the admission thread. The last pool handle joins the thread because it holds the database, and a process
+/// that exits while a thread is still closing RocksDB crashes during cleanup.
 struct AdmissionThread {
     inputs: Option<thread_mpsc::Sender<Input>>,
     thread: Option<JoinHandle<()>>,
@@ -99,7 +99,7 @@ impl AdmissionThread {
 
 impl Drop for AdmissionThread {
     fn drop(&mut self) {
-        // Without senders the thread ends after its round, some 20 ms at most.
+        // Without senders, the thread exits after its current round, within about 20 ms.
         drop(self.inputs.take());
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
@@ -110,8 +110,8 @@ impl Drop for AdmissionThread {
 }
 
 impl TransactionPool {
-    /// Starts the admission thread. When consensus has no room, submissions are `Busy`. While the node's `role` is to relay, what
-    /// passes its checks is admitted when [`Self::on_answers`] says so.
+    /// Starts the admission thread. Submissions get `Busy` when consensus has no capacity. While the node's `role` is
+    /// to relay, a transaction that passes the local checks is admitted once [`Self::on_answers`] confirms it.
     pub fn start(
         (chain, domains): (ChainId, VoteDomains),
         ledger: LedgerReader,
@@ -129,8 +129,8 @@ impl TransactionPool {
         Ok(Self { shared, admission, room, next_stream: Arc::default(), unread: UnreadTotal::default() })
     }
 
-    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions; the answers are in their order. `Busy` when the
-    /// queue is full.
+    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. They are
+    /// `Busy` if the queue is full.
     pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
         if *self.shared.role.borrow() == Role::Refuses {
             return self.refuse(&transactions, &Rejection::Unavailable);
@@ -161,31 +161,31 @@ impl TransactionPool {
         (StreamSubmitter { pool: self.clone(), sink, trace, roles: &[Role::Orders, Role::Relays] }, events)
     }
 
-    /// Opens a stream of what another node relays. It is not handed on once more.
+    /// Opens a stream for transactions that another node relays. They are not relayed again.
     pub fn relayed_stream(&self) -> (StreamSubmitter, StreamEvents) {
         let (submitter, events) = self.stream(TraceId::default(), Naming::ById);
         (StreamSubmitter { roles: &[Role::Orders], ..submitter }, events)
     }
 
-    /// What validators say of the transactions that were handed to them. `Ok` stands for whatever the ledger says if they are
-    /// not pending any more.
+    /// Reports validators' results for relayed transactions. For a transaction that is no longer pending, `Ok` defers
+    /// to the ledger's receipt.
     pub fn on_answers(&self, answers: Vec<Answer>) -> Result<(), PoolClosed> {
         self.admission.send(Input::Answers(answers))
     }
 
-    /// Those of the ids that are final, or given up.
+    /// Returns the ids that are finalized or dropped.
     pub fn not_pending(&self, mut ids: Vec<TransactionId>) -> Vec<TransactionId> {
         let pending = pending::lock(&self.shared.pending);
         ids.retain(|id| !pending.contains(id));
         ids
     }
 
-    /// The first nonce from the account's on for which nothing is pending here.
+    /// The lowest nonce, at or above the account's, that has no pending transaction on this node.
     pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
         pending::lock(&self.shared.pending).senders().next(sender, account_nonce)
     }
 
-    /// Consensus may not order this payload any more, because the node's key has left the validators: others have to.
+    /// Relays a payload that consensus may no longer order because the node's key left the validator set.
     pub fn on_returned(&self, payload: &[u8]) {
         let Ok(payload) = Payload::parse(payload) else { return };
         let outgoing = payload.entries().filter_map(|entry| {
@@ -193,7 +193,7 @@ impl TransactionPool {
             let (bytes, trace) = (Bytes::copy_from_slice(entry.transaction), entry.trace);
             Some(Outgoing { id: TransactionId::of(&bytes), sender, nonce: terms.nonce, trace, bytes })
         });
-        // Nobody listens when the node stops.
+        // The receiver is gone if the node is stopping.
         let _ = self.shared.relay.send(outgoing.collect());
     }
 
@@ -204,8 +204,8 @@ impl TransactionPool {
         let _ = reached.wait_for(|reached| *reached >= height).await;
     }
 
-    /// Waits for a transaction to be finalised, wherever it was submitted. Register first, then look for a receipt.
-    /// `None` if too many wait already.
+    /// Waits for a transaction to be finalized, wherever it was submitted. To avoid a race, call this before looking up
+    /// the receipt. Returns `None` if there are too many waiters.
     pub fn wait_for(&self, id: TransactionId) -> Option<FinalityWaiter> {
         FinalityWaiter::register(&self.shared.pending, id)
     }
@@ -215,7 +215,7 @@ impl TransactionPool {
         let shared = &self.shared;
         shared.finalized_height.send_replace(outcome.height.0);
         let mut notices = Notices::default();
-        // A copy became final before; whoever submitted it here wants that receipt.
+        // A copy was finalized earlier, and local submitters need that receipt.
         let copies = outcome.skipped.iter().filter(|skipped| matches!(skipped.reason, Skip::Known | Skip::Used));
         let earlier: Vec<_> = copies.filter_map(|skipped| self.receipt_of_copy(&skipped.id)).collect();
         let mut pending = pending::lock(&shared.pending);
@@ -248,21 +248,21 @@ impl TransactionPool {
 /// Submits on behalf of one stream.
 pub struct StreamSubmitter {
     pool: TransactionPool,
-    /// That of the next transaction.
+    /// The sink of the next transaction.
     sink: EventSink,
     trace: TraceId,
-    /// In which roles of the node it may submit.
+    /// The node roles in which this stream may submit.
     roles: &'static [Role],
 }
 
 impl StreamSubmitter {
-    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions; waits while the queue is full, which holds the
-    /// client's stream. The answers arrive as events, before any receipt of these transactions.
+    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions. Waits while the queue is full, which applies
+    /// backpressure to the client. The results arrive as events, before any receipt of these transactions.
     pub async fn submit(&mut self, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
         self.submit_under(self.trace, transactions).await
     }
 
-    /// As [`Self::submit`], under a trace id of their own.
+    /// Like [`Self::submit`], with a separate trace id.
     pub async fn submit_under(&mut self, trace: TraceId, transactions: Vec<Bytes>) -> Result<(), PoolClosed> {
         if self.sink.is_closed() {
             return Err(PoolClosed);

@@ -15,7 +15,7 @@ use crate::mempool::PayloadVerifier;
 use crate::state::{Ledger, LedgerMetrics, Receipt, Skip, Skipped};
 use crate::storage::{Database, Family, RECEIPT_BYTES};
 
-/// Whatever takes longer will not happen.
+/// Timeout for events that must happen.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 fn chain() -> ChainId {
@@ -44,7 +44,7 @@ struct World {
     _folder: tempfile::TempDir,
 }
 
-/// A pool over a ledger in which account 1 has 100, with room for `room` batches towards consensus.
+/// A pool over a ledger in which account 1 has a balance of 100. The channel to consensus holds `room` batches.
 fn world(room: usize) -> World {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
@@ -154,7 +154,7 @@ async fn every_bad_transaction_gets_its_reason_and_the_good_one_passes() {
         good.clone(),
         good.clone(),
         transfer(2, 0, 1, 9),
-        // The ledger would refuse it in the next block, and may take it long after its sender has given it up.
+        // The ledger would reject it in the next block, but might accept it long after its sender stopped waiting.
         transfer(1, 1, 1, 100_002),
     ];
     let refused = ["UnknownVersion", "TooLarge", "WrongChain", "InvalidSignature"];
@@ -169,7 +169,7 @@ async fn every_bad_transaction_gets_its_reason_and_the_good_one_passes() {
 #[tokio::test]
 async fn a_full_consensus_makes_the_node_busy_and_loses_nothing() {
     let mut world = world(1);
-    // The first batch fills the channel, the second waits inside the pool, the third is turned away.
+    // The first batch fills the channel, the second waits inside the pool, and the third is rejected.
     assert_eq!(reasons(&world.pool, vec![transfer(1, 0, 1, 9)]).await, [""]);
     assert_eq!(reasons(&world.pool, vec![transfer(1, 1, 1, 9)]).await, [""]);
     assert_eq!(reasons(&world.pool, vec![transfer(1, 2, 1, 9)]).await, ["Busy"]);
@@ -178,7 +178,7 @@ async fn a_full_consensus_makes_the_node_busy_and_loses_nothing() {
     assert_eq!(reasons(&world.pool, vec![transfer(1, 2, 1, 9)]).await, [""]);
 }
 
-/// What leaves the pool, as nonces: `count` of them, and whatever else comes within a moment.
+/// The nonces of the transactions sent to consensus: `count` of them, plus any that follow shortly.
 async fn ordered(world: &mut World, count: usize) -> Vec<u64> {
     let mut nonces = Vec::new();
     let patience = |come: usize| if come < count { PATIENCE } else { Duration::from_millis(200) };
@@ -251,7 +251,7 @@ async fn whoever_submits_again_while_the_transaction_becomes_final_hears_the_sam
     let transaction = transfer(1, 0, 1, 99);
     assert_eq!(reasons(&world.pool, vec![transaction.clone()]).await, [""]);
     let id = TransactionId::of(&transaction);
-    // The receipt is there, but the check has read the account before that.
+    // The receipt exists, but the check read the account before it was written.
     let mut writes = world.database.writes();
     writes.put(Family::Transactions, &id.0, &[0; RECEIPT_BYTES]).unwrap();
     writes.commit_unsynced().unwrap();
@@ -350,7 +350,7 @@ async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
     assert_eq!(events.next().await, None);
 }
 
-/// D1: a leader has ordered them the wrong way round.
+/// D1: a leader ordered them in reverse.
 #[tokio::test]
 async fn what_was_ordered_before_its_turn_leaves_again_in_the_right_order() {
     let mut world = world(4);
@@ -367,7 +367,7 @@ async fn what_was_ordered_before_its_turn_leaves_again_in_the_right_order() {
     let again = tokio::time::timeout(Duration::from_secs(30), world.batches.recv()).await.unwrap().unwrap();
     let packed: Vec<_> = Payload::parse(&again.payload).unwrap().entries().map(|entry| entry.transaction).collect();
     assert_eq!(packed, run);
-    // Whoever submitted them hears of nothing but their receipts.
+    // The submitter sees only the admissions and the receipts.
     let ids: Vec<_> = run.iter().map(|bytes| TransactionId::of(bytes)).collect();
     world.pool.on_finalized(&outcome(2, &ids));
     assert!(matches!(events.next().await, Some(Ok(StreamEvent::Admissions(admissions))) if admissions.len() == 3));

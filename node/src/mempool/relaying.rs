@@ -1,4 +1,4 @@
-//! What passes between the admission of a node that orders nothing and whoever hands its transactions to validators.
+//! Types shared between admission on a non-validator node and the relay that forwards its transactions to validators.
 
 use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ pub enum Role {
     Orders,
     /// It checks them and hands them to validators.
     Relays,
-    /// It is not where the chain is, and could not judge them.
+    /// It is not in sync with the chain, so it cannot check them.
     Refuses,
 }
 
@@ -21,15 +21,15 @@ pub enum Role {
 pub struct Outgoing {
     /// Its id.
     pub id: TransactionId,
-    /// Whose it is.
+    /// Its sender.
     pub sender: Address,
     /// Its nonce.
     pub nonce: u64,
-    /// Under which trace it was submitted.
+    /// The trace id of its submission.
     pub trace: TraceId,
     /// Encoded and signed.
     pub bytes: Bytes,
 }
 
-/// What validators say of a transaction, in the end.
+/// The validators' final admission result for a transaction.
 pub type Answer = (TransactionId, Result<(), Rejection>);

@@ -1,4 +1,4 @@
-//! The nonces under way of each sender, and which one is next.
+//! Tracks each sender's pending nonces and next free nonce.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ struct Sender {
     /// The fee of each pending transaction, by its nonce.
     pending: BTreeMap<u64, u64>,
     fees: u64,
-    /// No nonce from the account's up to here is free.
+    /// All nonces from the account's nonce up to this one, exclusive, are taken.
     next: u64,
-    /// Nothing was pending when this was tidied last.
+    /// True if nothing was pending at the last cleanup.
     idle: bool,
 }
 
-/// See the module. At most one transaction is pending for a nonce.
+/// The pending nonces by sender. At most one transaction is pending per nonce.
 #[derive(Default)]
 pub(super) struct Senders(HashMap<Address, Sender>);
 
 impl Senders {
-    /// The first nonce from the account's on for which nothing is pending.
+    /// The lowest nonce, at or above the account's, that has no pending transaction.
     pub(super) fn next(&self, sender: &Address, account_nonce: u64) -> u64 {
         let Some(known) = self.0.get(sender) else { return account_nonce };
         let from = known.next.max(account_nonce);
@@ -39,12 +39,12 @@ impl Senders {
         self.0.get(sender).is_some_and(|known| !known.pending.is_empty())
     }
 
-    /// What the sender's pending transactions pay in fees, base units.
+    /// Total fees of the sender's pending transactions, in base units.
     pub(super) fn fees(&self, sender: &Address) -> u64 {
         self.0.get(sender).map_or(0, |known| known.fees)
     }
 
-    /// Adds the transaction whose turn it is.
+    /// Adds the transaction whose nonce is next.
     pub(super) fn insert(&mut self, sender: Address, nonce: u64, fee: u64) {
         let known = self.0.entry(sender).or_default();
         known.pending.insert(nonce, fee);
@@ -53,7 +53,7 @@ impl Senders {
         known.idle = false;
     }
 
-    /// Takes out a pending transaction. Unless it has used its nonce, that is free again.
+    /// Removes a pending transaction. Its nonce becomes free unless it was consumed.
     pub(super) fn remove(&mut self, sender: &Address, nonce: u64, nonce_used: bool) {
         let Some(known) = self.0.get_mut(sender) else { return };
         let Some(fee) = known.pending.remove(&nonce) else { return };
@@ -63,8 +63,8 @@ impl Senders {
         }
     }
 
-    /// Forgets who has had nothing pending since the last call. Not at once: an account that was read a moment ago may not
-    /// show yet what has just been applied.
+    /// Evicts senders that have had nothing pending since the last call. Eviction is delayed because a recently read
+    /// account may not yet reflect a transaction that was just applied.
     pub(super) fn tidy(&mut self) {
         self.0.retain(|_, known| !std::mem::replace(&mut known.idle, known.pending.is_empty()));
     }
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!((senders.next(&SENDER, 5), senders.fees(&SENDER)), (8, 6));
         senders.remove(&SENDER, 5, true);
         assert_eq!(senders.next(&SENDER, 5), 8, "the account was read before the block");
-        // One that was given up leaves its nonce; what follows it is pending still.
+        // A dropped transaction frees its nonce, and later ones stay pending.
         senders.remove(&SENDER, 6, false);
         assert_eq!((senders.next(&SENDER, 6), senders.is_taken(&SENDER, 7)), (6, true));
         senders.insert(SENDER, 6, 2);

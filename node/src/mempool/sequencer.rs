@@ -1,5 +1,5 @@
-//! Admits each sender's transactions in the order of their nonces. What comes early is held back for a moment and follows what it
-//! waits for: a transaction that is ordered before its turn fails for good, and all that was signed after it with it.
+//! Admits each sender's transactions in nonce order. An early transaction is held briefly and admitted after its
+//! predecessor. A transaction that is ordered too early fails permanently, along with all that were signed after it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,11 +17,11 @@ use crate::state::Account;
 /// How long a transaction waits for the ones before it.
 pub(super) const HELD_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Most transactions held back of one sender, and of all, at most 708 bytes each.
+/// Maximum held transactions per sender and in total, at most 708 bytes each.
 const HELD_PER_SENDER_MAX: usize = 1_024;
 const HELD_MAX: usize = 16_384;
 
-/// A transaction that needs nothing but its turn.
+/// A valid transaction that awaits the nonce order check.
 pub(super) struct Submission {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
@@ -31,27 +31,28 @@ pub(super) struct Submission {
 
 struct Held {
     submission: Submission,
-    /// The nonce that was next when it came.
+    /// The sender's next nonce when the transaction arrived.
     expected: u64,
     since: Instant,
 }
 
-/// What one round works on.
+/// The context and output of one sequencing round.
 pub(super) struct Round<'a> {
     pub(super) now: Instant,
     pub(super) pending: &'a mut PendingSet,
     pub(super) answers: &'a mut Answers,
-    /// Whether validators have the last word.
+    /// True if this node relays, so that validators decide on admission.
     pub(super) relays: bool,
-    /// What is admitted, in the order in which it leaves.
+    /// The admitted transactions, in sending order.
     pub(super) admitted: Vec<(TraceId, Bytes)>,
-    /// What a validator has to admit, in the same order.
+    /// The transactions to relay to a validator, in the same order.
     pub(super) outgoing: Vec<Outgoing>,
-    /// What is too late by its nonce. It may have become final itself since it was checked, here or through another node.
+    /// Transactions whose nonce is too low. Each may itself have been finalized since it was checked, through this node
+    /// or another.
     pub(super) late: Vec<(TransactionId, AnswerTo, Rejection)>,
 }
 
-/// See the module.
+/// Holds early transactions until their nonce is next.
 #[derive(Default)]
 pub(super) struct Sequencer {
     /// By sender, nonce and arrival.
@@ -66,12 +67,12 @@ impl Sequencer {
         self.held.is_empty()
     }
 
-    /// The senders of what is held back.
+    /// The senders of the held transactions.
     pub(super) fn senders(&self) -> Vec<Address> {
         self.held.keys().copied().collect()
     }
 
-    /// Admits, holds back or refuses a transaction, and then admits what waited for it.
+    /// Admits, holds or rejects a transaction, then admits the transactions that were waiting for it.
     pub(super) fn place(&mut self, submission: Submission, account: &Account, round: &mut Round<'_>) {
         let sender = submission.sound.sender;
         match round.judge(&submission.sound, account) {
@@ -83,7 +84,7 @@ impl Sequencer {
         }
     }
 
-    /// Admits what is held back of a sender and has its turn now.
+    /// Admits a sender's held transactions whose nonce is now next.
     pub(super) fn follow(&mut self, sender: &Address, account: &Account, round: &mut Round<'_>) {
         while let Some(held) = self.held.get_mut(sender) {
             let next = round.pending.senders().next(sender, account.nonce);
@@ -109,7 +110,7 @@ impl Sequencer {
         self.held.entry(sender).or_default().insert((nonce, self.arrivals), held);
     }
 
-    /// Refuses what has waited for too long; all of it if there is a reason for that.
+    /// Rejects the transactions that were held too long, or all held transactions if `reason` is set.
     pub(super) fn give_up(&mut self, reason: Option<&Rejection>, round: &mut Round<'_>) {
         let now = round.now;
         let is_over = |held: &Held| reason.is_some() || now.saturating_duration_since(held.since) >= HELD_TIME_MAX;
@@ -125,13 +126,13 @@ impl Sequencer {
     }
 }
 
-/// What is to become of a transaction.
+/// The sequencer's decision on a transaction.
 enum Turn {
     /// Its nonce is the next one.
     Now,
     /// The same bytes are pending already.
     Again,
-    /// Its nonce is above the next one, which is this.
+    /// Its nonce is above the next nonce, given here.
     Early(u64),
     Never(Rejection),
 }
@@ -150,7 +151,7 @@ impl Round<'_> {
         if nonce < next {
             return Turn::Never(Rejection::NonceTooLow { expected: next });
         }
-        // Money may be on its way to who has something pending; for the fees of all that it must be there.
+        // A sender with pending transactions may be about to receive funds, so its balance must cover only their fees.
         let covers = |cost: Option<u64>| cost.is_some_and(|cost| cost <= account.balance);
         let alone = !senders.has_pending(&sender);
         if !covers(senders.fees(&sender).checked_add(fee)) || alone && !covers(cost) {

@@ -1,12 +1,11 @@
-//! Ed25519 signatures by the ZIP-215 rules, many at once. Checking together and checking one by one always agree, so
-//! that no two validators can disagree on a batch.
+//! Batch verification of Ed25519 signatures under ZIP-215 rules. Batch and single verification always agree, so no two
+//! validators can disagree on a batch.
 //!
-//! The equation is that of ZIP-215 and of `ed25519-zebra`: for random 128-bit z,
-//! `8·(Σ z·R + Σ (z·k)·A − (Σ z·s)·B) = 0`, with R and A decompressed leniently (non-canonical encodings count), s
-//! canonical, and the cofactor cleared. It is ours because `ed25519-zebra` decompresses every key of every batch: the
-//! keys of senders seen lately are kept decompressed here, which takes a quarter of the work away. The field and group
-//! arithmetic is `curve25519-dalek`'s, which zebra uses too; a signature checked alone, as after a failed batch, is
-//! checked by zebra itself.
+//! The equation is that of ZIP-215 and `ed25519-zebra`: for random 128-bit z, `8·(Σ z·R + Σ (z·k)·A − (Σ z·s)·B) = 0`,
+//! where R and A are decompressed leniently (non-canonical encodings are accepted), s is canonical, and the cofactor is
+//! cleared. It is implemented here because `ed25519-zebra` decompresses every key of every batch, and caching the keys
+//! of recent senders saves a quarter of the work. The field and group arithmetic comes from `curve25519-dalek`, which
+//! zebra also uses. Single signatures, such as those of a failed batch, are verified by zebra itself.
 
 use std::collections::hash_map::Entry;
 
@@ -21,18 +20,18 @@ use sha2::{Digest as _, Sha512};
 
 use crate::generations::Generations;
 
-/// Most signatures checked in one equation; so many come together only behind a backlog. Larger sets gain little.
+/// Maximum signatures per equation. Only a backlog produces this many, and larger sets gain little.
 pub(super) const SIGNATURES_AT_ONCE_MAX: usize = 4_096;
 
-/// Size of the pieces a failed set is cut into before its signatures are checked one by one. Bounds what a sender of
-/// bad signatures can make others pay to a few times the price of a good one.
+/// A failed set is split into pieces of this size before signatures are verified individually. This limits the cost of
+/// an invalid signature to a few times that of a valid one.
 const PIECE: usize = 32;
 
-/// Most decompressed keys kept, about 200 bytes each. Bounds what an attacker with many keys can pin; more senders than
-/// this cost what they would cost without the cache.
+/// Maximum cached decompressed keys, about 200 bytes each. Bounds the memory that an attacker with many keys can pin.
+/// With more senders, verification costs the same as without the cache.
 const KEYS_MAX: usize = 65_536;
 
-/// One signature to check, prepared: everything that depends on the message is computed.
+/// A signature prepared for verification, with all message-dependent values computed.
 #[derive(Clone, Debug)]
 pub(super) struct Item<'a> {
     transaction: Transaction<'a>,
@@ -60,7 +59,7 @@ fn response(transaction: &Transaction<'_>) -> Option<Scalar> {
     Scalar::from_canonical_bytes(std::array::from_fn(|index| transaction.signature[32 + index])).into()
 }
 
-/// Checks signatures and remembers the decompressed keys of their senders. Each thread that checks has its own.
+/// Verifies signatures and caches the senders' decompressed keys. Each verifying thread has its own instance.
 pub(super) struct SignatureChecker {
     keys: Generations<[u8; 32], EdwardsPoint>,
 }
@@ -74,7 +73,7 @@ impl Default for SignatureChecker {
 impl SignatureChecker {
     /// True if all signatures are valid.
     pub(super) fn all_valid<'i, 'a: 'i>(&mut self, items: impl Iterator<Item = &'i Item<'a>> + Clone) -> bool {
-        // Without randomness the equation could be tricked; then every signature is checked by itself.
+        // Without randomness the equation could be forged, so fall back to verifying each signature individually.
         match Coefficients::new() {
             Some(coefficients) => self.equation_holds(items, coefficients),
             None => items.into_iter().all(is_valid),
@@ -146,21 +145,21 @@ impl SignatureChecker {
     }
 }
 
-/// Checks one signature by itself.
+/// Verifies a single signature.
 fn is_valid(item: &Item<'_>) -> bool {
     let message = item.transaction.signed_message().concat();
     let key = VerificationKey::try_from(item.transaction.sender.0);
     key.is_ok_and(|key| key.verify(&Signature::from(item.transaction.signature), &message).is_ok())
 }
 
-/// The random coefficients of one equation: BLAKE3's output under a key from the operating system, one system call an equation instead
-/// of one a signature.
+/// The random coefficients of one equation: BLAKE3 output under a key from the operating system. This takes one system
+/// call per equation instead of one per signature.
 struct Coefficients {
     stream: blake3::OutputReader,
     ready: Vec<u8>,
 }
 
-/// Bytes of coefficients that are made at once: what the widest vector instructions give in one go.
+/// Bytes of coefficients generated at once, which matches the widest vector instructions.
 const COEFFICIENTS_BYTES: usize = 1_024;
 
 impl Coefficients {

@@ -28,7 +28,7 @@ fn item(bytes: &[u8]) -> Item<'_> {
     Item::from(Transaction::decode(bytes).unwrap())
 }
 
-/// Together with a valid signature, the equation must say what zebra says of the one signature.
+/// Asserts that batch verification, alone and with a valid signature, agrees with zebra on this signature.
 fn assert_agreement(bytes: &[u8]) -> bool {
     let good = transaction(200, 0);
     let mut checker = SignatureChecker::default();
@@ -103,7 +103,7 @@ proptest! {
     fn whatever_is_changed_both_ways_of_checking_agree(at in 66..196_usize, bit in 0..8_u32, seed: u8) {
         let mut bytes = transaction(seed, 1).to_vec();
         bytes[at] ^= 1 << bit;
-        // Some changes make it no transaction at all.
+        // Some changes make the transaction undecodable.
         if Transaction::decode(&bytes).is_ok() {
             prop_assert!(!assert_agreement(&bytes));
         }
@@ -157,7 +157,7 @@ fn a_response_above_the_group_order_is_invalid_alone_and_together() {
     assert!(assert_agreement(&bytes));
 }
 
-/// Two errors that make up for each other pass an equation in which their signatures have the same coefficient.
+/// Two errors that cancel out would pass an equation in which their signatures have the same coefficient.
 #[test]
 fn errors_that_cancel_are_found_however_far_apart() {
     let shifted = |seed, by: Scalar| {

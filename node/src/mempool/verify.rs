@@ -1,7 +1,7 @@
-//! What makes a batch valid by itself (D1): layout, encoding, chain id and signatures of all its
-//! transactions. The answer depends on the payload and the chain alone, never on a node's height or state, so every
-//! validator gives the same one. A well-formed expiry height is part of the encoding; whether it has passed is judged
-//! at execution, against the height of the block, where it gives a failed receipt.
+//! Stateless validation of a batch (D1): its layout, and the encoding, chain id and signature of every transaction. The
+//! result depends only on the payload and the chain, never on a node's height or state, so all validators agree. A
+//! well-formed expiry height is part of the encoding. Whether it has passed is checked at execution against the block
+//! height, and results in a failed receipt.
 
 use std::ops::Range;
 
@@ -53,7 +53,7 @@ impl PayloadError {
     }
 }
 
-/// Checks payloads of other validators. Keeps what makes checking cheaper from call to call.
+/// Verifies the payloads of other validators. Caches sender keys between calls.
 pub struct PayloadVerifier {
     chain: ChainId,
     signatures: SignatureChecker,
@@ -65,10 +65,9 @@ impl PayloadVerifier {
         Self { chain, signatures: SignatureChecker::default() }
     }
 
-    /// Checks many payloads, of one or of many origins; the answers are in the order of the payloads. Signatures are
-    /// checked up to 4,096 at once across payloads, and by halves of the payloads when a check fails (D5).
-    /// Call it on a verification thread, and for each payload once. A payload this node packed itself was verified at
-    /// admission already.
+    /// Verifies payloads of one or more origins and returns the results in the same order. Up to 4,096 signatures are
+    /// verified at once across payloads, and the payloads are bisected when a check fails (D5). Call it on a
+    /// verification thread, once per payload. Payloads that this node packed were already verified at admission.
     pub fn verify(&mut self, payloads: &[Bytes]) -> Vec<Result<(), PayloadError>> {
         let mut results = Vec::with_capacity(payloads.len());
         let mut items = Vec::new();

@@ -1,14 +1,15 @@
-//! A budget of bytes that refills with time, in one atomic word: no lock, no allocation.
+//! A byte rate limiter in one atomic word, with no lock and no allocation.
 //!
-//! The generic cell rate algorithm (ITU-T I.371): the budget remembers only the moment at which everything spent so far is
-//! paid back. Whoever spends moves that moment on; as long as it lies less than a burst ahead, nobody waits.
+//! It implements the generic cell rate algorithm (ITU-T I.371). The budget stores only the time at which everything
+//! spent so far is paid back. Spending advances that time, and callers do not wait while it is less than one burst
+//! ahead.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const NANOSECONDS: u128 = 1_000_000_000;
 
-/// What a peer may cost in one respect.
+/// A rate limit on one resource that a peer consumes.
 #[derive(Debug)]
 pub(super) struct Budget {
     bytes_per_second: u64,
@@ -19,7 +20,7 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// A full budget of `burst_bytes` that refills at this rate, which is above zero.
+    /// Creates a full budget of `burst_bytes` that refills at the given rate, which must be above zero.
     pub(super) fn new(bytes_per_second: u64, burst_bytes: u64) -> Self {
         Self {
             bytes_per_second,
@@ -29,17 +30,17 @@ impl Budget {
         }
     }
 
-    /// Spends, and says how long whoever pays with delay has to wait for it; zero while the budget lasts.
+    /// Spends bytes and returns how long a throttled caller must wait. The wait is zero while the budget lasts.
     pub(super) fn spend(&self, bytes: usize) -> Duration {
         Duration::from_nanos(self.spend_at(self.now(), bytes as u64))
     }
 
-    /// True if more is spent than the budget held: for whoever pays by going without.
+    /// True if spending exceeds the budget. For callers that drop work instead of delaying it.
     pub(super) fn is_overdrawn(&self) -> bool {
         self.paid_back.load(Ordering::Relaxed) > self.now().saturating_add(self.burst_nanoseconds)
     }
 
-    /// True if nothing spent is left to pay back.
+    /// True if the budget is completely refilled.
     pub(super) fn is_full(&self) -> bool {
         self.paid_back.load(Ordering::Relaxed) <= self.now()
     }
@@ -52,7 +53,7 @@ impl Budget {
     fn spend_at(&self, now: u64, bytes: u64) -> u64 {
         let cost = nanoseconds(bytes, self.bytes_per_second);
         let after = |paid_back: u64| paid_back.max(now).saturating_add(cost);
-        // The closure always answers, so both arms hold the value before.
+        // The closure always returns `Some`, so both arms hold the previous value.
         let before = match self.paid_back.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |at| Some(after(at))) {
             Ok(before) | Err(before) => before,
         };

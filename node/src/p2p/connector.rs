@@ -1,4 +1,4 @@
-//! Connections to peers for services beside their frames.
+//! Connections to peers for gRPC services other than frame delivery.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// A connection to whom the network's authority has certified under the peer's name.
+    /// Connects to a peer, which must present a certificate for its name from the network's CA.
     pub async fn connect(&self, peer: PeerId) -> io::Result<Channel> {
         let table = self.directory.table();
         let peer = find(&table, peer).ok_or_else(|| io::Error::other("no longer a configured peer"))?;

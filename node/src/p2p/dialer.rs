@@ -1,5 +1,5 @@
-//! The sending side of one lane to one peer: dials, introduces itself, sees who answers, sends what is queued, and begins
-//! again when that ends.
+//! The sending side of one lane to one peer. It dials, sends a Hello, verifies the peer, sends queued frames, and
+//! reconnects when the stream ends.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -31,21 +31,22 @@ use super::{NetworkEvent, NetworkHandle, Own};
 use crate::identity::connection::{EXPORTER_LABEL, Exporter, Proof, Role, Statement};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// For the TLS handshake on top, and for the answer to a Hello.
+/// Timeout for the TLS handshake and for the response to a Hello.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// A peer that vanishes without a word is noticed after interval and timeout.
+/// A peer that disappears silently is detected after the interval plus the timeout.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// A stream that ends sooner does not reset the back-off: a peer that takes and drops streams is not hammered.
+/// A stream that ends sooner does not reset the backoff, so a peer that accepts and drops streams is not hammered.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 
-/// A peer that opens a stream is there, whatever was tried before: it is dialled at once. Not more often than this, so that one
-/// that opens streams for the sake of it is dialled hardly more than one that is silent.
+/// A peer that opens an inbound stream is up, so it is dialed immediately regardless of the backoff. This is the
+/// minimum interval between such dials, so a peer that keeps opening streams is dialed hardly more often than a silent
+/// one.
 const HURRY_INTERVAL: Duration = Duration::from_secs(2);
-/// An attempt that has lasted so long may be one to where the peer was before.
+/// A connection attempt that has lasted this long may be directed at the peer's previous address.
 const ATTEMPT_PATIENCE: Duration = Duration::from_millis(250);
 
 /// Sends one lane to one peer.
@@ -85,7 +86,7 @@ pub(super) enum DialError {
     Timeout(#[from] tokio::time::error::Elapsed),
 }
 
-/// tonic's own text is only "transport error"; what helps is below it.
+/// Formats an error with its causes, because tonic's own message is only "transport error".
 fn with_causes(error: &tonic::transport::Error) -> String {
     let mut text = error.to_string();
     let mut cause = std::error::Error::source(error);
@@ -96,7 +97,8 @@ fn with_causes(error: &tonic::transport::Error) -> String {
     text
 }
 
-/// Hands out one connection that is there already, and no second one: what was proven on this one holds for no other.
+/// A connector that yields one existing connection and never reconnects, because a key proof is valid for one
+/// connection only.
 struct Once(Option<TokioIo<TlsStream<TcpStream>>>);
 
 impl Service<Uri> for Once {
@@ -113,7 +115,7 @@ impl Service<Uri> for Once {
     }
 }
 
-/// A stream on which both ends have shown who they are.
+/// A connection on which both ends have proven their identity.
 struct Open {
     client: PeerClient<Channel>,
     hello: Frame,
@@ -168,7 +170,7 @@ impl Dialer {
                 continue;
             }
             let unproven = matches!(error, DialError::WrongProof | DialError::OwnKey);
-            // Nodes start one after the other: a peer that is not there yet is worth a line only after a while.
+            // Nodes start at different times, so an unreachable peer is logged only after a while.
             let is_notable = unproven || backoff == BACKOFF_MAX || matches!(error, DialError::Refused(_));
             if is_notable && warning.allows() {
                 tracing::warn!(peer = self.peer.name, lane = self.lane.name(), %error, "not connected to a peer");
@@ -184,7 +186,7 @@ impl Dialer {
         }
     }
 
-    /// Connects, asks with a stream of only a Hello whether this node is welcome, and has the peer prove its key.
+    /// Connects, sends a Hello-only stream to check that the peer accepts this node, and verifies the peer's key proof.
     async fn open(&self, address: &str) -> Result<Open, DialError> {
         let (connection, exporter) = connect(&self.peer.name, address, &self.tls).await?;
         let mut client = PeerClient::new(channel(connection, address).await?);
@@ -206,7 +208,7 @@ impl Dialer {
         Ok(Open { client, hello })
     }
 
-    /// The key that the peer proves to hold.
+    /// Verifies the peer's proof and returns its consensus key.
     fn check(&self, answer: &SendResponse, exporter: &Exporter) -> Result<[u8; 32], DialError> {
         let statement = Statement {
             genesis_hash: self.own.genesis_hash,
@@ -230,10 +232,10 @@ impl Dialer {
         }
     }
 
-    /// Sends what is queued until the stream breaks.
+    /// Sends queued frames until the stream fails.
     async fn pump(&self, open: Open) -> Result<Infallible, DialError> {
-        // When this call ends, `_open` goes and with it the stream, which may otherwise live on a while inside the
-        // connection and take frames from the next one.
+        // Dropping `_open` on return ends the stream. Otherwise it could linger inside the connection and take frames
+        // from the next stream.
         let (_open, closed) = watch::channel(());
         let Open { mut client, hello } = open;
         let (peer, handle, lane) = (Arc::clone(&self.peer), self.handle.clone(), self.lane);
@@ -280,7 +282,7 @@ impl Dialer {
     }
 }
 
-/// An encrypted connection to whom the network's authority has certified under this name.
+/// Opens a TLS connection to a server that the network's CA has certified under this name.
 pub(super) async fn connect(
     name: &str,
     address: &str,
@@ -300,9 +302,9 @@ pub(super) async fn connect(
     Ok((connection, exporter))
 }
 
-/// HTTP/2 over a connection, and over no other.
+/// Creates an HTTP/2 channel that uses only this connection.
 pub(super) async fn channel(connection: TlsStream<TcpStream>, address: &str) -> Result<Channel, DialError> {
-    // Not `https`: the connection that is handed out is encrypted already.
+    // The scheme is not `https` because the connection is already encrypted.
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
@@ -311,20 +313,20 @@ pub(super) async fn channel(connection: TlsStream<TcpStream>, address: &str) -> 
     Ok(timeout(ANSWER_TIMEOUT, endpoint.connect_with_connector(connector)).await??)
 }
 
-/// Resolves when the peer has opened a stream since `arrivals` was looked at, after `patience` and not too soon after the last
-/// time.
+/// Resolves when the peer has opened a stream since `arrivals` was last read. Waits at least `delay`, and at least
+/// `HURRY_INTERVAL` since `hurried`.
 async fn arrival(arrivals: &mut watch::Receiver<u64>, hurried: Option<Instant>, patience: Duration) {
     let left = hurried.map_or(Duration::ZERO, |at| HURRY_INTERVAL.saturating_sub(at.elapsed()));
     tokio::time::sleep(left.max(patience)).await;
     if arrivals.changed().await.is_err() {
-        // The peer is gone, and the dialer with it.
+        // The peer was removed, so the dialer is about to stop.
         std::future::pending::<()>().await;
     }
 }
 
-/// Half to all of it, so that nodes that lost each other together do not return together.
+/// Returns 50 to 100 percent of the backoff, so that nodes that disconnected together do not reconnect together.
 fn jittered(backoff: Duration) -> Duration {
-    // Without randomness there is no jitter, and no harm.
+    // If randomness is unavailable, the backoff has no jitter, which is harmless.
     let share = getrandom::u32().unwrap_or(u32::MAX);
     backoff / 2 + (backoff / 2).mul_f64(f64::from(share) / f64::from(u32::MAX))
 }

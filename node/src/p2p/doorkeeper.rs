@@ -1,4 +1,4 @@
-//! Bounds the handshakes that one address can make this node compute: they are the dearest thing that strangers can ask for.
+//! Rate-limits TLS handshakes per address. They are the most expensive work that an unauthenticated client can cause.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,14 +6,14 @@ use std::net::IpAddr;
 use super::budget::Budget;
 use crate::connections::household;
 
-/// Handshakes a second from one address in the long run: some two hundredths of a processor.
+/// Sustained handshakes per second per address, about 2 percent of a CPU.
 const HANDSHAKES_PER_SECOND: u64 = 50;
-/// Handshakes at once after a rest: a whole network on one address may start at the same moment.
+/// Burst size. A whole network behind one address may start at the same time.
 const HANDSHAKES_BURST: u64 = 500;
-/// Addresses remembered; beyond, those that are not remembered share one budget.
+/// Maximum tracked addresses. Further addresses share one budget.
 const ADDRESSES_MAX: usize = 1_024;
 
-/// Who may knock how often. Used by one task only.
+/// The handshake budgets by address. Used by one task only.
 pub(super) struct Doorkeeper {
     known: HashMap<IpAddr, Budget>,
     others: Budget,
@@ -24,11 +24,11 @@ impl Doorkeeper {
         Self { known: HashMap::new(), others: budget() }
     }
 
-    /// True if a handshake with this address may begin; it is paid for then.
+    /// True if this address may start a handshake, in which case its budget is charged.
     pub(super) fn admits(&mut self, address: IpAddr) -> bool {
         let address = household(address);
         if self.known.len() >= ADDRESSES_MAX && !self.known.contains_key(&address) {
-            // Who has paid back everything is as good as unknown.
+            // An address with a full budget is equivalent to an untracked one.
             self.known.retain(|_, budget| !budget.is_full());
         }
         let room = self.known.len() < ADDRESSES_MAX || self.known.contains_key(&address);

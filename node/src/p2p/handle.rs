@@ -24,17 +24,17 @@ struct Shared {
     warning: Throttle,
 }
 
-/// The peers of this moment, to send any number of frames to without looking for them again.
+/// A snapshot of the current peers, for sending many frames with one lookup of the peer table.
 #[derive(Clone, Debug)]
 pub struct Senders {
     table: Arc<Table>,
     shared: Arc<Shared>,
 }
 
-/// A peer as it is seen at one moment.
+/// The current state of a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerView {
-    /// Which.
+    /// Its id.
     pub id: PeerId,
     /// Its node name.
     pub name: String,
@@ -49,7 +49,7 @@ impl NetworkHandle {
         Self { shared: Arc::new(Shared { directory, metrics, warning: Throttle::default() }) }
     }
 
-    /// The peers of this moment.
+    /// A snapshot of the current peers.
     pub fn senders(&self) -> Senders {
         Senders { table: self.shared.directory.table(), shared: Arc::clone(&self.shared) }
     }
@@ -86,8 +86,8 @@ impl NetworkHandle {
         find(&self.shared.directory.table(), peer).map(|peer| peer.name.clone())
     }
 
-    /// True if a question of this peer, for which so many records are looked up, may be answered: it has a budget for what its
-    /// questions cost (see [`Senders::answer`]). A refused question is to be forgotten; the peer asks again or asks another.
+    /// True if a request of this peer that needs `lookups` database reads fits its request budget (see
+    /// [`Senders::answer`]). Otherwise the caller drops the request, and the peer retries or asks another node.
     pub fn may_ask(&self, peer: PeerId, lookups: u64) -> bool {
         let may = find(&self.shared.directory.table(), peer).is_some_and(|peer| peer.may_ask(lookups));
         if !may {
@@ -96,7 +96,7 @@ impl NetworkHandle {
         may
     }
 
-    /// To be told of every frame that no honest peer sends: who sends many is shut out for a while.
+    /// Reports a frame that no honest peer sends. A peer that sends many is banned temporarily.
     pub fn malformed(&self, from: PeerId, error: &dyn fmt::Display) {
         if let Some(peer) = find(&self.shared.directory.table(), from) {
             if peer.warning.allows() {
@@ -111,7 +111,7 @@ impl NetworkHandle {
     }
 }
 
-/// Counts a malformed frame, and says so if the peer is shut out for it.
+/// Counts a malformed frame, and logs if the peer is banned as a result.
 pub(super) fn note_malformed(peer: &Peer, metrics: &NetworkMetrics) {
     if peer.note_malformed() {
         metrics.shut_out.inc();
@@ -121,14 +121,14 @@ pub(super) fn note_malformed(peer: &Peer, metrics: &NetworkMetrics) {
 }
 
 impl Senders {
-    /// Queues a frame for one peer, in the lane of its length. Silently does nothing for a peer that is not configured.
+    /// Queues a frame for one peer, in the lane that its length selects. Does nothing if the peer is not configured.
     pub fn send(&self, to: PeerId, frame: Bytes) {
         if let Some(peer) = find(&self.table, to) {
             self.enqueue(peer, Lane::of(&frame), frame);
         }
     }
 
-    /// Queues the answer to a question, in a lane of its own, and at the cost of who asked.
+    /// Queues a response in the sync lane and charges it to the requesting peer's budget.
     pub fn answer(&self, to: PeerId, frame: Bytes) {
         if let Some(peer) = find(&self.table, to) {
             peer.answered(frame.len());
@@ -141,8 +141,8 @@ impl Senders {
         self.spread(Lane::of(&frame), frame);
     }
 
-    /// Queues a batch for every peer. All take the same lane, whatever their length: a short one must not overtake a long one
-    /// that its transactions follow.
+    /// Queues a batch for every peer. All batches use the same lane regardless of length, so that a short batch cannot
+    /// overtake a long one that holds its senders' earlier transactions.
     pub fn broadcast_batch(&self, frame: Bytes) {
         self.spread(Lane::Data, frame);
     }

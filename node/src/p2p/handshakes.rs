@@ -1,5 +1,5 @@
-//! Handshakes under way: a bounded number, in which whoever comes has a place. An honest handshake takes a few round trips, so
-//! that those who begin one and say no more lose theirs first.
+//! Bounds the number of concurrent handshakes while always admitting a new one. An honest handshake takes only a few
+//! round trips, so clients that start one and then stall are evicted first.
 
 use std::net::IpAddr;
 
@@ -7,15 +7,16 @@ use tokio::task::AbortHandle;
 
 use crate::connections::household;
 
-/// Handshakes at a time: strangers can make this node hold no more than that at once.
+/// Maximum concurrent handshakes, which bounds the resources that unauthenticated clients can hold.
 const HANDSHAKES_MAX: usize = 64;
 
-/// By age.
+/// The handshakes in progress, oldest first.
 #[derive(Default)]
 pub(super) struct Handshakes(Vec<(IpAddr, AbortHandle)>);
 
 impl Handshakes {
-    /// Notes one more. If there are too many, the oldest one ends of the address that has most; true if it did.
+    /// Adds a handshake. Above the limit, aborts the oldest handshake of the address that has the most, and returns
+    /// true.
     pub(super) fn add(&mut self, address: IpAddr, handshake: AbortHandle) -> bool {
         self.0.retain(|(_, handshake)| !handshake.is_finished());
         self.0.push((household(address), handshake));
@@ -23,7 +24,7 @@ impl Handshakes {
             return false;
         }
         let count = |address: &IpAddr| self.0.iter().filter(|(other, _)| other == address).count();
-        // The first of the greatest, which `max_by_key` would not give.
+        // Iterate in reverse to get the first maximum, because `max_by_key` returns the last.
         let place = (0..self.0.len()).rev().max_by_key(|place| count(&self.0[*place].0)).unwrap_or_default();
         let (_, oldest) = self.0.remove(place);
         oldest.abort();

@@ -1,11 +1,12 @@
-//! The first frame of every stream: who sends, for which chain, in which lane, and the proof of its consensus key.
+//! The first frame of every stream. It holds the sender's name, the chain, the lane and the proof of the sender's
+//! consensus key.
 //!
 //! ```text
 //! version 1 byte | lane 1 byte | genesis hash 32 bytes | public key 32 bytes | signature 64 bytes | node name, 1 to 63 bytes
 //! ```
 //!
-//! The signature is the caller's [`Proof`] for this connection. A stream that carries only a Hello is answered with the
-//! proof of the other end: so the caller learns whether it is welcome, and with whom it talks.
+//! The signature is the caller's [`Proof`] for this connection. The response to a stream that carries only a Hello is
+//! the listener's proof, which tells the caller that it is accepted and which key the listener holds.
 
 use bizra_proto::ceremony::is_node_name;
 use bizra_simplex::types::Digest;

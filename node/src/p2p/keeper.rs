@@ -1,4 +1,4 @@
-//! Keeps the list of peers as it is wanted: a dialler for each lane of each peer, and none for those that are gone.
+//! Applies the configured peer list. Runs one dialer per lane and peer, and stops those of removed peers.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Follows the wanted list until the network stops; then waits for the diallers.
+    /// Follows the configured list until the network stops, then waits for the dialers.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<PeerConfiguration>>) {
         let mut stopped = self.stopped.clone();
         loop {
@@ -43,7 +43,7 @@ impl Keeper {
         while self.dialers.join_next().await.is_some() {}
     }
 
-    /// Makes this the list.
+    /// Applies a new peer list.
     pub(super) async fn apply(&mut self, peers: &[PeerConfiguration]) {
         let wanted = peers.iter().map(|peer| (peer.name.clone(), peer.address.clone()));
         let changes = self.directory.change(wanted);

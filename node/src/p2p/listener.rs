@@ -1,4 +1,4 @@
-//! Accepts TCP connections, runs their TLS handshakes aside, and hands over the ones that passed.
+//! Accepts TCP connections, runs their TLS handshakes in separate tasks, and yields the connections that succeed.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,8 +29,8 @@ use crate::identity::connection::{EXPORTER_LABEL, Exporter};
 
 /// A caller that has not finished its handshake by then is dropped.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connections that one certificate name may hold: one for each lane and one for what its clients submit, twice over while a dead
-/// one is not yet noticed. Bounds the receive windows a hostile peer can fill.
+/// Maximum connections per certificate name: one per lane and one for relayed transactions, doubled to allow for dead
+/// connections that are not detected yet. Bounds the receive windows that a hostile peer can fill.
 pub(super) const CONNECTIONS_PER_NAME_MAX: usize = 2 * (Lane::COUNT + 1);
 /// Pause after `accept` fails, as it does when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -46,7 +46,7 @@ pub(crate) async fn bind(
     Ok((listener, local))
 }
 
-/// Who may hold how many connections.
+/// Limits the connections per client certificate.
 pub(crate) struct Guests {
     directory: Option<Arc<Directory>>,
     others: Arc<Semaphore>,
@@ -55,7 +55,8 @@ pub(crate) struct Guests {
 }
 
 impl Guests {
-    /// Each known peer has its own limit; all other certificates share one. Counts what is refused.
+    /// Each configured peer has its own limit, and all other certificates share one. Rejections are counted in
+    /// `refused`.
     pub(super) fn peers(directory: Arc<Directory>, refused: IntCounter) -> Arc<Self> {
         Self::new(Some(directory), Some(refused))
     }
@@ -88,12 +89,12 @@ impl Guests {
     }
 }
 
-/// What TLS says of a caller; in the extensions of its requests.
+/// The TLS identity of a caller, stored in the extensions of its requests.
 #[derive(Clone)]
 pub(crate) struct Caller {
     /// DNS names in its verified certificate.
     pub(super) names: Arc<Vec<String>>,
-    /// The connection, for proofs of the consensus key.
+    /// The connection's TLS exporter value, to which consensus key proofs are bound.
     pub(super) exporter: Exporter,
 }
 
@@ -138,7 +139,7 @@ pub(crate) fn accept(
             let handshake = tokio::spawn(async move {
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, acceptor, &host)).await;
                 match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                    // The server is gone when the channel is; so may be the connection.
+                    // If the channel is closed, the server has stopped and the connection can be dropped.
                     Ok(connection) => drop(sender.send(Ok(connection)).await),
                     Err(error) => host.note_refusal(address, &error),
                 }

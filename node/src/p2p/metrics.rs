@@ -1,4 +1,5 @@
-//! What the network counts. Labels are lanes and reasons, never names: their number does not grow with the network.
+//! Metrics of the `p2p` module. Labels are lanes and reasons, never peer names, so cardinality does not grow with the
+//! network.
 
 use bizra_monitoring::Registry;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
@@ -109,12 +110,12 @@ impl NetworkMetrics {
         }
     }
 
-    /// A stream is refused, for one of a fixed set of reasons.
+    /// Counts a rejected inbound stream. `reason` comes from a fixed set.
     pub(super) fn stream_refused(&self, reason: &'static str) {
         self.streams_refused.with_label_values(&[reason]).inc();
     }
 
-    /// A peer that was dialled is refused, for one of a fixed set of reasons.
+    /// Counts a dialed peer that this node rejected. `reason` comes from a fixed set.
     pub(super) fn peer_refused(&self, reason: &'static str) {
         self.peers_refused.with_label_values(&[reason]).inc();
     }

@@ -1,20 +1,20 @@
-//! Frames between nodes, over mutual TLS.
+//! The peer-to-peer transport, which carries frames between nodes over mutual TLS.
 //!
-//! Every node dials every other node it is configured with and only sends on what it has dialled; what it accepts it only
-//! reads. A pair of nodes therefore has, in each direction, a connection for each class of traffic, a *lane*: consensus
-//! messages, new batches, and answers to questions. So a vote never waits behind a batch, nor a batch behind what a node that
-//! catches up has asked for, neither in a queue nor in a socket. A frame's length decides between the first two lanes.
+//! Every node dials all its configured peers. It sends only on outbound connections and reads only on inbound ones. A
+//! pair of nodes has one connection per direction for each class of traffic, called a *lane*: consensus messages, new
+//! batches, and responses to requests. A vote therefore never waits behind a batch, and a batch never waits behind
+//! catch-up responses, in a queue or in a socket. A frame's length selects between the first two lanes.
 //!
-//! The room promises nothing about delivery: a frame may be lost (overflow, a broken connection) but never altered,
-//! and it comes from the peer it says it comes from. Consensus re-sends what matters. Sending never blocks.
+//! Delivery is not guaranteed. A frame may be lost to a queue overflow or a broken connection, but it is never altered
+//! and its sender is authenticated. Consensus retransmits what it needs. Sending never blocks.
 //!
-//! What may enter: connections whose certificate is signed by the network's authority, and of those only streams whose
-//! [`hello`] names this chain's genesis and a configured peer that the certificate also names, and proves for this very
-//! connection which consensus key that peer holds. The other end proves its own in the answer, before it is sent anything.
+//! A connection needs a certificate signed by the network's CA. The [`hello`] of each stream must name this chain's
+//! genesis and a configured peer that the certificate also names, and must prove for this connection which consensus
+//! key the peer holds. The listener proves its own key in the response, before any frames are sent to it.
 //!
-//! What a peer can cost is bounded for each lane: memory by bytes that are not consumed yet, computing by bytes a second
-//! ([`budget`]); whoever sends more waits for itself only. Answers are bounded by bytes a second too; questions beyond are
-//! forgotten. Who sends frames that are no messages is shut out for a while. Who is silent is found by HTTP/2 pings.
+//! Each peer's resource use is bounded per lane: memory by unconsumed bytes, and CPU by bytes per second ([`budget`]).
+//! A peer that sends more delays only itself. Responses are also limited in bytes per second, and excess requests are
+//! dropped. A peer that sends malformed frames is banned temporarily. HTTP/2 pings detect unresponsive peers.
 
 mod budget;
 mod connector;
@@ -58,17 +58,17 @@ pub use handle::{NetworkHandle, PeerView, Senders};
 pub(crate) use throttle::Throttle;
 pub use tls::TlsMaterial;
 
-/// Longest frame; longer ones are dropped by the sender and refused by the receiver.
+/// Maximum frame size. The sender drops longer frames, and the receiver rejects them.
 pub const FRAME_MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// Frames longer than this travel in the data lane.
 pub const CONSENSUS_FRAME_MAX_BYTES: usize = 16 * 1024;
 
-/// How long [`Network::shutdown`] lets streams end by themselves.
+/// How long [`Network::shutdown`] waits for streams to end gracefully.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// Number of a peer in this process: those configured at the start are numbered in their order, later ones after them. Stays
-/// with a name while that is configured; is never used again afterwards.
+/// Process-local id of a peer. The peers configured at startup are numbered in order, and later ones follow. An id
+/// stays with its name while that is configured, and is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerId(pub u16);
 
@@ -82,9 +82,9 @@ impl fmt::Display for PeerId {
 /// out of it and dropping the rest frees the budget.
 #[derive(Debug)]
 pub struct Inbound {
-    /// The peer that sent it, by its certificate and its consensus key.
+    /// The sender, authenticated by its certificate and its consensus key.
     pub from: PeerId,
-    /// What it sent; nothing in it has been checked.
+    /// The unvalidated content.
     pub frame: Bytes,
     #[expect(dead_code, reason = "held for its release on drop")]
     budget: Option<OwnedSemaphorePermit>,
@@ -97,33 +97,33 @@ impl Inbound {
     }
 }
 
-/// What the network tells consensus.
+/// An event that the network delivers to consensus.
 #[derive(Debug)]
 pub enum NetworkEvent {
     /// A frame came in.
     Frame(Inbound),
-    /// The peer accepted our stream: what is sent from now on goes out.
+    /// The peer accepted this node's stream, so frames are now being sent.
     Connected(PeerId),
     /// Our stream to the peer ended; it is dialled again while it is configured.
     Disconnected(PeerId),
-    /// The peer holds the secret half of this consensus public key. Comes before the frames it sends with that proof, and
-    /// again only when the key is another one.
+    /// The peer proved that it holds the private key of this consensus public key. The event precedes the frames sent
+    /// under that proof, and repeats only if the key changes.
     Proven(PeerId, [u8; 32]),
     /// The peer is not configured any more.
     Removed(PeerId),
 }
 
-/// What can keep the network from starting.
+/// Why the network failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
-    /// A listening address is taken or not ours.
+    /// The listen address is in use or is not local.
     #[error("cannot listen on {address} for {purpose}: {source}; free the port or change `listen.{purpose}`")]
     Bind {
-        /// What for: the field of `[listen]`.
+        /// The field of `[listen]` that holds the address.
         purpose: &'static str,
         /// The address.
         address: SocketAddr,
-        /// Why not.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// A metric of that name exists: the network was started twice on one registry.
@@ -132,7 +132,7 @@ pub enum NetworkError {
 }
 
 impl NetworkError {
-    /// The exit code of a node that stops for this.
+    /// The exit reason of a node that stops because of this error.
     pub fn reason(&self) -> ExitReason {
         match self {
             Self::Bind { .. } => ExitReason::AddressUnavailable,
@@ -147,12 +147,12 @@ impl From<NetworkError> for Termination {
     }
 }
 
-/// What the network needs to know.
+/// The network's configuration.
 #[derive(Clone, Debug)]
 pub struct NetworkConfig {
     /// Name of this node.
     pub node_name: String,
-    /// Hash of the chain's genesis, or of its last restart; peers of another one are refused.
+    /// Hash of the chain's genesis or of its last restart. Peers with a different hash are rejected.
     pub genesis_hash: Digest,
     /// The key this node proves to hold.
     pub consensus_key: Arc<ConsensusKey>,
@@ -162,7 +162,7 @@ pub struct NetworkConfig {
     pub peers: Vec<PeerConfiguration>,
 }
 
-/// What this node says of itself.
+/// This node's identity.
 #[derive(Debug)]
 struct Own {
     genesis_hash: Digest,
@@ -170,8 +170,8 @@ struct Own {
     key: Arc<ConsensusKey>,
 }
 
-/// Reads the first frame of a stream and writes it again; none if it introduces nobody. What a caller may send before
-/// anything is known of it, for whoever tries it with every input.
+/// Decodes and re-encodes the first frame of a stream, or returns `None` if it is not a valid Hello. This exposes the
+/// parser of unauthenticated input for fuzzing.
 pub fn read_hello(frame: &[u8]) -> Option<Bytes> {
     hello::Hello::decode(frame).ok().map(|hello| hello.encode())
 }
@@ -196,7 +196,7 @@ pub(crate) fn register_metrics(registry: &Registry) -> Result<(), prometheus::Er
 }
 
 impl Network {
-    /// Listens, serves and dials every peer. Events go to `inbound`; when nobody receives them, peers are pressed back.
+    /// Starts listening and dials every peer. Events go to `inbound`, and peers get backpressure while it is full.
     pub async fn start(
         config: NetworkConfig,
         tls: TlsMaterial,
@@ -223,7 +223,7 @@ impl Network {
             stopped: stopped.clone(),
             dialers: JoinSet::new(),
         };
-        // The list is there before the first frame can be sent or come in.
+        // Apply the peer list before the first frame can be sent or received.
         keeper.apply(&wishes.borrow().clone()).await;
         tasks.spawn(keeper.run(wishes));
 
@@ -243,7 +243,7 @@ impl Network {
         Ok(Self { handle, local_address, connector, relay, wanted, stop, tasks })
     }
 
-    /// From now on peers may hand this node the transactions of their clients.
+    /// Starts accepting client transactions that peers relay to this node.
     pub fn open_relay(&self, relay: RelayServer<impl Relay>) {
         self.relay.open(Routes::new(relay));
     }
@@ -253,14 +253,14 @@ impl Network {
         self.connector.clone()
     }
 
-    /// Makes these the peers, at most [`bizra_proto::PEERS_MAX`]: new ones are dialled and let in, those that are
-    /// not named any more are cut off, the others notice nothing.
+    /// Replaces the peer list, which holds at most [`bizra_proto::PEERS_MAX`] peers. New peers are dialed and accepted,
+    /// removed peers are disconnected, and the others are unaffected.
     pub fn set_peers(&self, peers: Vec<PeerConfiguration>) {
         self.wanted.send_replace(peers);
     }
 
-    /// Looks at the configuration file from time to time, and takes up its peers when it changes. `configuration` is what
-    /// the node was started with. Returns what the file says of signing, which is the node's to take up.
+    /// Polls the configuration file and applies changes to its peers. `configuration` is the configuration that the
+    /// node started with. Returns a channel with the file's signing mode, which the caller must apply.
     pub fn follow(
         &mut self,
         file: PathBuf,
@@ -283,7 +283,7 @@ impl Network {
         self.local_address
     }
 
-    /// Ends all streams, then everything that has not ended by itself within two seconds.
+    /// Closes all streams, then aborts any task that is still running after two seconds.
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
         let ended = async { while self.tasks.join_next().await.is_some() {} };

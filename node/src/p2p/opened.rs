@@ -1,4 +1,4 @@
-//! Services on a port that is there before they are.
+//! gRPC services that become available after their port is already open.
 
 use std::convert::Infallible;
 use std::marker::PhantomData;
@@ -15,11 +15,12 @@ use tonic::service::Routes;
 use super::listener::Caller;
 use super::peer::Directory;
 
-/// A service with the gRPC name of `S` that opens once. Until then, its callers are told that the node is starting.
+/// A service with the gRPC name of `S` that is installed later, once. Until then, callers get an error that the node is
+/// starting.
 pub(crate) struct OpenedLater<S> {
     service: Arc<OnceLock<Routes>>,
     name: PhantomData<fn() -> S>,
-    /// Whose certificates are let in; everybody's who reaches the port without it.
+    /// The peers whose certificates are accepted. If `None`, any client that can connect is accepted.
     guests: Option<Arc<Directory>>,
 }
 
@@ -28,7 +29,7 @@ impl<S> OpenedLater<S> {
         Self { service: Arc::default(), name: PhantomData, guests }
     }
 
-    /// Opens it. There is one in a node, so later ones are dropped.
+    /// Installs the service. A node has only one, so later calls are ignored.
     pub(crate) fn open(&self, service: Routes) {
         let _ = self.service.set(service);
     }

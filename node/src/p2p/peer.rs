@@ -1,4 +1,4 @@
-//! What this node keeps of each peer, and the list of them all, which changes while the node runs.
+//! Per-peer state, and the peer list, which can change at runtime.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -13,18 +13,19 @@ use super::listener::CONNECTIONS_PER_NAME_MAX;
 use super::queue::{Lane, Queue};
 use super::throttle::Throttle;
 
-/// Bytes a second of answers that one peer gets, and how much at once. A node that catches up needs a few times what the
-/// chain grows; a node that asks for the sake of asking makes this one read and send no more than that.
+/// Rate and burst size of the responses to one peer. A node that catches up needs a few times the chain's growth rate.
+/// An abusive peer cannot make this node read and send more than this.
 const ANSWERS_BYTES_PER_SECOND: u64 = 32 << 20;
 const ANSWERS_BURST_BYTES: u64 = 64 << 20;
-/// What a question costs beside its answer: each look into the database, also if nothing is found. Some 2,000 a second.
+/// Cost of each database lookup of a request, in addition to the response and even if nothing is found. This allows
+/// about 2,000 lookups per second.
 const LOOKUP_COST_BYTES: usize = 16 << 10;
 
-/// Frames of a peer that are not messages, within [`MALFORMED_WINDOW`], before it is shut out: a node of another build
-/// may send a few, an honest one of this build sends none.
+/// Number of malformed frames within [`MALFORMED_WINDOW`] at which a peer is banned. A node of another build may send a
+/// few, and an honest node of this build sends none.
 const MALFORMED_MAX: u32 = 16;
 const MALFORMED_WINDOW: Duration = Duration::from_mins(1);
-/// How long a peer is shut out. Its streams are refused, ours to it go on.
+/// Duration of a ban. The peer's inbound streams are rejected, and outbound streams to it continue.
 const SHUT_OUT_TIME: Duration = Duration::from_secs(30);
 
 /// One peer.
@@ -34,7 +35,7 @@ pub(super) struct Peer {
     pub(super) name: String,
     /// `host:port`; may change.
     pub(super) address: watch::Sender<String>,
-    /// True once the peer is not configured any more: everything of it ends.
+    /// True once the peer is removed from the configuration, which ends all its streams and dialers.
     pub(super) removed: watch::Sender<bool>,
     /// Connections it may still open to this node.
     pub(super) places: Arc<Semaphore>,
@@ -53,14 +54,14 @@ pub(super) struct PeerLane {
     pub(super) incoming: Incoming,
 }
 
-/// The receiving side: the newest stream, and what its frames may cost.
+/// The receiving side of a lane: its newest stream and its resource limits.
 #[derive(Debug)]
 pub(super) struct Incoming {
-    /// Counts the streams; also touched to make the newest one look whether it may go on.
+    /// Counts the streams. Also notified to make the newest stream check whether it may continue.
     pub(super) newest: watch::Sender<u64>,
-    /// Pays for computing: how fast frames may come.
+    /// Bounds CPU use by limiting the inbound frame rate.
     pub(super) rate: Budget,
-    /// Pays for memory: what consensus has not consumed yet.
+    /// Bounds memory by limiting the bytes that consensus has not consumed yet.
     unconsumed: Arc<Semaphore>,
     unconsumed_max_bytes: usize,
 }
@@ -121,7 +122,7 @@ impl Peer {
         self.connected.load(Ordering::Relaxed)
     }
 
-    /// Notes whether the peer accepts our frames; true if that is new.
+    /// Records whether the peer accepts this node's frames. Returns true if that changed.
     pub(super) fn set_connected(&self, now: bool) -> bool {
         self.connected.swap(now, Ordering::Relaxed) != now
     }
@@ -131,12 +132,12 @@ impl Peer {
         *lock(&self.key)
     }
 
-    /// Notes a proven key; true if that is new.
+    /// Records a proven key. Returns true if it changed.
     pub(super) fn set_key(&self, key: [u8; 32]) -> bool {
         lock(&self.key).replace(key) != Some(key)
     }
 
-    /// True if a question of this peer may be answered; it has paid for the look-ups then.
+    /// True if a request of this peer may be served, in which case the lookups are charged to its budget.
     pub(super) fn may_ask(&self, lookups: u64) -> bool {
         let may = !self.answers.is_overdrawn();
         if may {
@@ -145,12 +146,12 @@ impl Peer {
         may
     }
 
-    /// The peer pays for an answer.
+    /// Charges a response to the peer's budget.
     pub(super) fn answered(&self, bytes: usize) {
         self.answers.spend(bytes);
     }
 
-    /// Notes a frame that is not a message; true if the peer is shut out for it.
+    /// Counts a malformed frame. Returns true if the peer is banned as a result.
     pub(super) fn note_malformed(&self) -> bool {
         self.note_malformed_at(Instant::now())
     }
@@ -173,7 +174,7 @@ impl Peer {
         true
     }
 
-    /// How much longer the peer is shut out.
+    /// The remaining duration of the peer's ban, if any.
     pub(super) fn shut_out(&self) -> Option<Duration> {
         let until = lock(&self.conduct).shut_out_until?;
         let left = until.saturating_duration_since(Instant::now());
@@ -185,7 +186,7 @@ impl Peer {
         self.rouse();
     }
 
-    /// Makes the peer's streams look whether they may go on.
+    /// Wakes the peer's streams so that they check whether they may continue.
     fn rouse(&self) {
         for lane in &self.lanes {
             lane.incoming.newest.send_modify(|_| {});
@@ -196,15 +197,15 @@ impl Peer {
 /// All peers, in the order of their ids.
 pub(super) type Table = Vec<Arc<Peer>>;
 
-/// The list of peers. Readers take the whole table at once, so nobody waits while one of them works with it.
+/// The peer list. Readers take a shared copy of the whole table, so they hold no lock while using it.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     table: RwLock<Arc<Table>>,
-    /// Ids given so far. None is given twice: a late frame of a removed peer is never taken for another's.
+    /// Number of ids assigned. Ids are never reused, so a late frame of a removed peer is never attributed to another.
     given: Mutex<u16>,
 }
 
-/// What a new list of peers changes.
+/// The changes that a new peer list causes.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) added: Table,
@@ -219,7 +220,8 @@ impl Directory {
         Arc::clone(&self.table.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Makes `wanted`, names and addresses, the list. Who stays keeps id, queues and budgets.
+    /// Replaces the list with `wanted`, given as names and addresses. Remaining peers keep their ids, queues and
+    /// budgets.
     pub(super) fn change(&self, wanted: impl IntoIterator<Item = (String, String)>) -> Changes {
         let mut given = lock(&self.given);
         let old = self.table();
@@ -256,7 +258,7 @@ pub(super) fn find(table: &Table, id: PeerId) -> Option<&Arc<Peer>> {
     table.binary_search_by_key(&id, |peer| peer.id).ok().and_then(|position| table.get(position))
 }
 
-/// What these locks protect is changed without a panic between, so a poisoned one is still sound.
+/// No update under these locks can panic partway, so a poisoned lock still holds valid data.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

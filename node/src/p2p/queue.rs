@@ -1,4 +1,4 @@
-//! What waits to be sent to one peer in one lane: bounded in bytes, the oldest goes first when it overflows.
+//! The send queue of one lane to one peer. It is bounded in bytes and drops the oldest frames on overflow.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,22 +11,23 @@ use super::CONSENSUS_FRAME_MAX_BYTES;
 const KIBIBYTE: usize = 1024;
 const MEBIBYTE: usize = 1024 * KIBIBYTE;
 
-/// What a lane may hold and take, for one peer. Sending is bounded in memory; receiving in memory and in speed.
+/// Limits of one lane for one peer. Sending is bounded in memory, and receiving in memory and rate.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    /// Frames that wait to be sent; the oldest goes when there is no room. A slow or absent peer costs no more memory.
+    /// Maximum bytes queued for sending, which bounds the memory used for a slow or unreachable peer. The oldest frames
+    /// are dropped on overflow.
     pub(super) queue_max_bytes: usize,
-    /// Frames received and not consumed yet: a peer that floods waits for itself only.
+    /// Maximum bytes received but not consumed yet. A flooding peer delays only itself.
     pub(super) unconsumed_max_bytes: usize,
-    /// What any received frame costs at least, so that many small ones are bounded too.
+    /// Minimum cost of a received frame, so that many small frames are bounded too.
     pub(super) frame_cost_min_bytes: usize,
-    /// What a peer may send in the long run, far above what an honest one does.
+    /// Sustained inbound rate, far above what an honest peer sends.
     pub(super) bytes_per_second: u64,
-    /// What it may send at once after a rest.
+    /// Inbound burst size.
     pub(super) burst_bytes: u64,
 }
 
-/// Minutes of votes; 2,000 frames a second where some 300 are usual.
+/// Queues minutes of votes, and allows 2,000 frames per second where about 300 are typical.
 const CONSENSUS_LIMITS: Limits = Limits {
     queue_max_bytes: 4 * MEBIBYTE,
     unconsumed_max_bytes: 4 * MEBIBYTE,
@@ -34,7 +35,7 @@ const CONSENSUS_LIMITS: Limits = Limits {
     bytes_per_second: 8 << 20,
     burst_bytes: 8 << 20,
 };
-/// Some thirty batches; 64 MiB a second, where full load is some 10 from one origin.
+/// Queues about thirty batches, and allows 64 MiB per second where one origin sends about 10 at full load.
 const DATA_LIMITS: Limits = Limits {
     queue_max_bytes: 16 * MEBIBYTE,
     unconsumed_max_bytes: 16 * MEBIBYTE,
@@ -42,20 +43,20 @@ const DATA_LIMITS: Limits = Limits {
     bytes_per_second: 64 << 20,
     burst_bytes: 64 << 20,
 };
-/// What a node that catches up has asked for, at most: the answers to all its open questions.
+/// Queues the responses to all outstanding requests of a node that is catching up.
 const SYNC_LIMITS: Limits = Limits { queue_max_bytes: 32 * MEBIBYTE, ..DATA_LIMITS };
 
-/// What a frame costs beside its bytes, so that empty frames are bounded too.
+/// Per-frame overhead in a queue, so that empty frames are bounded too.
 const FRAME_OVERHEAD_BYTES: usize = 64;
 
-/// Which of a peer's connections a frame takes: one for each class of traffic.
+/// A class of traffic. Each has its own connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Votes, proposals, certificates, questions.
+    /// Votes, proposals, certificates and requests.
     Consensus,
     /// New batches.
     Data,
-    /// Answers to questions.
+    /// Responses to requests.
     Sync,
 }
 
@@ -63,7 +64,7 @@ impl Lane {
     pub(super) const COUNT: usize = 3;
     pub(super) const ALL: [Self; Self::COUNT] = [Self::Consensus, Self::Data, Self::Sync];
 
-    /// The lane of a frame that answers nothing: its length decides.
+    /// The lane of a frame that is not a response, selected by its length.
     pub(super) fn of(frame: &Bytes) -> Self {
         if frame.len() > CONSENSUS_FRAME_MAX_BYTES { Self::Data } else { Self::Consensus }
     }
@@ -98,7 +99,7 @@ impl Lane {
     }
 }
 
-/// A queue with one sender side for any thread and one receiving task.
+/// A queue that any thread may push to and one task receives from.
 #[derive(Debug)]
 pub(super) struct Queue {
     max_bytes: usize,
@@ -117,7 +118,7 @@ impl Queue {
         Self { max_bytes: lane.limits().queue_max_bytes, waiting: Mutex::default(), filled: Notify::new() }
     }
 
-    /// Appends a frame and returns how many older ones had to go for it. Never blocks on anything but a short lock.
+    /// Appends a frame and returns the number of older frames dropped to fit it. Blocks only on a short lock.
     pub(super) fn push(&self, frame: Bytes) -> u64 {
         let mut waiting = self.lock();
         waiting.bytes += cost(&frame);
@@ -134,7 +135,7 @@ impl Queue {
         dropped
     }
 
-    /// The next frame, as soon as there is one. Loses nothing when the future is dropped.
+    /// Waits for the next frame. This method is cancel safe.
     pub(super) async fn next(&self) -> Bytes {
         loop {
             if let Some(frame) = self.pop() {
@@ -151,7 +152,7 @@ impl Queue {
         Some(frame)
     }
 
-    /// The state is two fields changed together without a panic between, so a poisoned lock is still sound.
+    /// The two fields are updated together with no panic in between, so a poisoned lock still holds valid data.
     fn lock(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -22,15 +22,15 @@ use crate::identity::connection::{Proof, Role, Statement};
 
 /// The protobuf wrapping of the longest frame: a tag and a length.
 const FRAME_WRAPPING_BYTES: usize = 16;
-/// A stream must introduce itself within this time.
+/// A stream must send its Hello within this time.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// What a Hello costs its sender: checking its signature is as dear as a few dozen votes are to receive.
+/// Budget cost of a Hello. Verifying its signature is as expensive as receiving a few dozen votes.
 const HELLO_COST_BYTES: usize = 128 * 1024;
-/// How long a stream that went wrong keeps its place: who is refused or shut out may try again, but not at full speed.
+/// How long a failed stream keeps its slot, which slows the retries of a rejected or banned peer.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
-/// Streams at a time on one connection: a lane needs one, and one more while it is being replaced.
+/// Maximum concurrent streams per connection. A lane needs one, and another while it is being replaced.
 const STREAMS_PER_CONNECTION_MAX: u32 = 4;
-/// Bytes under way to this node in one stream: eight batches, so that a batch never waits for an acknowledgement.
+/// Flow control window of one stream. It holds eight batches, so a batch never waits for an acknowledgment.
 const STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// Fewer, larger HTTP/2 frames for batches.
@@ -48,7 +48,7 @@ pub(super) struct Receiver {
     pub(super) stranger_warning: Throttle,
 }
 
-/// Why a stream may not begin.
+/// Why a stream is rejected.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error(transparent)]
@@ -94,7 +94,8 @@ impl Refusal {
 }
 
 impl Receiver {
-    /// The peer that a Hello names, if the certificate names it too and it is on this chain. Costs no cryptography.
+    /// Finds the peer that a Hello names, and checks that the certificate names it too and that it is on this chain.
+    /// Performs no cryptography.
     fn known(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let name = hello.node_name.clone();
         let table = self.directory.table();
@@ -114,7 +115,7 @@ impl Receiver {
         Ok(Arc::clone(peer))
     }
 
-    /// The peer behind a stream's first frame, its key proven.
+    /// Authenticates the peer that sent a Hello, including its key proof.
     async fn welcome(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let peer = self.known(hello, caller)?;
         let wait = peer.lane(hello.lane).incoming.rate.spend(HELLO_COST_BYTES);
@@ -182,8 +183,8 @@ impl Receiver {
         });
         may_go_on(&peer, *newest.borrow_and_update() == this_stream)?;
         let mut stopped = self.stopped.clone();
-        // Before any frame of this stream, so that consensus knows whose frames they are. The place first: a key that is
-        // noted is told, also if this stream is dropped here.
+        // Report the key before any frame of this stream, so that consensus knows the sender. Reserve the channel slot
+        // first, so that a recorded key is always reported, even if this stream is dropped here.
         let place = self.events.reserve().await.map_err(|_| stopping())?;
         if peer.set_key(hello.proof.public_key) {
             place.send(NetworkEvent::Proven(peer.id, hello.proof.public_key));
@@ -200,7 +201,7 @@ impl Receiver {
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
             };
             let frame = frame.inspect_err(|status| {
-                // Too long, or not a protobuf message. A broken connection looks otherwise.
+                // The frame is too long or is not a protobuf message. A broken connection has other codes.
                 if matches!(status.code(), Code::OutOfRange | Code::Internal) {
                     note_malformed(&peer, &self.metrics);
                 }
@@ -221,7 +222,7 @@ impl Receiver {
             };
             tokio::select! {
                 delivered = deliver => delivered?,
-                // A frame of a stream that ends need not arrive.
+                // A frame of a closing stream may be dropped.
                 _ = newest.changed() => may_go_on(&peer, *newest.borrow_and_update() == this_stream)
                     .and(Err(Status::aborted("the stream was interrupted")))?,
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
@@ -230,7 +231,7 @@ impl Receiver {
     }
 }
 
-/// Whether a stream that was roused may go on.
+/// Checks whether a stream that was woken may continue.
 fn may_go_on(peer: &Peer, is_newest: bool) -> Result<(), Status> {
     if *peer.removed.borrow() {
         Err(Status::permission_denied("no longer a configured peer of this node"))
@@ -274,7 +275,7 @@ pub(super) async fn serve(
         .add_service(service)
         .add_service(relay)
         .serve_with_incoming_shutdown(connections, async move {
-            // An error means that the network is gone, which is the same.
+            // An error means that the network was dropped, which also means stop.
             let _ = stopped.wait_for(|stop| *stop).await;
         })
         .await;

@@ -1,4 +1,4 @@
-//! Takes up what may change in the configuration file while the node runs: its peers, and whether it may sign.
+//! Reloads the settings that may change while the node runs: its peers and its signing mode.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,8 +8,8 @@ use tokio::sync::watch;
 
 use crate::configuration::{Configuration, ConfigurationError, PeerConfiguration, SigningConfiguration};
 
-/// Compares the file with what is in use every `interval`, until `stopped` turns true. A file that is not valid changes
-/// nothing: what is in use stays.
+/// Compares the file with the active configuration every `interval`, until `stopped` turns true. An invalid file leaves
+/// the active configuration unchanged.
 pub(super) async fn follow(
     file: PathBuf,
     configuration: Configuration,
@@ -24,7 +24,8 @@ pub(super) async fn follow(
             () = tokio::time::sleep(interval) => {}
             _ = stopped.wait_for(|stop| *stop) => return,
         }
-        // Contents are compared, not times: a ConfigMap mount swaps links, and the file is a few kilobytes.
+        // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the file is only a few
+        // kilobytes.
         let read = tokio::fs::read(&follower.file).await;
         let changes = follower.look(read.and_then(|bytes| text::decode(&bytes)));
         if let Some(peers) = changes.peers {
@@ -36,7 +37,7 @@ pub(super) async fn follow(
     }
 }
 
-/// What a file says anew.
+/// The reloadable settings that changed in the file.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     peers: Option<Vec<PeerConfiguration>>,
@@ -45,14 +46,14 @@ struct Changes {
 
 struct Follower {
     file: PathBuf,
-    /// What is in use: as started, with the newest of what may change.
+    /// The active configuration: the one from startup, with the latest reloadable settings.
     configuration: Configuration,
-    /// What was read last, or why it could not be: each is judged, and warned of, once.
+    /// The last content or read error, so that each is evaluated and logged only once.
     seen: Option<Result<String, String>>,
 }
 
 impl Follower {
-    /// What is new in the file.
+    /// Returns the settings that changed since the last read.
     fn look(&mut self, read: std::io::Result<String>) -> Changes {
         let read = read.map_err(|error| error.to_string());
         if self.seen.as_ref() == Some(&read) {
@@ -96,7 +97,7 @@ impl Follower {
         if new.node_name == self.configuration.node_name {
             return Ok(new);
         }
-        // Its list of peers would hold this node itself, and not the one it is for.
+        // Another node's peer list would include this node and omit that node.
         let what = format!("is {:?}, but this node is {:?}", new.node_name, self.configuration.node_name);
         Err(ConfigurationError::Field { field: "node_name".to_owned(), what })
     }

@@ -3,10 +3,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// One warning of a kind in this time.
+/// Minimum interval between warnings of one kind.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// Lets one call in thirty seconds through.
+/// Allows one call every 30 seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle(Mutex<Option<Instant>>);
 

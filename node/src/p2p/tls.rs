@@ -1,7 +1,8 @@
-//! TLS for everything that listens or dials with the node's certificate, renewed from disk without a restart.
+//! TLS configuration for all listeners and dialers that use the node's certificate, reloaded from disk without a
+//! restart.
 //!
-//! New connections use the newest certificates; connections that are open stay open. TLS 1.3 only, and no resumption: each
-//! connection proves its certificates anew, and has an exporter of its own.
+//! New connections use the newest certificates, and open connections stay open. Only TLS 1.3 is allowed and resumption
+//! is disabled, so each connection verifies its certificates and has a unique exporter.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,10 +18,11 @@ use tokio::sync::watch;
 
 use crate::identity::{CertificateFiles, Certificates, IdentityError, TlsKey};
 
-/// How often the files are looked at. Lifetimes can be as short as 90 s, and certificates are renewed after two thirds.
+/// Polling interval of the certificate files. Lifetimes can be as short as 90 s, and certificates are renewed after two
+/// thirds of their lifetime.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Exporter and forward secrecy of every connection rest on it.
+/// The exporter and the forward secrecy of every connection depend on TLS 1.3.
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
 
 /// gRPC is HTTP/2.
@@ -53,12 +55,12 @@ impl fmt::Debug for TlsMaterial {
 }
 
 impl TlsMaterial {
-    /// Loads the certificates and starts looking for newer ones for as long as a clone lives. Needs a runtime.
+    /// Loads the certificates and polls for newer ones while any clone exists. Requires a Tokio runtime.
     pub fn load(files: CertificateFiles, key: TlsKey, node_name: &str) -> Result<Self, IdentityError> {
         Self::load_every(files, key, node_name, RELOAD_INTERVAL)
     }
 
-    /// The same with an interval of the caller's.
+    /// Like [`Self::load`], with a custom polling interval.
     pub fn load_every(
         files: CertificateFiles,
         key: TlsKey,
@@ -77,7 +79,7 @@ impl TlsMaterial {
         self.current.borrow().certificates.not_after_seconds
     }
 
-    /// Authorities that are trusted now and the one behind the current certificate, as fingerprints.
+    /// Fingerprints of the currently trusted CAs, and of the CA that issued the current certificate.
     pub(crate) fn authorities(&self) -> (Vec<String>, String) {
         let certificates = &self.current.borrow().certificates;
         (certificates.trusted_authorities.clone(), certificates.certificate_authority.clone())
@@ -96,7 +98,7 @@ impl TlsMaterial {
     }
 }
 
-/// Makes ring the process's cryptography. Harmless when repeated.
+/// Installs ring as the process's cryptography provider. Safe to call repeatedly.
 pub fn install_provider() {
     // The only error is that a provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
@@ -114,7 +116,8 @@ async fn renew(
             () = tokio::time::sleep(interval) => {}
             () = sender.closed() => return,
         }
-        // Contents are compared, not times: a ConfigMap mount swaps links, and the files are a few kilobytes.
+        // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the files are only a few
+        // kilobytes.
         match Certificates::load(&files, &key, &node_name) {
             Ok(certificates) if certificates == sender.borrow().certificates => {}
             Ok(certificates) => match prepare(certificates, &key) {
@@ -141,7 +144,7 @@ fn prepare(certificates: Certificates, key: &TlsKey) -> Result<Prepared, Identit
     })
 }
 
-/// A server that demands a client certificate of one of these authorities.
+/// A server configuration that requires a client certificate from one of these CAs.
 fn server_config(certificate_pem: &str, key: &TlsKey, client_ca_pem: &str) -> Result<Arc<ServerConfig>, IdentityError> {
     let roots = Arc::new(authorities(client_ca_pem)?);
     let verifier = WebPkiClientVerifier::builder(roots).build().map_err(|error| failed(&error))?;
@@ -155,7 +158,7 @@ fn server_config(certificate_pem: &str, key: &TlsKey, client_ca_pem: &str) -> Re
     Ok(Arc::new(config))
 }
 
-/// A client that demands a server certificate of one of these authorities, and shows its own.
+/// A client configuration that requires a server certificate from one of these CAs and presents the node's certificate.
 fn client_config(certificate_pem: &str, key: &TlsKey, ca_pem: &str) -> Result<Arc<ClientConfig>, IdentityError> {
     let (chain, secret) = identity(certificate_pem, key)?;
     let mut config = ClientConfig::builder_with_protocol_versions(VERSIONS)

@@ -1,7 +1,7 @@
-//! Chunks: a snapshot's items cut into pieces that are sent, checked and stored one by one.
+//! Splits a snapshot's items into chunks, which are sent, verified and stored one at a time.
 //!
-//! The rule is canonical: a chunk is a version byte and the items in order; it ends before the first item that would make
-//! it longer than [`CHUNK_BYTES_MAX`]. Every item fits, so a chunk holds at least one.
+//! Chunking is canonical. A chunk is a version byte followed by items in order, and it ends before the first item that
+//! would make it longer than [`CHUNK_BYTES_MAX`]. Every item fits, so a chunk holds at least one.
 
 use bizra_simplex::types::Digest;
 use sha2::{Digest as _, Sha256};
@@ -10,23 +10,23 @@ use crate::state::{Section, SnapshotItem, merkle};
 
 pub use bizra_driver::wire::{SNAPSHOT_CHUNK_BYTES_MAX as CHUNK_BYTES_MAX, SNAPSHOT_CHUNKS_MAX as CHUNKS_MAX};
 
-/// Longest value: the length field's width. The longest entry is a set of 128 validators, 17 KB.
+/// Maximum value length, limited by the length field. The longest entry is a set of 128 validators, 17 KB.
 const VALUE_BYTES_MAX: usize = u16::MAX as usize;
 
 const VERSION: u8 = 1;
 
 const ROOT_DOMAIN: &[u8] = b"bizra/v1/snapshot\0";
 
-/// Why bytes are no chunk.
+/// Why a chunk is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkError {
-    /// It is longer than any chunk.
+    /// The chunk exceeds the size limit.
     #[error("the chunk has {0} bytes, more than {CHUNK_BYTES_MAX}")]
     Long(usize),
     /// A format this build does not know.
     #[error("the chunk's format is not supported")]
     Version,
-    /// An item is cut short, or of an unknown section.
+    /// An item is truncated or has an unknown section.
     #[error("cannot decode an item of the chunk")]
     Item,
     /// Items are not in ascending order, or there is none.
@@ -39,14 +39,15 @@ pub fn chunk_hash(chunk: &[u8]) -> Digest {
     merkle::leaf(chunk)
 }
 
-/// What a boundary header names: the Merkle root over the chunks, bound to their number. Without it a list of inner nodes
-/// would have the same root as the list of leaves, and a liar could pass it off as a manifest that no chunk ever fits.
+/// The snapshot root in a boundary header: the Merkle root over the chunks, bound to their number. Without the number,
+/// a list of inner nodes would have the same root as the leaves, and a Byzantine peer could serve it as a manifest that
+/// no chunk matches.
 pub fn snapshot_root(hashes: &[Digest]) -> Digest {
     let hash = Sha256::new().chain_update(ROOT_DOMAIN).chain_update((hashes.len() as u64).to_be_bytes());
     Digest(hash.chain_update(merkle::root(hashes).0).finalize().into())
 }
 
-/// Cuts items into chunks.
+/// Splits items into chunks.
 #[derive(Debug)]
 pub struct Chunker {
     limit: usize,
@@ -60,7 +61,7 @@ impl Default for Chunker {
 }
 
 impl Chunker {
-    /// Takes the next item; returns a chunk if that is full now.
+    /// Adds the next item. Returns the previous chunk if the item did not fit in it.
     pub fn push(&mut self, item: &SnapshotItem) -> Option<Vec<u8>> {
         let SnapshotItem { section, key, value } = item;
         debug_assert!(key.len() == section.key_bytes() && value.len() <= VALUE_BYTES_MAX);
@@ -84,7 +85,7 @@ impl Chunker {
     }
 }
 
-/// Reads a chunk. Never panics, and allocates no more than the chunk has.
+/// Decodes a chunk. Never panics, and allocates no more than the chunk contains.
 pub fn decode_chunk(bytes: &[u8]) -> Result<Vec<SnapshotItem>, ChunkError> {
     if bytes.len() > CHUNK_BYTES_MAX {
         return Err(ChunkError::Long(bytes.len()));

@@ -1,16 +1,16 @@
-//! The folders of the database while it is replaced by a snapshot. Each step is one rename, so a crash at any point
-//! leaves the old database or the new one, each whole:
+//! Manages the database directories while a snapshot replaces the database. Each step is one rename, so a crash at any
+//! point leaves either the old or the new database intact:
 //!
-//! | folder | what it is |
+//! | Directory | Content |
 //! | --- | --- |
-//! | `database` | what the node runs on |
-//! | `database.joining` | a snapshot on its way; continued by the next start |
-//! | `database.joined` | a whole snapshot, checked; takes the place of `database` at the next start |
-//! | `database.replaced` | the database before, being removed |
-//! | `database.set-aside` | the database before the last ordered reset |
+//! | `database` | The active database |
+//! | `database.joining` | A partial snapshot download, resumed at the next start |
+//! | `database.joined` | A complete, verified snapshot that replaces `database` at the next start |
+//! | `database.replaced` | The previous database, being removed |
+//! | `database.set-aside` | The database from before the last requested reset |
 //!
-//! A node that stops because its database is damaged leaves a mark inside of that database. The mark goes where the database
-//! goes, so a reset that asks for it can never meet the new, sound one.
+//! A node that stops because its database is corrupt leaves a marker file inside that database. The marker moves with
+//! the database, so a reset that requires it never applies to the new, healthy one.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -21,54 +21,54 @@ use bizra_simplex::Block;
 use crate::block_store::BlockStore;
 use crate::storage::{Database, StorageError, cannot};
 
-/// The mark of a damaged database.
+/// Name of the file that marks a corrupt database.
 const MARK: &str = "FOUND-CORRUPT";
-/// Where the last order to reset the database is kept.
+/// Name of the file that stores the ID of the last reset.
 const ORDER: &str = "reset-order";
 
-/// When a reset is to be done.
+/// The condition for a reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResetWhen {
-    /// In any case.
+    /// Unconditionally.
     Always,
-    /// Only if the node itself has stopped for it.
+    /// Only if the node stopped because it found the database corrupt.
     FoundCorrupt,
 }
 
-/// What came of an order to reset the database.
+/// The outcome of a request to reset the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obeyed {
-    /// The database is set aside now.
+    /// The database was moved aside.
     Now,
-    /// This order was obeyed before; nothing is done.
+    /// A request with this ID was already handled, so nothing changed.
     Before,
-    /// The database is not marked as damaged, or there is none; nothing is done.
+    /// The database is not marked as corrupt or does not exist, so nothing changed.
     NotNeeded,
 }
 
-/// The database's folders under a data folder.
+/// The database directories under a data directory.
 #[derive(Clone, Debug)]
 pub struct DatabaseFolders {
     data_dir: PathBuf,
 }
 
 impl DatabaseFolders {
-    /// Those of a node.
+    /// The directories under `data_dir`.
     pub fn new(data_dir: &Path) -> Self {
         Self { data_dir: data_dir.to_owned() }
     }
 
-    /// What the node runs on.
+    /// The active database.
     pub fn database(&self) -> PathBuf {
         self.data_dir.join("database")
     }
 
-    /// Where a snapshot becomes a database.
+    /// The directory in which a database is built from a snapshot.
     pub fn joining(&self) -> PathBuf {
         self.data_dir.join("database.joining")
     }
 
-    /// Snapshots for peers.
+    /// The snapshots served to peers.
     pub fn snapshots(&self) -> PathBuf {
         self.data_dir.join("snapshots")
     }
@@ -81,7 +81,7 @@ impl DatabaseFolders {
         self.data_dir.join("database.replaced")
     }
 
-    /// True if there is a database, or one that takes its place at the next start.
+    /// True if a database exists or a joined one will be installed at the next start.
     pub fn is_started(&self) -> bool {
         self.database().join("CURRENT").exists() || self.joined().exists()
     }
@@ -98,19 +98,19 @@ impl DatabaseFolders {
         }
     }
 
-    /// Forgets a snapshot on its way.
+    /// Removes a partially downloaded snapshot.
     pub fn forget_joining(&self) -> Result<(), StorageError> {
         Self::remove(&self.joining())
     }
 
-    /// The snapshot is whole and checked, and nobody has it open any more.
+    /// Marks the snapshot as complete and verified. Its database must be closed.
     pub fn finish_joining(&self) -> Result<(), StorageError> {
         Self::remove(&self.joined())?;
         self.rename(&self.joining(), &self.joined())
     }
 
-    /// To be called before the database is opened: puts a finished snapshot in its place, with the highest votes and the
-    /// contradictions that the old database knows (S5, V6), and removes the old one.
+    /// Installs a completed snapshot as the database and removes the old one, after copying its highest votes and
+    /// equivocation evidence (S5, V6). Call it before opening the database.
     pub fn settle(&self, genesis: &Block) -> Result<(), StorageError> {
         if self.joined().exists() {
             if self.database().join("CURRENT").exists() {
@@ -126,13 +126,13 @@ impl DatabaseFolders {
         Self::remove(&self.replaced())
     }
 
-    /// Marks the database as damaged, by the node that has just stopped for it.
+    /// Marks the database as corrupt. The node calls this when it stops because of corruption.
     pub fn mark_corrupt(&self) -> Result<(), StorageError> {
         let path = self.database().join(MARK);
         File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("create", &path))
     }
 
-    /// Takes the mark away: the database was opened after all.
+    /// Removes the marker after the database was opened successfully.
     pub fn unmark_corrupt(&self) -> Result<(), StorageError> {
         let path = self.database().join(MARK);
         match fs::remove_file(&path) {
@@ -141,14 +141,14 @@ impl DatabaseFolders {
         }
     }
 
-    /// True if the node has stopped because this database is damaged.
+    /// True if the node stopped because this database is corrupt.
     pub fn is_marked_corrupt(&self) -> bool {
         self.database().join(MARK).exists()
     }
 
-    /// Sets the database aside because of this order: at most once, however often the order is given. Only the last one set
-    /// aside is kept, so that orders cannot fill the volume. The order is noted first: after a crash in between nothing has
-    /// been done, and whoever gave the order sees that.
+    /// Moves the database aside, at most once for the ID `order`. Only the most recent such database is kept, so
+    /// repeated resets cannot fill the volume. The ID is recorded first: after a crash in between, nothing has changed,
+    /// and the requester can see that.
     pub fn obey(&self, order: &str, when: ResetWhen) -> Result<Obeyed, StorageError> {
         let noted = self.data_dir.join(ORDER);
         if fs::read_to_string(&noted).is_ok_and(|before| before == order) {
@@ -175,8 +175,8 @@ impl DatabaseFolders {
             .try_for_each(|path| Self::remove(path))
     }
 
-    /// Moves the database and what was made of it aside, or removes them; the signer's folder is not touched. Returns
-    /// where the database is now, `None` if it is removed or there was none.
+    /// Moves the database aside or removes it, and removes the data derived from it. The signer directory is not
+    /// touched. Returns the database's new path, or `None` if it was removed or did not exist.
     pub fn reset(&self, remove: bool) -> Result<Option<PathBuf>, StorageError> {
         self.forget_derived()?;
         if remove {
@@ -193,7 +193,7 @@ impl DatabaseFolders {
     }
 }
 
-/// Copies what only this node may have seen. A database that cannot be read has nothing to copy.
+/// Copies the votes and evidence that only this node may have seen. An unreadable database is skipped.
 fn carry_over(from: &Path, to: &Path, genesis: &Block) {
     let copy = || -> Result<usize, StorageError> {
         let old = BlockStore::open(Database::open_read_only(from)?, genesis.clone())?;

@@ -1,10 +1,10 @@
-//! Joining a chain at a snapshot: walk the boundaries from the genesis, fetch the newest snapshot that they prove, and
-//! the block that it belongs to (E1, E5).
+//! Joins a chain from a snapshot: verifies the epoch boundaries from the genesis, then downloads the newest snapshot
+//! that they prove and the block at its cut-off (E1, E5).
 //!
-//! Every step trusts the genesis only. A boundary is signed by the validators that the boundary before names; the newest
-//! one names the root over the chunks of the snapshot at the cut-off before its own; each chunk is checked against it
-//! when it arrives and is stored at once, so a crash costs the chunks under way and a liar one chunk. Which peer answers
-//! does not matter: several are asked, and one that lied is left alone for a while.
+//! Only the genesis is trusted. Each boundary is signed by the validators that the previous boundary names. The newest
+//! boundary names the chunk root of the snapshot at the preceding cut-off. Each chunk is verified against that root on
+//! arrival and stored immediately, so a crash loses only the chunks in flight and a Byzantine peer wastes only one
+//! chunk. Any peer may respond. Several are queried, and a peer that sends invalid data is avoided for a while.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,29 +22,29 @@ use crate::p2p::PeerId;
 use crate::state::{put_item, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
 
-/// How long an answer may take, in milliseconds; a chunk may wait for its sender's budget.
+/// Response timeouts in milliseconds. A chunk gets longer because it may wait for the sender's rate limit.
 const ANSWER_PATIENCE: u64 = 3_000;
 const CHUNK_PATIENCE: u64 = 10_000;
 
-/// Chunks under way at one time, from all peers and from each.
+/// Maximum chunks in flight, in total and per peer.
 const CHUNKS_FLYING_MAX: usize = 8;
 const CHUNKS_PER_PEER_MAX: usize = 2;
 
-/// A peer that lied is not asked again for this long, in milliseconds; one that had nothing for a moment only.
+/// How long a peer is not queried, in milliseconds, after an invalid response and after an empty one.
 const LIAR_PAUSE: u64 = 60_000;
 const EMPTY_PAUSE: u64 = 2_000;
 
-/// A snapshot without progress for this long is given up: its holders have moved on to a newer one.
+/// Milliseconds without progress after which a download is abandoned, because peers have moved on to a newer snapshot.
 const STALLED: u64 = 30_000;
 
-/// Time between two looks at whether a snapshot is needed, in milliseconds.
+/// Interval between checks of whether a snapshot is needed, in milliseconds.
 const LOOK_INTERVAL: u64 = 2_000;
 
-/// Epochs whose validators are remembered: the one of a snapshot's cut-off, the one whose last block names its root, and
-/// the one after.
+/// Number of epochs whose validators are kept: the epoch of a snapshot's cut-off, the epoch whose last block names its
+/// root, and the next one.
 const EPOCHS_REMEMBERED: usize = 3;
 
-/// Peers that must have nothing newer before a boundary counts as the last.
+/// Number of peers that must report nothing newer before a boundary counts as the latest.
 const AGREEING: usize = 2;
 
 const TARGET_KEY: &[u8] = b"join";
@@ -54,18 +54,18 @@ fn chunk_key(index: u32) -> Vec<u8> {
     [&[CHUNK_KEY][..], &index.to_be_bytes()].concat()
 }
 
-/// When a node takes a snapshot.
+/// When a node joins from a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Policy {
-    /// From so many blocks on that the snapshot is ahead.
+    /// Minimum number of blocks by which the snapshot must be ahead.
     pub(super) behind_blocks: u64,
-    /// True if the node keeps everything: once it follows the chain, a snapshot never takes the place of what it has.
+    /// True for an archive node. Once it follows the chain, a snapshot never replaces its database.
     pub(super) archive: bool,
     /// True if the database was empty at the start.
     pub(super) empty: bool,
 }
 
-/// The chain, as its genesis says.
+/// The chain as its genesis defines it.
 #[derive(Clone, Debug)]
 pub(super) struct Chain {
     pub(super) rules: ChainRules,
@@ -76,7 +76,7 @@ pub(super) struct Chain {
     pub(super) restarts: Restarts,
 }
 
-/// What the node knows of itself and its peers at the moment.
+/// The current heights of this node and the network, and the connected peers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Surroundings {
     pub(super) executed: Height,
@@ -84,18 +84,18 @@ pub(super) struct Surroundings {
     pub(super) connected: Vec<PeerId>,
 }
 
-/// How far a snapshot has come.
+/// Progress of a snapshot download.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// Its cut-off height.
     pub height: u64,
     /// Chunks stored.
     pub chunks: u64,
-    /// Chunks it has; 0 until its manifest is known.
+    /// Total number of chunks, or 0 until the manifest is known.
     pub chunks_total: u64,
 }
 
-/// A snapshot on its way.
+/// A snapshot download in progress.
 struct Fetching {
     database: Database,
     cutoff: Height,
@@ -126,15 +126,15 @@ struct Proven {
 enum Phase {
     /// Nothing to do before this time.
     Idle(Millis),
-    /// Asking for boundaries; peers that know no newer one.
+    /// Requesting boundaries. `agreeing` holds the peers that know no newer one.
     Walking { asked: Option<(PeerId, Millis)>, agreeing: BTreeMap<PeerId, Height> },
     /// Fetching a snapshot.
     Fetching(Box<Fetching>),
-    /// A whole snapshot waits for the next start.
+    /// A complete snapshot will be installed at the next start.
     Done,
 }
 
-/// See the module.
+/// The state machine that joins a chain from a snapshot.
 pub(super) struct Joiner {
     chain: Chain,
     folders: DatabaseFolders,
@@ -146,7 +146,7 @@ pub(super) struct Joiner {
     epochs: VecDeque<TrustedEpoch>,
     /// The newest snapshot that they prove.
     proven: Option<Proven>,
-    /// Peers not to ask before a time.
+    /// Peers that must not be queried before the given time.
     paused: BTreeMap<PeerId, Millis>,
     turn: usize,
     looked: bool,
@@ -161,7 +161,7 @@ fn verify_signatures(checks: &[Check]) -> bool {
 }
 
 impl Joiner {
-    /// An error means that the genesis' validators are no set.
+    /// Fails if the genesis validators do not form a valid set.
     pub(super) fn new(chain: Chain, folders: DatabaseFolders, policy: Policy) -> Result<Self, LightError> {
         let first = TrustedEpoch::genesis(chain.rules, chain.genesis.time_milliseconds, chain.members.clone())?;
         let mut joiner = Self {
@@ -181,7 +181,7 @@ impl Joiner {
         Ok(joiner)
     }
 
-    /// Goes on with the epochs that restarts have begun: no link leads there, the documents do.
+    /// Advances through epochs that restarts began. The restart documents lead to them instead of links.
     fn pass_restarts(&mut self) -> Result<(), LightError> {
         while let Some(last) = self.epochs.back()
             && let Some(restart) = self.chain.restarts.ending(last.epoch())
@@ -204,7 +204,7 @@ impl Joiner {
         self.epochs.back().map(TrustedEpoch::epoch).unwrap_or_default()
     }
 
-    /// Notes the snapshot that the last link proves. The first epoch after a restart has none before it.
+    /// Records the snapshot that the last link proves. The first epoch after a restart proves none.
     fn note_proven(&mut self) {
         let [epoch, after, _] = self.epochs.make_contiguous() else { return };
         let Some(last) = self.walked.last().filter(|last| last.block.epoch == after.epoch()) else { return };
@@ -214,7 +214,7 @@ impl Joiner {
         self.proven = Some(Proven { cutoff, root: boundary.snapshot, epoch, boundary: below });
     }
 
-    /// True while answers with ranges of blocks are for this one.
+    /// True while block range responses belong to the joiner instead of the driver.
     pub(super) fn wants_range(&self) -> bool {
         matches!(&self.phase, Phase::Fetching(fetching) if fetching.sealed)
     }
@@ -230,12 +230,12 @@ impl Joiner {
         Some(Progress { height: fetching.cutoff.0, chunks, chunks_total })
     }
 
-    /// What is to be sent since this was asked last.
+    /// Takes the messages queued since the last call.
     pub(super) fn take_sends(&mut self) -> Vec<(PeerId, PeerMessage)> {
         std::mem::take(&mut self.sends)
     }
 
-    /// The next connected peer that may be asked and passes the test.
+    /// The next connected peer that is not paused and passes `test`.
     fn choose(&mut self, now: Millis, connected: &[PeerId], test: impl Fn(PeerId) -> bool) -> Option<PeerId> {
         self.paused.retain(|_, until| *until > now);
         let may: Vec<PeerId> =
@@ -253,7 +253,7 @@ impl Joiner {
         self.pause(peer, now.plus(LIAR_PAUSE));
     }
 
-    /// What time brings.
+    /// Handles timeouts and sends the next requests.
     pub(super) fn tick(&mut self, now: Millis, around: &Surroundings) -> Result<(), StorageError> {
         match &mut self.phase {
             Phase::Idle(until) => {
@@ -297,7 +297,7 @@ impl Joiner {
         Ok(())
     }
 
-    /// Whether a snapshot may be needed.
+    /// Starts requesting boundaries if a snapshot may be needed.
     fn look(&mut self, now: Millis, around: &Surroundings) {
         let behind = around.network.0.saturating_sub(around.executed.0);
         let first = self.policy.empty && !self.looked;
@@ -309,7 +309,7 @@ impl Joiner {
         }
     }
 
-    /// The last boundary is known: takes the snapshot that it proves, if that is worth it.
+    /// Called when the latest boundary is known. Starts downloading the snapshot that it proves, if that is worthwhile.
     fn decide(
         &mut self,
         now: Millis,
@@ -320,7 +320,7 @@ impl Joiner {
         self.looked = true;
         let Some(Proven { cutoff, root, epoch, boundary }) = self.proven.clone() else { return Ok(()) };
         let ahead = cutoff.0.saturating_sub(around.executed.0);
-        // Ranges do not help if everybody has forgotten the next block.
+        // Range sync cannot help if all peers have pruned the next block.
         let forgotten = agreed.values().all(|oldest| *oldest > around.executed.next());
         if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
             return Ok(());
@@ -346,7 +346,7 @@ impl Joiner {
         Ok(())
     }
 
-    /// Opens what is there of this very snapshot, or begins anew; true if there was something.
+    /// Opens the partial download of this snapshot, or starts a new one. The flag is true if the download is resumed.
     fn open_joining(&self, cutoff: Height, root: Digest) -> Result<(Database, bool), StorageError> {
         let target = [&cutoff.0.to_be_bytes()[..], &root.0].concat();
         let path = self.folders.joining();
@@ -370,7 +370,7 @@ impl Joiner {
         Ok((database, false))
     }
 
-    /// Asks for what is missing of the snapshot.
+    /// Requests the missing parts of the snapshot.
     fn ask(&mut self, now: Millis, connected: &[PeerId]) {
         let Phase::Fetching(fetching) = &mut self.phase else { return };
         let mut late = Vec::new();
@@ -414,7 +414,7 @@ impl Joiner {
         }
     }
 
-    /// Takes a peer's answer. An error means that this node's own disk failed.
+    /// Handles a peer's response. An error means that local storage failed.
     pub(super) fn receive(
         &mut self,
         now: Millis,
@@ -446,7 +446,7 @@ impl Joiner {
         for link in links {
             let Some(trusted) = self.epochs.back() else { return };
             if self.chain.restarts.beginning(trusted.epoch()).is_some() && link.block.epoch < trusted.epoch() {
-                // To an epoch that was named before a restart, and has never begun.
+                // The link leads to an epoch that was chosen before a restart and never began.
                 return;
             }
             match trusted.advance(&link, verify_signatures) {
@@ -515,7 +515,7 @@ impl Joiner {
             self.distrust(from, now, &format_args!("chunk {index} does not match its hash in the manifest"));
             return Ok(());
         }
-        // A quorum vouches for these bytes. What does not decode all the same is a format that this build does not know.
+        // A quorum vouches for these bytes, so a decoding failure means a format that this build does not support.
         let items = decode_chunk(chunk).map_err(|error| {
             StorageError::Failed(format!("the snapshot cannot be used: {error}; use a newer binary"))
         })?;
@@ -538,7 +538,7 @@ impl Joiner {
         }
         let checkpoint = match seal_snapshot(&fetching.database, fetching.cutoff.0) {
             Err(StorageError::Corrupt(what)) => {
-                // Every chunk was right when it came: this disk has lost something since.
+                // Every chunk was valid on arrival, so the local disk has lost data since.
                 tracing::error!("{what}; downloading the snapshot again");
                 self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
                 self.looked = false;
@@ -559,7 +559,7 @@ impl Joiner {
         Ok(())
     }
 
-    /// The block at the cut-off and those above, up to one with a finalization: where the node goes on.
+    /// Handles the blocks from the cut-off up to one with a finalization. The node resumes from there.
     fn range(
         &mut self,
         now: Millis,
@@ -585,7 +585,7 @@ impl Joiner {
         self.install(blocks, finalization)
     }
 
-    /// Completes the database and hands it over to the next start.
+    /// Completes the database and leaves it to be installed at the next start.
     fn install(&mut self, blocks: &[Block], finalization: &Certificate) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = std::mem::replace(&mut self.phase, Phase::Done) else { return Ok(()) };
         let Fetching { database, cutoff, manifest, .. } = *fetching;

@@ -169,7 +169,7 @@ fn around() -> Surroundings {
     Surroundings { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
 }
 
-/// Runs until nothing is asked any more; `reply` answers for the peers.
+/// Runs the joiner to completion or to the round limit. `reply` simulates the peers.
 fn run(joiner: &mut Joiner, mut reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>) {
     for round in 0..2_000_u64 {
         let now = Millis(round * 100);
@@ -223,7 +223,7 @@ fn an_empty_node_walks_fetches_and_begins_at_the_newest_proven_snapshot() {
     check_joined(folder.path(), &holder);
 }
 
-/// It was empty when it first started, as every validator of a genesis is.
+/// The archive was empty at its first start, like every genesis validator.
 #[test]
 fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behind() {
     let holder = Holder::new();
@@ -259,7 +259,7 @@ fn a_crash_costs_only_the_chunks_under_way() {
         given += u32::from(is_chunk);
         (!is_chunk || given <= 2).then(|| holder.answer(request))
     });
-    // Given up for lack of progress would have removed what was there.
+    // A download abandoned for lack of progress removes its partial data.
     drop(first);
     let mut first = joiner(folder.path(), true);
     let mut stored = 0;
@@ -337,7 +337,7 @@ fn an_archive_with_blocks_and_a_node_in_sync_take_no_snapshot() {
     let mut archive = joiner(folder.path(), false);
     run(&mut archive, |_, request| Some(holder.answer(request)));
     assert!(!archive.is_done() && archive.progress().is_none());
-    // Empty, but the chain is too short to be worth it, and peers keep all of it.
+    // The node is empty, but the chain is too short for a snapshot, and peers retain all of it.
     let mut young = joiner(folder.path(), true);
     young.policy.behind_blocks = 100;
     run(&mut young, |_, request| Some(holder.answer(request)));
@@ -362,7 +362,7 @@ fn a_crash_between_any_two_renames_leaves_a_whole_database() {
         let folders = DatabaseFolders::new(folder.path());
         let path = |name: &str| folder.path().join(name);
         match stage {
-            // The snapshot is whole but has not its name yet: the old one stays.
+            // The snapshot is complete but not renamed yet, so the old database stays.
             0 => {
                 make(&path("database"), b"old");
                 make(&path("database.joining"), b"new");

@@ -1,4 +1,4 @@
-//! The thread that makes snapshots: woken when a cut-off is executed, and once at the start for what is missing.
+//! The thread that creates snapshots. It runs when a cut-off is executed, and once at startup to create missing ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,19 +13,19 @@ use crate::block_store::BlockStore;
 use crate::state::{LedgerReader, cutoffs_since};
 use crate::storage::Database;
 
-/// What the thread counts.
+/// Metrics of snapshot creation.
 #[derive(Clone)]
 pub struct SnapshotMetrics {
-    /// Height of the last one.
+    /// Height of the last snapshot created.
     pub made_height: IntGauge,
-    /// Those that could not be made.
+    /// Snapshots that could not be created.
     pub failures: IntCounter,
 }
 
-/// Called when a snapshot is there: a vote may wait for it.
+/// Called when a snapshot is ready, because a vote may be waiting for it.
 pub type Made = Box<dyn Fn() + Send>;
 
-/// The running thread; dropping it ends it after the chunk it makes.
+/// Handle to the thread. Dropping it stops the thread after the current chunk.
 pub struct SnapshotMaker {
     wake: Option<Sender<()>>,
     stopped: Arc<AtomicBool>,
@@ -50,10 +50,10 @@ impl SnapshotMaker {
         Ok(Self { wake: Some(wake), stopped, thread: Some(thread) })
     }
 
-    /// To be called when a cut-off height is executed and committed.
+    /// Wakes the thread. Call it after a cut-off height is executed and committed.
     pub fn cutoff_executed(&self) {
         if let Some(wake) = &self.wake {
-            // The thread is gone only when the node stops.
+            // The thread exits only when the node stops.
             let _ = wake.send(());
         }
     }
@@ -64,7 +64,7 @@ impl Drop for SnapshotMaker {
         self.wake = None;
         self.stopped.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            // A panic there was logged; without snapshots this node stops voting at the next boundary.
+            // A panic was already logged. Without snapshots, this node stops voting at the next boundary.
             let _ = thread.join();
         }
     }
@@ -89,13 +89,13 @@ fn run(
         if woken.recv().is_err() {
             return;
         }
-        // One look covers all that was executed until now.
+        // One pass covers all cut-offs executed so far.
         while woken.try_recv().is_ok() {}
     }
 }
 
-/// Makes what is missing from the cut-off before the running epoch on, the oldest first: that is the one which the next boundary
-/// names, and while it is missing heights and cut-offs go on. Older ones nobody asks for.
+/// Creates the missing snapshots from the cut-off before the current epoch on, oldest first. The next boundary names
+/// the oldest one, and heights and cut-offs keep advancing while it is missing. Older snapshots are never requested.
 fn make_missing(
     (database, blocks): (&Database, &BlockStore),
     store: &SnapshotStore,

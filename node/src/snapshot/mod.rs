@@ -1,15 +1,15 @@
-//! Snapshots: a node that has nothing joins a long chain without replaying it, also when its peers have forgotten the
-//! beginning (E1, E5, G4).
+//! Snapshots let an empty node join a long chain without replaying it, even if its peers have pruned the early blocks
+//! (E1, E5, G4).
 //!
-//! Every node makes the canonical snapshot of the ledger at each cut-off height, on a thread of its own, and keeps the
-//! last [`store::SNAPSHOTS_KEPT`]. The last block of the *next* epoch carries the Merkle root over its chunks; validators
-//! vote for that block only with the same root in hand. A node whose database is empty, or is far behind, walks the
-//! boundaries from the genesis, fetches the newest snapshot that they prove, checks the commitment of the state it leads
-//! to, and goes on from there with finalised blocks, as after any pause.
+//! At each cut-off height, every node creates the canonical snapshot of the ledger on a dedicated thread, and it keeps
+//! the last [`store::SNAPSHOTS_KEPT`]. The last block of the *next* epoch carries the Merkle root over the snapshot's
+//! chunks. Validators vote for that block only if they computed the same root. A node that is empty or far behind
+//! verifies the boundaries from the genesis, downloads the newest snapshot that they prove, checks the commitment of
+//! the resulting state, and then catches up on finalized blocks as usual.
 //!
-//! What enters: peers' requests and answers, executed cut-offs. What leaves: the roots, answers and requests, and a whole
-//! database in its own folder, which the next start puts in place. `signer/` is never touched: what this key may sign is
-//! decided by its record and by the peers (S5), whatever happens to the database.
+//! The inputs are peer requests and responses, and executed cut-offs. The outputs are snapshot roots, responses and
+//! requests, and a complete database in a separate directory that the next start installs. `signer/` is never touched:
+//! the signing record and the peers determine what this key may sign (S5), regardless of the database.
 
 pub mod chunk;
 mod folders;

@@ -1,4 +1,4 @@
-//! The thread that serves snapshots to peers and fetches one itself, beside consensus: neither waits for the other.
+//! The thread that serves snapshots to peers and downloads one when needed. It and consensus never block each other.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -21,23 +21,23 @@ use crate::p2p::{NetworkHandle, PeerId};
 use crate::state::LedgerReader;
 use crate::storage::{Database, StorageError};
 
-/// Messages that wait for the thread; more are dropped, and asked for again.
+/// Maximum messages queued for the thread. Further ones are dropped, and the request is retried.
 const WAITING_MAX: usize = 256;
 
-/// Requests of one peer that wait for its budget; more are dropped, and asked for again.
+/// Maximum requests of one peer that wait for its budget. Further ones are dropped, and the peer retries.
 const REQUESTS_PER_PEER_MAX: usize = 16;
 
-/// Bytes of boundaries in one answer, unless a single one is larger.
+/// Maximum bytes of boundaries per response, unless a single boundary is larger.
 const BOUNDARIES_BYTES_MAX: usize = 256 << 10;
 
-/// A budget that was not used collects for this long.
+/// How long unused budget accumulates.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Time between two looks at timers, idle and while something is under way.
+/// Timer polling intervals when idle and when busy.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Everything the service is made of.
+/// Dependencies and settings of the service.
 pub struct SnapshotSetup {
     /// The chain.
     pub genesis: Arc<LoadedGenesis>,
@@ -45,9 +45,9 @@ pub struct SnapshotSetup {
     pub restarts: Restarts,
     /// When to join, and how much to serve.
     pub configuration: SyncConfiguration,
-    /// True if the node keeps everything: what it has is never replaced then.
+    /// True for an archive node, whose existing data is never replaced.
     pub archive: bool,
-    /// True if the database was made by this start.
+    /// True if this start created the database.
     pub empty: bool,
     /// The database.
     pub database: Database,
@@ -55,13 +55,13 @@ pub struct SnapshotSetup {
     pub blocks: BlockStore,
     /// Snapshots for peers.
     pub store: SnapshotStore,
-    /// Where a snapshot becomes a database.
+    /// The directories in which a snapshot becomes the database.
     pub folders: DatabaseFolders,
     /// The sending side of the network.
     pub network: NetworkHandle,
 }
 
-/// What others see of the thread.
+/// State shared between the thread and its handle.
 #[derive(Debug, Default)]
 struct Shared {
     progress: Option<Progress>,
@@ -70,7 +70,7 @@ struct Shared {
     network: Height,
 }
 
-/// The running thread; dropping it ends it.
+/// Handle to the thread. Dropping it stops the thread.
 pub struct SnapshotService {
     messages: Option<SyncSender<(PeerId, PeerMessage)>>,
     shared: Arc<Mutex<Shared>>,
@@ -78,7 +78,7 @@ pub struct SnapshotService {
 }
 
 impl SnapshotService {
-    /// Starts the thread. `ready` is answered when a whole snapshot waits for the node's next start, or with what failed.
+    /// Starts the thread. `ready` receives `Ok` when a complete snapshot awaits the node's next start, or the error.
     pub fn start(setup: SnapshotSetup, ready: oneshot::Sender<Result<(), StorageError>>) -> std::io::Result<Self> {
         let (messages, waiting) = sync_channel(WAITING_MAX);
         let shared = Arc::new(Mutex::new(Shared::default()));
@@ -93,7 +93,7 @@ impl SnapshotService {
         Ok(Self { messages: Some(messages), shared, thread: Some(thread) })
     }
 
-    /// Takes a message that is not for the driver; gives back any other.
+    /// Consumes a snapshot message. Returns any other message, which is for the driver.
     pub fn take(&self, from: PeerId, message: PeerMessage) -> Option<PeerMessage> {
         let is_for_us = match &message {
             PeerMessage::FetchBoundaries(_)
@@ -109,19 +109,19 @@ impl SnapshotService {
             return Some(message);
         }
         if let Some(messages) = &self.messages {
-            // Full or gone: what is lost is asked for again.
+            // If the queue is full or closed, the message is lost and the request is retried.
             let _ = messages.try_send((from, message));
         }
         None
     }
 
-    /// Tells how far this node and the network are.
+    /// Updates the executed height of this node and the height of the network.
     pub fn heights(&self, executed: Height, network: Height) {
         let mut shared = lock(&self.shared);
         (shared.executed, shared.network) = (executed, network);
     }
 
-    /// How far the snapshot under way has come; `None` if there is none.
+    /// Progress of the current snapshot download, if any.
     pub fn progress(&self) -> Option<Progress> {
         lock(&self.shared).progress
     }
@@ -131,7 +131,7 @@ impl Drop for SnapshotService {
     fn drop(&mut self) {
         self.messages = None;
         if let Some(thread) = self.thread.take() {
-            // A panic there was logged.
+            // A panic was already logged.
             let _ = thread.join();
         }
     }
@@ -141,7 +141,7 @@ fn lock(shared: &Mutex<Shared>) -> std::sync::MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What one peer may still be sent, and what of it waits.
+/// One peer's remaining byte budget and its queued requests.
 struct Account {
     bytes: u64,
     refilled: Instant,
@@ -189,7 +189,7 @@ impl Worker {
         Ok(Self { setup, shared, joiner, accounts: BTreeMap::new(), clock: Instant::now() })
     }
 
-    /// Until the node stops (`None`) or a whole snapshot is there.
+    /// Runs until the node stops (`None`) or a snapshot is complete.
     fn run(mut self, waiting: &Receiver<(PeerId, PeerMessage)>) -> Result<Option<()>, StorageError> {
         loop {
             let busy = self.accounts.values().any(|account| !account.waiting.is_empty())
@@ -248,7 +248,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Answers what the peers' budgets allow. An answer may overdraw a budget, once: it is bounded itself.
+    /// Serves the requests that the peers' budgets allow. One response, itself bounded in size, may overdraw a budget.
     fn serve(&mut self) -> Result<(), StorageError> {
         let budget = self.setup.configuration.serve_bytes_per_second;
         let mut answers = Vec::new();
@@ -265,7 +265,7 @@ impl Worker {
                 let Some(answer) = answer(&self.setup, &request)? else { continue };
                 let frame = answer.encode();
                 let cost = frame.len() as u64;
-                // What is owed delays the next answer.
+                // An overdraft delays the next response.
                 let debt = cost.saturating_sub(account.bytes);
                 account.bytes = account.bytes.saturating_sub(cost);
                 if debt > 0 {

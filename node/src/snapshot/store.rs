@@ -1,7 +1,7 @@
-//! Snapshots on disk, for peers: a folder for each cut-off, with one file of chunks and their manifest.
+//! Snapshots stored for peers: one directory per cut-off, with a chunk file and a manifest.
 //!
-//! A folder is written under a temporary name, synced, and renamed: under its own name it is whole. What an interrupted
-//! start left behind is removed, and made again.
+//! A directory is written under a temporary name, synced and renamed, so it is complete under its final name. Leftovers
+//! of an interrupted process are removed and created again.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,8 +17,8 @@ use super::chunk::{CHUNK_BYTES_MAX, CHUNKS_MAX, Chunker, chunk_hash, snapshot_ro
 use crate::state::{SnapshotItem, read_snapshot};
 use crate::storage::{Database, StorageError};
 
-/// Snapshots kept, and all that a boundary to come names. The newest is not named by a boundary yet; of the two before, the older may still be on its way to a
-/// node that began to fetch it an epoch ago.
+/// Number of snapshots retained, in addition to any that a future boundary will name. No boundary names the newest one
+/// yet. A node that started an epoch ago may still be downloading the oldest one.
 pub const SNAPSHOTS_KEPT: usize = 3;
 
 const MAKING: &str = "making-";
@@ -28,7 +28,7 @@ const MANIFEST_VERSION: u8 = 1;
 /// A manifest's entry: length and hash of a chunk.
 const ENTRY_BYTES: usize = 36;
 
-/// A snapshot could not be made, listed or read.
+/// A snapshot could not be created, listed or read.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The database failed.
@@ -37,14 +37,14 @@ pub enum SnapshotError {
     /// A file operation failed.
     #[error("cannot {action} {path}: {source}")]
     Io {
-        /// What was being done.
+        /// The action that failed.
         action: &'static str,
-        /// To which file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// Why it failed.
         source: io::Error,
     },
-    /// The node stops.
+    /// The node is stopping.
     #[error("the node is stopping before the snapshot is complete")]
     Stopped,
     /// The state is larger than a manifest can list.
@@ -66,7 +66,7 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Snapsh
     move |source| SnapshotError::Io { action, path, source }
 }
 
-/// A whole snapshot's list of chunks.
+/// The list of chunks of a complete snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// Hash of each chunk, in order.
@@ -105,7 +105,7 @@ struct Kept {
     manifest: Arc<Manifest>,
 }
 
-/// The snapshots of one node. Cheap to clone; safe from any thread, made by one.
+/// The snapshots of one node. Cheap to clone. Any thread may read, but only one may create snapshots.
 #[derive(Clone, Debug)]
 pub struct SnapshotStore {
     folder: PathBuf,
@@ -113,7 +113,7 @@ pub struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens or creates the folder, and removes what was left half made, or of no use, there.
+    /// Opens or creates the directory, and removes incomplete or unusable snapshots from it.
     pub fn open(folder: &Path) -> Result<Self, SnapshotError> {
         fs::create_dir_all(folder).map_err(failed("create", folder))?;
         let store = Self { folder: folder.to_owned(), kept: Arc::default() };
@@ -167,7 +167,7 @@ impl SnapshotStore {
         self.lock().get(&cutoff).map(|kept| Arc::clone(&kept.manifest))
     }
 
-    /// Reads a chunk; `None` if there is none, or if it is not what it was when it was made.
+    /// Reads a chunk. Returns `None` if it does not exist or no longer matches its hash.
     pub fn chunk(&self, cutoff: u64, index: u32) -> Option<Vec<u8>> {
         let manifest = self.manifest(cutoff)?;
         let index = index as usize;
@@ -182,8 +182,9 @@ impl SnapshotStore {
         whole.then_some(chunk)
     }
 
-    /// Makes the snapshot at an executed cut-off height, unless it is kept already; returns its root. Reads the whole
-    /// state: not for a thread that anything waits for. Old ones go, but for those from `needed` on. `stopped` ends it early.
+    /// Creates the snapshot at an executed cut-off height unless it exists, and returns its root. Scans the whole
+    /// state, so do not call it on a latency-sensitive thread. Removes old snapshots, except those from `needed` on.
+    /// Setting `stopped` cancels it.
     pub fn make(
         &self,
         database: &Database,

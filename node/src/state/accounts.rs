@@ -1,4 +1,4 @@
-//! Accounts in memory: a bounded cache over the database, and between it and the accounts of the block being executed.
+//! In-memory accounts: a bounded cache over the database, and the changes that are not committed yet.
 
 use ahash::{HashMap, HashSet};
 use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, Touched};
@@ -7,11 +7,12 @@ use bizra_transaction::{Address, TransactionId};
 use super::history::{Change, Value};
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// Most accounts kept in memory, about 64 bytes each. Bounds what an attacker who touches many accounts can pin.
+/// Maximum number of cached accounts, about 64 bytes each. Bounds the memory that an attacker can pin by touching many
+/// accounts.
 const CACHED_ACCOUNTS_MAX: usize = 262_144;
 
-/// Accounts as of the last executed block. Two generations: when the young one holds half of the bound it becomes the
-/// old one, and what nobody touched for that long is forgotten.
+/// Accounts as of the last executed block, in two generations. When the young generation reaches half of the limit, it
+/// replaces the old one, which evicts the accounts that were not used in the meantime.
 pub(super) struct AccountCache {
     young: HashMap<Address, Account>,
     old: HashMap<Address, Account>,
@@ -51,12 +52,12 @@ impl Unwritten {
         self.transactions.contains(id)
     }
 
-    /// Notes an executed transaction.
+    /// Records an executed transaction.
     pub(super) fn add_executed(&mut self, id: TransactionId) {
         self.transactions.insert(id);
     }
 
-    /// Forgets everything, once it is in the database.
+    /// Clears the effects after they are committed to the database.
     pub(super) fn clear(&mut self) {
         self.transactions.clear();
         self.accounts.clear();
@@ -78,7 +79,7 @@ pub(super) fn load(
     })
 }
 
-/// Adds the changed accounts to the turn's writes, and what they were before to the block's changes.
+/// Adds the changed accounts to the turn's writes, and their previous values to the block's changes.
 pub(super) fn write(
     accounts: &BlockAccounts,
     writes: &mut Writes<'_>,
@@ -88,7 +89,7 @@ pub(super) fn write(
     for Touched { address, before, account } in accounts.touched().iter().filter(|touched| touched.changed()) {
         let key = EntryKey::of(Domain::Account, *address);
         changes.push(Change { key, height, old: Value::account(*before) });
-        // One form for an account without money and transactions: no entry.
+        // An account with no balance and no transactions has one canonical form: no entry.
         match Value::account(*account).bytes() {
             Some(bytes) => writes.put(Family::Accounts, &address.0, bytes)?,
             None => writes.delete(Family::Accounts, &address.0)?,
@@ -97,7 +98,7 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Puts all accounts of the block into the cache, and the changed ones among the unwritten.
+/// Caches all accounts of the block, and records the changed ones as unwritten.
 pub(super) fn remember(accounts: &BlockAccounts, unwritten: &mut Unwritten, cache: &mut AccountCache) {
     for touched in accounts.touched() {
         cache.put(touched.address, touched.account);

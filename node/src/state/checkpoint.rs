@@ -1,4 +1,4 @@
-//! Where it is stored what a block and a checkpoint leave behind for proofs.
+//! Database keys of the block summaries and checkpoints that proofs use.
 
 pub(super) use bizra_ledger::{BlockSummary, checkpoint_of, covered, decode_checkpoint, encode_checkpoint};
 

@@ -1,15 +1,15 @@
-//! Conservation of money (H4), checked on a real database: balances, stakes,
-//! fee pool and what was slashed add up to the supply.
+//! Checks conservation of funds (H4) on a real database: balances, stakes, the fee pool and slashed funds must add up
+//! to the supply.
 
 use bizra_ledger::{Account, Domain, Stake};
 
 use super::reader::{LedgerReader, Totals};
 use crate::storage::{Database, Family, StorageError};
 
-/// The sums that were compared, base units.
+/// The sums that were compared, in base units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conservation {
-    /// How many accounts there are.
+    /// Number of accounts.
     pub accounts: u64,
     /// Sum of their balances.
     pub balances: u128,
@@ -19,13 +19,13 @@ pub struct Conservation {
     pub totals: Totals,
 }
 
-/// The check failed or could not be made.
+/// The check failed or could not run.
 #[derive(Debug, thiserror::Error)]
 pub enum ConservationError {
     /// Reading failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Money appeared or vanished.
+    /// The sums do not add up to the supply.
     #[error(
         "funds are not conserved at height {}: {} accounts hold {}, stakes hold {} (recorded: {}), the fee pool \
          holds {} and {} were slashed, but the supply is {}",
@@ -35,7 +35,7 @@ pub enum ConservationError {
     NotConserved(Conservation),
 }
 
-/// Adds up every account. Reads the whole family: for a database no node is running on.
+/// Adds up every account. Scans the whole column family, so use it only on a database that no node is running on.
 pub fn verify_conservation(database: &Database) -> Result<Conservation, ConservationError> {
     let totals = LedgerReader::new(database.clone()).totals()?;
     let mut sums = Conservation { accounts: 0, balances: 0, stakes: 0, totals };

@@ -1,8 +1,8 @@
-//! What failed under versions 1 and 2 of the protocol, by height.
+//! Index, by height, of the transactions that failed under protocol versions 1 and 2.
 //!
-//! Such a transaction did not use its nonce, so that only its receipt keeps it from being executed later. From version 3 on
-//! these are the only receipts that execution still needs, and the only ones in a snapshot. They are listed here, to be found
-//! without a look at every transaction there ever was.
+//! Such a transaction did not consume its nonce, so only its receipt prevents it from being executed later. From
+//! version 3 on, these are the only receipts that execution needs and the only ones in a snapshot. The index finds them
+//! without scanning all past transactions.
 
 use bizra_ledger::RECEIPT_BLOCKS;
 use bizra_transaction::TransactionId;
@@ -10,14 +10,14 @@ use bizra_transaction::TransactionId;
 use super::record::{TransactionRecord, corrupt, numbered};
 use crate::storage::{Database, Family, Fields, StorageError, View, Writes};
 
-/// First letter of the keys of the list in the `Ledger` family.
+/// Prefix of the index keys in the `Ledger` family.
 pub(super) const FAILED: u8 = b'f';
-/// First letter of the keys that tell of a cut-off in an epoch whose failures are charged.
+/// Prefix of the keys that mark a cut-off in an epoch that charges for failed transactions.
 pub(super) const CHARGED: u8 = b'v';
-/// Key of the height up to which the list is whole. Nodes that did not know it write blocks without.
+/// Key of the height up to which the index is complete. Older node versions write blocks without updating the index.
 const INDEXED_KEY: &[u8] = b"indexed";
 
-/// Entries written at once.
+/// Entries per write batch.
 const ENTRIES_PER_WRITE: u32 = 10_000;
 
 fn failed_key(height: u64, id: &TransactionId) -> Vec<u8> {
@@ -27,17 +27,17 @@ fn failed_key(height: u64, id: &TransactionId) -> Vec<u8> {
 /// The id of a transaction and its stored record.
 pub(super) type StoredReceipt = ([u8; 32], Vec<u8>);
 
-/// Lists a failed transaction.
+/// Adds a failed transaction to the index.
 pub(super) fn note(writes: &mut Writes<'_>, record: &TransactionRecord) -> Result<(), StorageError> {
     writes.put(Family::Ledger, &failed_key(record.receipt.height, &record.receipt.id), &record.encode())
 }
 
-/// Notes that the list is whole up to an executed block.
+/// Records that the index is complete up to an executed block.
 pub(super) fn note_indexed(writes: &mut Writes<'_>, height: u64) -> Result<(), StorageError> {
     writes.put(Family::Ledger, INDEXED_KEY, &height.to_be_bytes())
 }
 
-/// Notes that rules which charge failures hold at a cut-off.
+/// Records that the rules in force at a cut-off charge for failed transactions.
 pub(super) fn note_cutoff(writes: &mut Writes<'_>, cutoff: u64) -> Result<(), StorageError> {
     writes.put(Family::Ledger, &numbered(CHARGED, cutoff), &[])
 }
@@ -47,8 +47,8 @@ pub(super) fn are_charged(view: &View<'_>, cutoff: u64) -> Result<bool, StorageE
     Ok(view.get(Family::Ledger, &numbered(CHARGED, cutoff))?.is_some())
 }
 
-/// Makes the list from all receipts, unless it is whole: once for a database of an older version, or from a snapshot. Goes on
-/// wherever it was cut off.
+/// Builds the index from all receipts unless it is complete. This runs once for a database that an older version wrote
+/// or that came from a snapshot. It is safe to interrupt and run again.
 pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageError> {
     let indexed = database.get(Family::Ledger, INDEXED_KEY)?;
     if indexed.as_deref() == Some(&executed.to_be_bytes()) {
@@ -74,14 +74,14 @@ pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageErr
     writes.commit_synced()
 }
 
-/// True if a listed receipt still keeps its transaction out above this height.
+/// True if an indexed receipt still prevents its transaction from being executed above this height.
 pub(super) fn remain(database: &Database, height: u64) -> Result<bool, StorageError> {
     let from = numbered(FAILED, height.saturating_sub(RECEIPT_BLOCKS));
     let first = database.scan(Family::Ledger, &from)?.next().transpose()?;
     Ok(first.is_some_and(|(key, _)| key.first() == Some(&FAILED)))
 }
 
-/// The listed receipts that matter to a block above a cut-off: by id, ascending.
+/// The indexed receipts that affect blocks above a cut-off, sorted by id.
 pub(super) fn listed(view: &View<'_>, cutoff: u64) -> Result<Vec<StoredReceipt>, StorageError> {
     let mut found = Vec::new();
     let from = numbered(FAILED, (cutoff + 1).saturating_sub(RECEIPT_BLOCKS));
@@ -101,19 +101,19 @@ pub(super) fn listed(view: &View<'_>, cutoff: u64) -> Result<Vec<StoredReceipt>,
     Ok(found)
 }
 
-/// Forgets what no snapshot of a retained height needs.
+/// Removes the entries that no snapshot of a retained height needs.
 pub(super) fn prune(writes: &mut Writes<'_>, before: u64, oldest: u64) -> Result<(), StorageError> {
     writes.delete_range(Family::Ledger, &numbered(CHARGED, before), &numbered(CHARGED, oldest))?;
     let useless = oldest.saturating_sub(RECEIPT_BLOCKS + 1);
     writes.delete_range(Family::Ledger, &numbered(FAILED, 0), &numbered(FAILED, useless))
 }
 
-/// True if the list is kept: not in a database that no version with the list has opened.
+/// True if the database has the index. It is absent if only versions without the index have opened the database.
 pub(super) fn is_indexed(database: &Database) -> Result<bool, StorageError> {
     Ok(database.get(Family::Ledger, INDEXED_KEY)?.is_some())
 }
 
-/// True for what [`index`] writes.
+/// True for the keys that [`index`] writes.
 pub(super) fn is_listed(family: Family, key: &[u8]) -> bool {
     family == Family::Ledger && (key == INDEXED_KEY || key.first() == Some(&FAILED))
 }

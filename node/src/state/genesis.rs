@@ -38,7 +38,7 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
     Ok((state, accounts))
 }
 
-/// The members of the first set, each with its stake.
+/// The members of the first validator set, each with its stake.
 fn members(genesis: &Genesis) -> Result<Vec<(Member, u64)>, LedgerError> {
     let member = |validator: &bizra_proto::ceremony::GenesisValidator| {
         let consensus_key = decode_hex(&validator.public_key)?;
@@ -50,7 +50,7 @@ fn members(genesis: &Genesis) -> Result<Vec<(Member, u64)>, LedgerError> {
     genesis.validators.iter().map(|validator| member(validator).ok_or_else(|| invalid(&validator.name))).collect()
 }
 
-/// The state of a database that was opened before, if it is of the same chain.
+/// Decodes the state of an existing database and checks that it belongs to the chain of the genesis.
 pub(super) fn existing_state(bytes: &[u8], genesis: &Genesis) -> Result<State, LedgerError> {
     let found = State::decode(bytes)?;
     let (wanted, _) = state(genesis)?;

@@ -1,8 +1,9 @@
-//! Former values of state entries: what queries at a height and the commitment are made from.
+//! Previous values of state entries, used for queries at a height and for the state commitment.
 //!
-//! Every block logs the values it replaced, under its height. At a checkpoint the logs since the one before become
-//! history, under entry and checkpoint: the value an entry had before each height at which it changed. So what lies at
-//! or below the oldest retained height is of no use to any later height, and compaction drops it by its key alone.
+//! Every block logs the values that it replaced, keyed by height. At a checkpoint, the logs since the previous
+//! checkpoint become history, keyed by entry and checkpoint. History holds the value that an entry had before each
+//! height at which it changed. Records at or below the oldest retained height are therefore useless to later heights,
+//! and compaction can drop them based on the key alone.
 
 use bizra_ledger::{Account, EntryKey};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
@@ -12,22 +13,22 @@ use super::record::{corrupt, numbered};
 use crate::storage::{Database, Family, Fields, Run, StorageError, Writes};
 
 const VERSION: u8 = 1;
-/// Length that stands for "there was no such entry".
+/// Length that encodes an absent entry.
 const ABSENT: u16 = u16::MAX;
 
-/// A value, or that there is none.
+/// The value of an entry, or its absence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
     /// No entry.
     Absent,
-    /// An account, which is most of them, without an allocation.
+    /// An account. Most entries are accounts, so this variant avoids an allocation.
     Account([u8; Account::BYTES]),
     /// Any other entry.
     Entry(Vec<u8>),
 }
 
 impl Value {
-    /// An account; one without money and transactions is no entry.
+    /// The value of an account. An account with no balance and no transactions is absent.
     pub(super) fn account(account: Account) -> Self {
         if account == Account::default() { Self::Absent } else { Self::Account(account.encode()) }
     }
@@ -72,7 +73,7 @@ pub(super) fn log_key(height: u64) -> [u8; 9] {
     numbered(b'd', height)
 }
 
-/// The stored log of one block.
+/// Encodes the change log of one block.
 pub(super) fn encode_log(changes: &[Change]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1 + changes.len() * (EntryKey::BYTES + 2 + Account::BYTES));
     bytes.push(VERSION);
@@ -96,13 +97,13 @@ pub(super) fn decode_log(height: u64, bytes: &[u8]) -> Result<Vec<Change>, Stora
     read().ok_or_else(|| corrupt("a change log"))
 }
 
-/// Reads the log of a block; empty if it became history.
+/// Reads the change log of a block. It is empty once it has become history.
 pub(super) fn read_log(database: &Database, height: u64) -> Result<Vec<Change>, StorageError> {
     let value = database.get(Family::Ledger, &log_key(height))?;
     value.map_or(Ok(Vec::new()), |bytes| decode_log(height, &bytes))
 }
 
-/// Writes the changes between a checkpoint and the one before as history: of each entry its own, ascending.
+/// Writes the changes since the previous checkpoint as history: one record per entry, in ascending order.
 pub(super) fn write_history(
     writes: &mut Writes<'_>,
     checkpoint: u64,
@@ -115,7 +116,7 @@ pub(super) fn write_history(
         run.push(&key.0, |value| {
             value.push(VERSION);
             for change in group {
-                // Less than CHECKPOINT_INTERVAL, which a byte holds.
+                // The offset is less than CHECKPOINT_INTERVAL, so it fits in a byte.
                 value.push(checkpoint.saturating_sub(change.height) as u8);
                 change.old.write(value);
             }
@@ -124,7 +125,7 @@ pub(super) fn write_history(
     writes.put_history(checkpoint, run)
 }
 
-/// The entry and the checkpoint that a key of history names.
+/// Splits a history key into its entry key and checkpoint.
 pub(super) fn split_history_key(key: &[u8]) -> Result<(EntryKey, u64), StorageError> {
     let split = || {
         let (entry, checkpoint) = key.split_last_chunk()?;
@@ -147,7 +148,8 @@ pub(super) fn decode_history(checkpoint: u64, bytes: &[u8]) -> Result<Vec<(u64, 
     read().ok_or_else(|| corrupt("history"))
 }
 
-/// The value an entry had at `height`, if it changed between then and `executed`; else it is what it is now.
+/// The value of an entry at `height` if it changed between then and `executed`. `None` means that the current value
+/// applies.
 pub(super) fn value_at(
     database: &Database,
     key: &EntryKey,

@@ -1,4 +1,5 @@
-//! Executes finalised blocks, in height order, exactly once: the executed height is written with the block's effects.
+//! Executes finalized blocks in height order, exactly once: the executed height is written atomically with the block's
+//! effects.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -32,7 +33,7 @@ pub enum LedgerError {
     /// Reading or writing failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The genesis is not one that `Genesis::check` accepts.
+    /// The genesis does not pass `Genesis::check`.
     #[error("cannot initialize the ledger from the genesis: {0}")]
     Genesis(String),
     /// The database belongs to another chain.
@@ -51,7 +52,7 @@ pub enum LedgerError {
     },
 }
 
-/// Most checkpoints remembered in memory: more than one turn executes.
+/// Maximum number of checkpoints kept in memory. It exceeds the number that one turn can execute.
 const CHECKPOINTS_REMEMBERED: usize = 64;
 
 /// The ledger's state and the only writer of its families.
@@ -64,30 +65,30 @@ pub struct Ledger {
     pub(super) entries: StateEntries,
     pub(super) state: State,
     pub(super) registry: Registry,
-    /// The restarts of the chain, in their order.
+    /// The restarts of the chain, in order.
     pub(super) restarts: Arc<Vec<LedgerRestart>>,
-    /// The commitment, totals and recent blocks left out.
+    /// The state commitment, excluding the totals and the recent block digests.
     pub(super) unsealed: Unsealed,
-    /// What changed since the last checkpoint.
+    /// Changes since the last checkpoint.
     pub(super) changes: Vec<Change>,
-    /// Something failed under an older version of the protocol, lately enough that its receipt keeps it out. Looked for at the start
-    /// alone: later the database may lack the last blocks.
+    /// True if a transaction failed under an older protocol version recently enough that its receipt still blocks it.
+    /// The database is checked only at startup, because later it may lack the latest blocks.
     old_failures: bool,
-    /// Leaves of the blocks since.
+    /// Merkle leaves of the blocks since the last checkpoint.
     pub(super) leaves: Vec<Digest>,
-    /// Digests of the last blocks, the executed one last.
+    /// Digests of the most recent blocks, oldest first.
     pub(super) recent: VecDeque<Digest>,
     checkpoints: BTreeMap<u64, Checkpoint>,
 }
 
-/// What the block being executed reads beside validators and sums.
+/// The state that the executing block reads, other than validators and totals.
 struct BlockState<'a> {
     entries: &'a mut StateEntries,
     database: &'a Database,
     unwritten: &'a Unwritten,
     cache: &'a AccountCache,
     old_failures: bool,
-    /// Stored receipts of the block's transactions, in its order; none where nobody needs them.
+    /// Stored receipts of the block's transactions, in block order. Empty if they are not needed.
     receipts: Vec<Option<Vec<u8>>>,
 }
 
@@ -106,7 +107,7 @@ impl bizra_ledger::State for BlockState<'_> {
         if !rules.charges_failures || self.old_failures {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         }
-        // Whatever else has a receipt has used its nonce.
+        // Every other transaction with a receipt has consumed its nonce.
         let stands = |place: usize| {
             let receipt = self.receipts.get(place).and_then(Option::as_ref);
             receipt.is_some_and(|receipt| stands(receipt, height))
@@ -116,8 +117,8 @@ impl bizra_ledger::State for BlockState<'_> {
 }
 
 impl Ledger {
-    /// Opens the ledger; on a fresh database writes the genesis state, durably, before it returns. The genesis hash is the
-    /// chain's identity, as in votes.
+    /// Opens the ledger. On a new database, writes the genesis state durably before returning. The genesis hash
+    /// identifies the chain, as it does in votes.
     pub fn open(
         database: Database,
         genesis: &Genesis,
@@ -158,8 +159,9 @@ impl Ledger {
         Height(self.state.executed)
     }
 
-    /// The commitment at a checkpoint height that was executed, in an uncommitted turn too; `None` at other heights, above
-    /// the executed one, and where it was pruned. That of the genesis is zero: the genesis file names its state.
+    /// The commitment at an executed checkpoint height, even if its turn is not committed yet. Returns `None` for other
+    /// heights, heights above the executed one, and pruned heights. The genesis commitment is zero because the genesis
+    /// file defines that state.
     pub fn checkpoint(&self, height: u64) -> Result<Option<Checkpoint>, StorageError> {
         if let Some(checkpoint) = self.checkpoints.get(&height) {
             return Ok(Some(*checkpoint));
@@ -168,8 +170,8 @@ impl Ledger {
         value.map(|bytes| decode_checkpoint(height, &bytes)).transpose()
     }
 
-    /// The set that the state at a cut-off height named for the next epoch; the genesis' set at 0. `None` at other
-    /// heights, above the executed one, and before the unbonding period.
+    /// The validator set that the state at a cut-off height chose for the next epoch, or the genesis set at height 0.
+    /// Returns `None` for other heights, heights above the executed one, and heights older than the unbonding period.
     pub fn validators_at_cutoff(&self, height: u64) -> Option<Arc<ValidatorSetRecord>> {
         self.registry.set_at_cutoff(height).cloned()
     }
@@ -179,7 +181,7 @@ impl Ledger {
         self.registry.set(epoch).cloned()
     }
 
-    /// Power of the set computed last whose keys have signalled this version of the protocol or a higher one (P1).
+    /// Voting power in the latest computed set that has signaled this protocol version or a higher one (P1).
     pub fn power_signalling(&self, version: u32) -> u64 {
         self.registry.power_signalling(version)
     }
@@ -199,9 +201,10 @@ impl Ledger {
         self.registry.parameters()
     }
 
-    /// Executes the block after the last executed one. `batches` are the verified bodies of `block.batches`, in that
-    /// order. All effects go into `writes`, which may hold those of earlier blocks too; the caller commits them, and
-    /// after any error or failed commit stops: the ledger in memory may be ahead of the one on disk.
+    /// Executes the block after the last executed one. `batches` are the verified bodies of `block.batches`, in the
+    /// same order. All effects go into `writes`, which may also hold the effects of earlier blocks, and the caller
+    /// commits them. The caller must stop after any error or failed commit, because the in-memory ledger may be ahead
+    /// of the one on disk.
     pub fn execute(
         &mut self,
         block: &Block,
@@ -250,7 +253,7 @@ impl Ledger {
         let mut receipts = Vec::with_capacity(placed.len());
         for (receipt, place) in placed {
             if let Some(Some(known)) = known.get(place) {
-                // A snapshot at a cut-off below may have to hold it still.
+                // A snapshot at an earlier cut-off may still need the replaced receipt.
                 writes.put(Family::Ledger, &superseded_key(height, &receipt.id), known)?;
             }
             let Some(Ordered { batch, offset, bytes, .. }) = transactions.get(place).copied() else { continue };
@@ -292,8 +295,9 @@ impl Ledger {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
         }
         self.state = state;
-        // What ends an epoch does not wait. Light clients' link to the next is written with it, and a start needs the validators of the last
-        // finalised block: those that a restart names are known only once this one is executed.
+        // The effects of an epoch's last block are not deferred. The light client link to the next epoch is written
+        // with them. Startup also needs the validators of the last finalized block, and those that a restart names are
+        // known only after this block is executed.
         if block.boundary.is_some() || self.restarts.iter().any(|restart| restart.height == height) {
             writes.include_deferred();
         }
@@ -330,7 +334,7 @@ impl Ledger {
         })
     }
 
-    /// Forgets the unwritten effects once they are committed.
+    /// Clears the unwritten effects once they are committed.
     fn forget_written(&mut self) -> Result<(), StorageError> {
         let written = self.database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
         if written == Some(self.state) {
@@ -349,8 +353,8 @@ impl Ledger {
     }
 }
 
-/// True if an earlier receipt keeps a transaction from being executed again at this height. One that is not earlier is of a turn that a power
-/// cut has taken back, and may have left here if the disk does not keep what it has synced.
+/// True if an earlier receipt prevents a transaction from being executed again at this height. A receipt that is not
+/// from an earlier height belongs to a turn that a power loss rolled back. It can remain if the disk loses synced data.
 fn stands(record: &[u8], height: u64) -> bool {
     TransactionRecord::height(record).is_ok_and(|executed| executed < height && height - executed <= RECEIPT_BLOCKS)
 }

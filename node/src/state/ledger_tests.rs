@@ -63,7 +63,7 @@ struct World {
     _folder: tempfile::TempDir,
 }
 
-/// A ledger that begins with version 2 of the protocol.
+/// A ledger that starts with protocol version 2.
 fn world() -> World {
     world_of(&genesis())
 }
@@ -148,7 +148,7 @@ fn a_duplicate_is_skipped_and_keeps_its_first_receipt() {
     let outcome = world.run(1, &[batch(&[early.clone(), first.clone(), first.clone()])]);
     assert_eq!(failures(&outcome), [Some(Failure::BadNonce), None]);
     assert_eq!(skipped(&outcome), [(2, Skip::Known)]);
-    // Its nonce would be right now, but its receipt stands.
+    // Its nonce is now correct, but its receipt still blocks it.
     let outcome = world.run(2, &[batch(&[early.clone(), first])]);
     assert!(outcome.receipts.is_empty() && outcome.skipped.len() == 2);
     let record = world.reader().transaction(&TransactionId::of(&early)).unwrap().unwrap();

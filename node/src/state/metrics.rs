@@ -7,7 +7,7 @@ use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts};
 /// Label of an applied transaction.
 const APPLIED: &str = "Applied";
 
-/// What the ledger counts.
+/// Prometheus metrics of the ledger.
 #[derive(Clone)]
 pub struct LedgerMetrics {
     pub(super) receipts: IntCounterVec,
@@ -17,7 +17,7 @@ pub struct LedgerMetrics {
 }
 
 impl LedgerMetrics {
-    /// Makes and registers the metrics; fails if they are registered already.
+    /// Creates and registers the metrics. Fails if they are already registered.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let metrics = Self {
             receipts: IntCounterVec::new(

@@ -1,8 +1,9 @@
-//! The ledger: accounts, receipts and totals, changed only by executing finalised blocks in height order.
+//! The ledger state: accounts, receipts and totals. It changes only by executing finalized blocks in height order.
 //!
-//! Owns the families `Accounts`, `State`, `History`, `Transactions` and `Ledger`. What enters: finalised blocks with the bodies of their
-//! batches ([`Ledger::execute`], on the driver thread; the writes join the turn's, and reach the disk with their checkpoint). What leaves: one
-//! [`BlockOutcome`] a block, and reads through [`LedgerReader`].
+//! This module owns the column families `Accounts`, `State`, `History`, `Transactions` and `Ledger`. Its input is
+//! finalized blocks with their batch bodies, passed to [`Ledger::execute`] on the driver thread. The resulting writes
+//! join the turn's writes and reach the disk with the next checkpoint. Its output is one [`BlockOutcome`] per block,
+//! and reads through [`LedgerReader`].
 
 mod accounts;
 mod checkpoint;

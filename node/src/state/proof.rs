@@ -1,4 +1,4 @@
-//! Proofs that a transaction was executed, and with which outcome, against the receipts root of a header alone.
+//! Proofs that a transaction was executed with a given outcome. Verifying one needs only a header's receipts root.
 
 use bizra_ledger::{Failure, Receipt, merkle};
 use bizra_proto::ceremony::decode_hex;
@@ -11,7 +11,7 @@ use super::checkpoint::{BlockSummary, checkpoint_of, covered};
 use super::reader::LedgerReader;
 use crate::storage::StorageError;
 
-/// Longest path in a block: it holds fewer than 2^32 transactions.
+/// Maximum Merkle path length within a block, which holds fewer than 2^32 transactions.
 const PATH_MAX: usize = 32;
 
 /// Merkle proof from a receipt to the receipts root of the checkpoint that covers its block. Bytes are lowercase hex.
@@ -38,18 +38,18 @@ pub struct InclusionProof {
     pub block_path: Vec<String>,
 }
 
-/// Why a proof does not hold.
+/// Why a proof is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
-    /// A field has a value no proof has.
+    /// A field has an invalid value.
     #[error("the proof is malformed: {0}")]
     Malformed(&'static str),
-    /// It leads to another root.
+    /// The proof leads to a different root.
     #[error("the proof leads to receipts root {found}, not to {wanted}")]
     AnotherRoot {
-        /// Where it leads.
+        /// The computed root.
         found: Digest,
-        /// Where it should.
+        /// The expected root.
         wanted: Digest,
     },
 }
@@ -92,14 +92,14 @@ impl InclusionProof {
 }
 
 impl LedgerReader {
-    /// The proof of an executed transaction. `ordered` are the ids of all transactions its block orders, in order.
-    /// `None` while the checkpoint that covers the block is not executed, and where something was pruned.
+    /// Builds the proof of an executed transaction. `ordered` holds the ids of all transactions that its block orders,
+    /// in order. Returns `None` until the checkpoint that covers the block is executed, or if required data was pruned.
     pub fn proof(&self, id: &TransactionId, ordered: &[TransactionId]) -> Result<Option<InclusionProof>, StorageError> {
         let Some(record) = self.transaction(id)? else { return Ok(None) };
         let Receipt { height, index, failure, .. } = record.receipt;
         let mut receipts = Vec::with_capacity(ordered.len());
         for record in self.transactions(ordered)?.into_iter().flatten() {
-            // Of a duplicate only the first is executed here; one of an earlier block is not executed at all.
+            // Only the first copy of a duplicate is executed, and none is if an earlier block executed it.
             if record.receipt.height == height && record.receipt.index as usize == receipts.len() {
                 receipts.push(record.receipt);
             }
@@ -112,7 +112,7 @@ impl LedgerReader {
         }
         let position = ((height - 1) % CHECKPOINT_INTERVAL) as usize;
         if blocks.get(position) != blocks.get(position).map(|block| BlockSummary::of(block.hash, &receipts)).as_ref() {
-            // The batches or receipts of the block are not all there any more.
+            // Some batches or receipts of the block were pruned.
             return Ok(None);
         }
         let ids: Vec<Digest> = receipts.iter().map(|receipt| merkle::leaf(&receipt.id.0)).collect();

@@ -13,22 +13,23 @@ use super::pruning::oldest_retained;
 use super::record::{STATE_KEY, State, TransactionRecord};
 use crate::storage::{Database, Family, StorageError};
 
-/// How often a read is repeated when a checkpoint is sealed while it runs: several times a second at most.
+/// Maximum attempts of a read that races with the sealing of a checkpoint, which happens at most several times per
+/// second.
 const READ_ATTEMPTS: u32 = 16;
 
-/// The answer to a question about a height.
+/// The result of a query at a height.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AtHeight<T> {
-    /// What was true after the block of this height.
+    /// The value after the block at this height.
     Found(T, u64),
-    /// The height is below the oldest one this node keeps.
+    /// The height is below the oldest height that this node retains.
     Pruned {
-        /// The oldest one.
+        /// The oldest retained height.
         oldest: u64,
     },
     /// The height is above the last executed one.
     Future {
-        /// The last executed one.
+        /// The last executed height.
         executed: u64,
     },
 }
@@ -48,7 +49,7 @@ impl<T> AtHeight<T> {
 pub struct Totals {
     /// Height of the last executed block.
     pub height: u64,
-    /// All money, base units; fixed by the genesis.
+    /// Total supply in base units, fixed by the genesis.
     pub supply: u64,
     /// The fee pool, base units.
     pub fees: u64,
@@ -56,20 +57,20 @@ pub struct Totals {
     pub transactions: u64,
     /// Reserved and unbonding stakes, base units.
     pub staked: u64,
-    /// Taken from equivocating validators, base units; belongs to nobody.
+    /// Funds slashed from equivocating validators, in base units. No account owns them.
     pub slashed: u64,
     /// Height of the next cut-off of an epoch.
     pub next_cutoff: u64,
 }
 
-/// Answers questions about accounts and transactions.
+/// Serves queries about accounts and transactions.
 #[derive(Clone)]
 pub struct LedgerReader {
     database: Database,
 }
 
 impl LedgerReader {
-    /// A reader over the node's database, whose ledger was opened before.
+    /// Creates a reader. The ledger must already have been opened on this database.
     pub fn new(database: Database) -> Self {
         Self { database }
     }
@@ -110,7 +111,7 @@ impl LedgerReader {
         let AtHeight::Found(_, at) = found else { return found.try_map(nothing) };
         let stake = match self.entry(&EntryKey::of(Domain::Stake, *owner), Some(at))? {
             AtHeight::Found(bytes, _) => bytes.map_or(Ok(Stake::default()), |bytes| Stake::decode(&bytes))?,
-            // Pruned in between.
+            // The height was pruned between the two reads.
             other => return other.try_map(nothing),
         };
         let turns = match self.entry(&EntryKey::of(Domain::Turns, *owner), Some(at))? {
@@ -122,7 +123,7 @@ impl LedgerReader {
         found.try_map(|value| Ok((value.map(|bytes| Validator::decode(&bytes)).transpose()?, stake, turns)))
     }
 
-    /// A validator set that is still kept: of that epoch, or the one computed last.
+    /// The retained validator set of an epoch, or the latest computed set if `epoch` is `None`.
     pub fn validator_set(&self, epoch: Option<u64>) -> Result<Option<ValidatorSetRecord>, StorageError> {
         let key = |epoch| EntryKey::numbered(Domain::ValidatorSet, epoch);
         if let Some(epoch) = epoch {
@@ -143,8 +144,8 @@ impl LedgerReader {
     /// An entry as of a height.
     fn entry(&self, key: &EntryKey, height: Option<u64>) -> Result<AtHeight<Option<Vec<u8>>>, StorageError> {
         for _ in 0..READ_ATTEMPTS {
-            // The order matters: what is there now is at least as new as the height asked for, and every later change is
-            // found in the logs, unless they become history meanwhile.
+            // The order of reads matters. The current value is at least as new as the requested height, and every later
+            // change is in the logs, unless the logs become history in the meantime.
             let before = self.totals()?.height;
             let wanted = height.unwrap_or(before);
             if wanted > before {
@@ -168,18 +169,18 @@ impl LedgerReader {
         Err(StorageError::Failed("the ledger changes faster than it can be read".to_owned()))
     }
 
-    /// The oldest height this node answers questions for.
+    /// The oldest height that can be queried on this node.
     pub fn oldest(&self) -> Result<u64, StorageError> {
         oldest_retained(&self.database)
     }
 
-    /// What executing a block left behind; `None` if it is not executed, or pruned.
+    /// The summary of an executed block, or `None` if the block is not executed or was pruned.
     pub fn block_summary(&self, height: u64) -> Result<Option<BlockSummary>, StorageError> {
         let value = self.database.get(Family::Ledger, &summary_key(height))?;
         value.map(|bytes| BlockSummary::decode(&bytes)).transpose()
     }
 
-    /// The commitment at a checkpoint height; `None` at other heights, above the executed one, and where it was pruned.
+    /// The commitment at a checkpoint height. Returns `None` for other heights, unexecuted heights and pruned heights.
     pub fn checkpoint(&self, height: u64) -> Result<Option<Checkpoint>, StorageError> {
         let value = self.database.get(Family::Ledger, &checkpoint_key(height))?;
         value.map(|bytes| decode_checkpoint(height, &bytes)).transpose()
@@ -192,7 +193,7 @@ impl LedgerReader {
         values.into_iter().map(decode).collect()
     }
 
-    /// The receipt of a finalised transaction, and where its bytes are.
+    /// The receipt of a finalized transaction and the location of its bytes.
     pub fn transaction(&self, id: &TransactionId) -> Result<Option<TransactionRecord>, StorageError> {
         let value = self.database.get(Family::Transactions, &id.0)?;
         value.map(|bytes| TransactionRecord::decode(*id, &bytes)).transpose()
@@ -207,8 +208,8 @@ impl LedgerReader {
         ids.iter().zip(values).map(decode).collect()
     }
 
-    /// True if these are the receipts of a block: by their root, and one by one, but for those that a transaction's later
-    /// execution replaced or that were pruned.
+    /// True if these are the receipts of a block. Compares their root and each stored receipt, except receipts that
+    /// were pruned or replaced by a later execution of the transaction.
     pub fn has_receipts(&self, height: u64, receipts: &[Receipt]) -> Result<bool, StorageError> {
         let Some(summary) = self.block_summary(height)? else { return Ok(false) };
         let ids: Vec<TransactionId> = receipts.iter().map(|receipt| receipt.id).collect();
@@ -219,13 +220,13 @@ impl LedgerReader {
         Ok(alike && summary == BlockSummary::of(summary.hash, receipts))
     }
 
-    /// True if something failed without using its nonce (versions 1 and 2 of the protocol), and its receipt alone keeps it out above
-    /// this height. Otherwise whatever has a receipt has used its nonce.
+    /// True if a transaction failed without consuming its nonce (protocol versions 1 and 2) and only its receipt blocks
+    /// it above this height. Otherwise, every transaction with a receipt has consumed its nonce.
     pub fn has_free_failures(&self, height: u64) -> Result<bool, StorageError> {
         failures::remain(&self.database, height)
     }
 
-    /// Which of the transactions are finalised, in the order of the ids.
+    /// Whether each transaction is finalized, in the order of the ids.
     pub fn finalized(&self, ids: &[TransactionId]) -> Result<Vec<bool>, StorageError> {
         let values = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         Ok(values.into_iter().map(|value| value.is_some()).collect())

@@ -1,5 +1,5 @@
-//! The state as it was at an earlier checkpoint, rebuilt from the state now and its history into another database, and
-//! the comparison of two databases that executed the same blocks.
+//! Rebuilds the state at an earlier checkpoint into another database, from the current state and its history. Also
+//! compares two databases that executed the same blocks.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ use super::sealing::{CommitmentError, commitment, encode_lattice};
 use super::state_entries;
 use crate::storage::{Database, Entry, Family, StorageError};
 
-/// Entries written to the other database at once.
+/// Entries per write batch to the target database.
 const ENTRIES_PER_WRITE: usize = 10_000;
 
-/// What happened in blocks above a checkpoint, to be taken back from the totals.
+/// The amounts that blocks above a checkpoint added to the totals. A rebuild subtracts them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Since {
     /// Fees paid, base units.
@@ -33,8 +33,8 @@ pub struct Since {
     pub slashed: u64,
 }
 
-/// The lowest checkpoint whose state can be rebuilt when heights from `oldest` on are kept: the digests of the blocks
-/// before it are part of it.
+/// The lowest checkpoint whose state can be rebuilt if heights from `oldest` on are retained. The state includes the
+/// digests of the blocks before the checkpoint.
 pub fn rebuildable(oldest: u64) -> u64 {
     match oldest {
         0 => 0,
@@ -42,7 +42,7 @@ pub fn rebuildable(oldest: u64) -> u64 {
     }
 }
 
-/// Values that entries had at a checkpoint, of those that changed since.
+/// The values at a checkpoint of the entries that have changed since.
 fn former(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMap<EntryKey, Value>, StorageError> {
     let mut former = BTreeMap::new();
     for item in source.scan(Family::History, &[])? {
@@ -61,9 +61,8 @@ fn former(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMap<
     Ok(former)
 }
 
-/// Writes the state at `checkpoint` to `target`, an empty database, so that a ledger can be opened there, and compares
-/// its commitment with the stored one. Receipts up to there are copied: they keep transactions from being executed
-/// again.
+/// Writes the state at `checkpoint` to the empty database `target`, so that a ledger can be opened on it, and compares
+/// its commitment with the stored one. Receipts up to the checkpoint are copied because they prevent re-execution.
 pub fn rebuild(
     source: &Database,
     target: &Database,
@@ -149,8 +148,8 @@ pub fn rebuild(
     Ok(writes.commit_unsynced()?)
 }
 
-/// The first cut-off above a height. The length of an epoch is fixed by the genesis, and so the parameters now say it.
-/// A restart has passed over those up to the one of its own epoch.
+/// The first cut-off above a height. The genesis fixes the epoch length, so the current parameters apply. A restart
+/// skips all cut-offs before the one of its own epoch.
 fn next_cutoff(source: &Database, height: u64, restarts: &[LedgerRestart]) -> Result<u64, StorageError> {
     let epoch_blocks = LedgerReader::new(source.clone()).parameters()?.epoch_blocks.max(1);
     let next = (height / epoch_blocks).saturating_add(1).saturating_mul(epoch_blocks);
@@ -158,7 +157,7 @@ fn next_cutoff(source: &Database, height: u64, restarts: &[LedgerRestart]) -> Re
     Ok(begun.map_or(next, |restart| restart.cutoff(epoch_blocks).max(next)))
 }
 
-/// An entry that two databases do not have alike.
+/// An entry that differs between two databases.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the entry {key} of {family:?} {what}")]
 pub struct Difference {
@@ -170,8 +169,8 @@ pub struct Difference {
     pub what: &'static str,
 }
 
-/// Compares everything that executing the blocks above `base` leaves behind. Returns how many entries are alike, or
-/// the first that is not.
+/// Compares all entries written by executing the blocks above `base`. Returns the number of equal entries, or the first
+/// difference.
 pub fn compare_ledgers(
     stored: &Database,
     replayed: &Database,
@@ -208,10 +207,10 @@ pub fn compare_ledgers(
     Ok(Ok(alike))
 }
 
-/// True if blocks above `base` determine the entry. What does not decode counts, so that it is found.
+/// True if the blocks above `base` determine the entry. Undecodable entries are included so that they are reported.
 fn is_replayed(family: Family, key: &[u8], value: &[u8], base: u64) -> bool {
     if base == 0 {
-        // Only what a pruned node says of itself comes from no block.
+        // Only a pruned node's oldest retained height is not derived from blocks.
         return family != Family::Ledger || key != OLDEST_KEY;
     }
     match family {
@@ -219,7 +218,7 @@ fn is_replayed(family: Family, key: &[u8], value: &[u8], base: u64) -> bool {
         Family::Transactions => TransactionRecord::height(value).map_or(true, |height| height > base),
         Family::Ledger if key == OLDEST_KEY => false,
         Family::Ledger => match key {
-            // Checkpoints, summaries, what is noted at cut-offs, replaced and failed receipts: each by its height.
+            // Checkpoints, summaries, cut-off records, and replaced and failed receipts are keyed by height.
             [b'c' | b'r' | b't' | SUPERSEDED | failures::FAILED | failures::CHARGED, rest @ ..] => {
                 rest.first_chunk().is_none_or(|number| u64::from_be_bytes(*number) > base)
             }

@@ -1,4 +1,4 @@
-//! Stored forms of the state's column families. Fixed widths, big-endian; what does not decode is corruption.
+//! Encodings of the state's column families: fixed-width and big-endian. A decoding failure means corruption.
 
 use bizra_ledger::{Failure, Money, Receipt};
 use bizra_transaction::{ChainId, TraceId, TransactionId};
@@ -11,7 +11,7 @@ const STATE_VERSION: u8 = 2;
 /// Key of the lanes of the commitment as of the last checkpoint, in the `Ledger` family.
 pub(super) const LATTICE_KEY: &[u8] = b"lattice";
 
-/// Key of something of a block in the `Ledger` family: a letter, then the height.
+/// Key of a per-block record in the `Ledger` family: a one-letter prefix, then the height.
 pub(super) fn numbered(kind: u8, height: u64) -> [u8; 9] {
     let mut key = [kind; 9];
     key[1..].copy_from_slice(&height.to_be_bytes());
@@ -28,23 +28,23 @@ pub(super) fn superseded_key(height: u64, id: &TransactionId) -> Vec<u8> {
     [&numbered(SUPERSEDED, height)[..], &id.0].concat()
 }
 
-/// First letter of [`superseded_key`].
+/// Prefix of [`superseded_key`].
 pub(super) const SUPERSEDED: u8 = b'x';
 
-/// Where and how a transaction was finalised, and where its bytes are.
+/// The receipt of a finalized transaction and the location of its bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionRecord {
     /// Its receipt.
     pub receipt: Receipt,
     /// Position among the batches of its block.
     pub batch: u16,
-    /// Where its bytes start in the payload of that batch.
+    /// Offset of the transaction in that batch's payload.
     pub offset: u32,
-    /// How many bytes it has.
+    /// Length of the transaction in bytes.
     pub length: u16,
 }
 
-/// The ledger's own account of itself, written with every block.
+/// The ledger's chain id, height and totals, written with every block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct State {
     pub(super) chain: ChainId,
@@ -74,7 +74,7 @@ impl TransactionRecord {
         bytes
     }
 
-    /// Height of the block, without the rest.
+    /// Decodes only the block height.
     pub(super) fn height(bytes: &[u8]) -> Result<u64, StorageError> {
         Fields(bytes).u64().ok_or_else(|| corrupt("a receipt"))
     }

@@ -1,6 +1,6 @@
-//! Restarts by owners (E6, G3), as the ledger sees them: what of a document its own state can confirm, and the
-//! transition between the last block before a restart and the first one after it. The transition belongs to that first
-//! block: it is executed with it, whoever executes it and when.
+//! The ledger's part in a chain restart by the owners (E6, G3): checking the restart document against the local state,
+//! and the transition from the last block before the restart to the first block after it. The transition belongs to
+//! that first block and is always executed with it, on every node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,16 +13,17 @@ use bizra_transaction::Address;
 use super::ledger::Ledger;
 use crate::storage::StorageError;
 
-/// What a document of a restart says to the ledger. Its signatures are valid; what they weigh the ledger knows.
+/// The parts of a restart document that the ledger needs. The signatures are already verified, and the ledger checks
+/// their voting power.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerRestart {
-    /// Number among the restarts of the chain, from 1.
+    /// Sequence number of the restart, starting at 1.
     pub number: u64,
-    /// Height of the last block before.
+    /// Height of the last block before the restart.
     pub height: u64,
     /// Its digest.
     pub block: Digest,
-    /// Its epoch; owners of that epoch's validators decide.
+    /// Its epoch. The owners of that epoch's validators must approve the restart.
     pub block_epoch: u64,
     /// Commitment to the state after that block.
     pub state: Digest,
@@ -32,7 +33,7 @@ pub struct LedgerRestart {
     pub members: Vec<Member>,
     /// Accounts that have signed.
     pub signers: BTreeSet<Address>,
-    /// In every vote from that epoch on.
+    /// The signing domain of all votes from that epoch on.
     pub domain: Digest,
 }
 
@@ -42,48 +43,48 @@ pub enum RestartError {
     /// Reading failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The document is of another chain of blocks.
+    /// The document refers to a different block.
     #[error("restart {number} begins after block {wanted} at height {height}, but this node has block {found}")]
     Block {
-        /// The restart.
+        /// The restart number.
         number: u64,
         /// The height.
         height: u64,
         /// The document's block.
         wanted: Digest,
-        /// The one that was executed.
+        /// The block that this node executed.
         found: Digest,
     },
-    /// The blocks lead to another state.
+    /// The document refers to a different state.
     #[error("restart {number} expects state {wanted} after height {height}, but this node computed {found}")]
     State {
-        /// The restart.
+        /// The restart number.
         number: u64,
         /// The height.
         height: u64,
         /// The document's commitment.
         wanted: Digest,
-        /// The one computed here.
+        /// The commitment that this node computed.
         found: Digest,
     },
-    /// Too few have signed.
+    /// The signers hold too little voting power.
     #[error(
         "restart {number} is signed by owners of power {signed} of {total} in epoch {epoch}; more than two thirds must sign"
     )]
     Owners {
-        /// The restart.
+        /// The restart number.
         number: u64,
         /// The epoch whose validators count.
         epoch: u64,
         /// Power of the owners that signed.
         signed: u64,
-        /// Power of all.
+        /// Total voting power.
         total: u64,
     },
-    /// The validators of that epoch are not kept.
+    /// The validator set of that epoch is not retained.
     #[error("restart {number} must be signed by the owners of epoch {epoch}, whose validator set is unknown here")]
     NoSet {
-        /// The restart.
+        /// The restart number.
         number: u64,
         /// The epoch.
         epoch: u64,
@@ -91,7 +92,7 @@ pub enum RestartError {
 }
 
 impl LedgerRestart {
-    /// True if owners of more than two thirds of the power of these validators have signed.
+    /// Checks that the signers own more than two thirds of the set's voting power.
     pub fn weigh(&self, set: &ValidatorSetRecord) -> Result<(), RestartError> {
         let signing = set.members.iter().filter(|member| self.signers.contains(&member.owner));
         let signed = signing.fold(0_u64, |sum, member| sum.saturating_add(member.power));
@@ -107,7 +108,7 @@ impl LedgerRestart {
         self.epoch.saturating_add(1).saturating_mul(epoch_blocks)
     }
 
-    /// The set that it names; the state of the first block after it is the first that has it.
+    /// The validator set that the restart names. It first appears in the state of the first block after the restart.
     pub(crate) fn set(&self, version: u32) -> ValidatorSetRecord {
         let (epoch, cutoff) = (self.epoch, self.height.saturating_add(1));
         ValidatorSetRecord { epoch, cutoff, version, members: self.members.clone() }
@@ -115,20 +116,20 @@ impl LedgerRestart {
 }
 
 impl Ledger {
-    /// The restarts of the chain, in their order. Of two after one block the later one counts.
+    /// Sets the restarts of the chain, in order. If two restarts follow the same block, the later one applies.
     #[must_use]
     pub fn with_restarts(mut self, restarts: Arc<Vec<LedgerRestart>>) -> Self {
         self.restarts = restarts;
         self
     }
 
-    /// What votes of an epoch are signed with.
+    /// The signing domain of an epoch's votes.
     pub(super) fn domain(restarts: &[LedgerRestart], genesis_hash: Digest, epoch: Epoch) -> Digest {
         let begun = restarts.iter().rev().find(|restart| restart.epoch <= epoch.0);
         begun.map_or(genesis_hash, |restart| restart.domain)
     }
 
-    /// The restart after the executed block, if there is one and its own state agrees with it.
+    /// The restart that follows the executed block, if any. Fails if it does not match the local state.
     pub fn restart(&self) -> Result<Option<&LedgerRestart>, RestartError> {
         let executed = self.executed().0;
         let Some(restart) = self.restarts.iter().rev().find(|restart| restart.height == executed) else {
@@ -138,7 +139,7 @@ impl Ledger {
         Ok(Some(restart))
     }
 
-    /// Compares a restart after the executed block with block, state and owners as they are here.
+    /// Checks a restart that follows the executed block against the local block, state and owners.
     pub fn confirm(&self, restart: &LedgerRestart) -> Result<(), RestartError> {
         let LedgerRestart { number, height, .. } = *restart;
         let found = self.recent.back().copied().unwrap_or_default();
@@ -161,13 +162,14 @@ impl Ledger {
         Ok(Some(Arc::new(restart.set(self.restarted_version(restart)))))
     }
 
-    /// Rules go on as they were in the epoch that ended: one that was named and has not begun names no version.
+    /// The protocol version of the epoch that ended stays in force. An epoch that was chosen but never began is
+    /// ignored.
     fn restarted_version(&self, restart: &LedgerRestart) -> u32 {
         let ended = self.registry.set(restart.block_epoch);
         ended.map_or(self.registry.parameters().protocol_version, |set| set.version)
     }
 
-    /// Executes the restart before `block`, if there is one. The error says why the ledger cannot go on.
+    /// Executes the restart that precedes `block`, if any. After an error, the ledger cannot continue.
     pub(super) fn begin_restarted(&mut self, block: &Block) -> Result<Option<Effect>, StorageError> {
         let refused = |error: RestartError| match error {
             RestartError::Storage(error) => error,

@@ -1,4 +1,4 @@
-//! Sealing a checkpoint: net changes since the one before become history and join the commitment (H1, H2).
+//! Seals checkpoints: the net changes since the previous checkpoint become history and enter the commitment (H1, H2).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,18 +19,18 @@ use super::record::{LATTICE_KEY, STATE_KEY, State};
 use super::state_entries;
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// The sum over all entries, on its way from one checkpoint to the next.
+/// The lattice hash over all entries, partially updated between two checkpoints.
 ///
-/// Votes wait while a checkpoint is sealed. So an entry's old value leaves with the block that first changes it, and only the new one,
-/// which may change again, waits for the checkpoint.
+/// Votes wait while a checkpoint is sealed. To shorten that wait, an entry's old value is removed by the first block
+/// that changes it. Only the new value, which may change again, is added at the checkpoint.
 pub(super) struct Unsealed {
-    /// Over all entries but the changed ones.
+    /// The hash over all unchanged entries.
     lattice: LtHash,
     changed: HashSet<EntryKey>,
 }
 
 impl Unsealed {
-    /// Notes changes since the checkpoint, in the order of their heights.
+    /// Records changes since the checkpoint, in height order.
     pub(super) fn note(&mut self, changes: &[Change]) {
         for Change { key, old, .. } in changes {
             if self.changed.insert(*key) {
@@ -40,7 +40,7 @@ impl Unsealed {
     }
 }
 
-/// What a start needs of the blocks since the last checkpoint.
+/// The data about blocks since the last checkpoint that the ledger needs at startup.
 pub(super) struct Recovered {
     pub(super) unsealed: Unsealed,
     pub(super) changes: Vec<Change>,
@@ -48,7 +48,7 @@ pub(super) struct Recovered {
     pub(super) recent: VecDeque<Digest>,
 }
 
-/// The lanes, and the totals at their checkpoint.
+/// Encodes the lattice lanes and the totals at their checkpoint.
 pub(super) fn encode_lattice(lattice: &LtHash, state: &State) -> Vec<u8> {
     [lattice.encode(), state.encode()].concat()
 }
@@ -61,8 +61,8 @@ fn read_lattice(database: &Database) -> Result<(LtHash, State), StorageError> {
     Ok((LtHash::decode(lanes)?, State::decode(state)?))
 }
 
-/// What headers name: entries, totals and the digests of the last blocks. The two latter change with every block, so they
-/// join only here.
+/// The state commitment that headers carry. It covers the entries, the totals and the recent block digests. The last
+/// two change with every block, so they are added only here.
 pub(super) fn commitment<'d>(lattice: &LtHash, state: &State, recent: impl IntoIterator<Item = &'d Digest>) -> Digest {
     let mut sum = lattice.clone();
     sum.add(&EntryKey::single(Domain::Totals), &state.encode());
@@ -77,13 +77,13 @@ fn summary(database: &Database, height: u64) -> Result<BlockSummary, StorageErro
     BlockSummary::decode(&bytes)
 }
 
-/// Digests of the last blocks up to a height, that one last.
+/// Digests of the most recent blocks up to a height, oldest first.
 pub(super) fn recent_blocks(database: &Database, height: u64) -> Result<VecDeque<Digest>, StorageError> {
     let first = (height + 1).saturating_sub(RECENT_BLOCKS);
     (first..=height).map(|height| Ok(summary(database, height)?.hash)).collect()
 }
 
-/// Reads what the ledger holds in memory.
+/// Restores the ledger's in-memory sealing state from the database.
 pub(super) fn recover(database: &Database, executed: u64) -> Result<Recovered, StorageError> {
     let (lattice, State { executed: checkpoint, .. }) = read_lattice(database)?;
     if checkpoint != executed - executed % CHECKPOINT_INTERVAL {
@@ -108,7 +108,7 @@ impl Ledger {
         Ok(commitment(&self.lattice()?, &self.state, &self.recent))
     }
 
-    /// The sum over all entries after the executed block.
+    /// The lattice hash over all entries after the executed block.
     fn lattice(&self) -> Result<LtHash, StorageError> {
         let mut accounts = BlockAccounts::default();
         let slot_of = |key: &EntryKey| key.account().map(|address| accounts.mention(address));
@@ -125,7 +125,7 @@ impl Ledger {
         Ok(lattice)
     }
 
-    /// Seals the executed height, which is a checkpoint's.
+    /// Seals the executed height, which must be a checkpoint height.
     pub(super) fn seal(&mut self, writes: &mut Writes<'_>) -> Result<Checkpoint, StorageError> {
         writes.include_deferred();
         let height = self.state.executed;
@@ -146,25 +146,25 @@ impl Ledger {
     }
 }
 
-/// The stored commitment is not that of the stored state.
+/// The stored commitment does not match the stored state.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitmentError {
     /// Reading failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// They differ.
+    /// The commitments differ.
     #[error("the state at checkpoint {height} has commitment {found}, but {stored} was stored")]
     Differs {
         /// The checkpoint.
         height: u64,
-        /// What the entries lead to.
+        /// The commitment computed from the entries.
         found: Digest,
-        /// What the checkpoint says.
+        /// The commitment stored in the checkpoint.
         stored: Digest,
     },
 }
 
-/// Sums up all stored entries but those of `except`.
+/// Computes the lattice hash over all stored entries that are not in `except`.
 pub(super) fn sum_entries(database: &Database, except: &BTreeMap<EntryKey, Value>) -> Result<LtHash, StorageError> {
     let mut lattice = LtHash::default();
     for item in database.scan(Family::Accounts, &[])? {
@@ -184,14 +184,14 @@ pub(super) fn sum_entries(database: &Database, except: &BTreeMap<EntryKey, Value
     Ok(lattice)
 }
 
-/// Computes the commitment at the last checkpoint from all entries and compares it with the stored one. Reads the whole
-/// state: for a database no node is running on, or that was just imported.
+/// Recomputes the commitment at the last checkpoint from all entries and compares it with the stored one. Scans the
+/// whole state, so use it only on a database that no node is running on or that was just imported.
 pub fn verify_commitment(database: &Database) -> Result<Checkpoint, CommitmentError> {
     let (stored_lattice, totals) = read_lattice(database)?;
     let checkpoint = totals.executed;
     let executed = database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
     let executed = executed.map_or(checkpoint, |state| state.executed);
-    // The first change after the checkpoint tells what was there at the checkpoint.
+    // The first change after the checkpoint holds the value at the checkpoint.
     let mut before = BTreeMap::new();
     for height in checkpoint + 1..=executed {
         for Change { key, old, .. } in read_log(database, height)? {

@@ -1,10 +1,13 @@
 //! The canonical content of a snapshot: the ledger as of an epoch's cut-off height, item by item (E1).
 //!
-//! It is everything that execution of the next block depends on: the checkpoint and the totals, what the last
-//! [`RECENT_BLOCKS`] blocks left behind, every state entry the commitment covers, and the receipts that still keep their
-//! transaction from being executed again. From version 3 of the protocol on those are what failed before, which is soon nothing:
-//! making a snapshot and joining cost by entries, not by past transactions. Items come in ascending order of section and key, so the whole is one byte
-//! string on every node, whenever it is read: what changed since the cut-off is taken back by the logs and the history.
+//! A snapshot holds everything that executing the next block depends on: the checkpoint, the totals, the summaries of
+//! the last [`RECENT_BLOCKS`] blocks, every state entry that the commitment covers, and the receipts that still prevent
+//! re-execution. From protocol version 3 on, those are only the receipts of failures under older versions, which soon
+//! expire. The cost of creating and importing a snapshot then depends on the number of entries, not of past
+//! transactions.
+//!
+//! Items are sorted by section and key, and changes since the cut-off are undone using the logs and the history. Every
+//! node therefore produces the same bytes, whenever it reads the snapshot.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +27,7 @@ use super::record::{
 use super::sealing::{commitment, encode_lattice, recent_blocks, sum_entries};
 use crate::storage::{Database, Family, Fields, StorageError, View, Writes, history_key, merge};
 
-/// What an item is about. The number is its place in chunks.
+/// The kind of a snapshot item. The number identifies and orders it in chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Section {
@@ -32,7 +35,7 @@ pub enum Section {
     Checkpoint = 1,
     /// The totals, by height.
     Totals = 2,
-    /// What executing a block left behind, by height.
+    /// A block summary, by height.
     Block = 3,
     /// A state entry, by domain and name.
     Entry = 4,
@@ -60,18 +63,18 @@ impl Section {
 /// One item; `key` has the section's width, `value` is shorter than 64 KiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotItem {
-    /// What it is about.
+    /// The kind of item.
     pub section: Section,
-    /// Its name there.
+    /// The key within the section.
     pub key: Vec<u8>,
-    /// Its stored form.
+    /// The encoded value.
     pub value: Vec<u8>,
 }
 
-/// A value, or that there is none.
+/// The value of an entry, if it exists.
 type Stored = Option<Vec<u8>>;
 
-/// What a snapshot reads from: the database at one moment, executed at or above the cut-off.
+/// The source of a snapshot: a point-in-time view of a database that has executed at least the cut-off.
 struct Reading<'v> {
     view: &'v View<'v>,
     cutoff: u64,
@@ -105,7 +108,8 @@ impl Reading<'_> {
             let Some(history) = &mut history else { return Ok(None) };
             while let Some((name, value)) = history.entry()? {
                 let (key, checkpoint) = split_history_key(name)?;
-                // An entry's history may be long: only its first change above the cut-off tells what was there.
+                // An entry's history may be long. Only its first change above the cut-off holds the value at the
+                // cut-off.
                 if checkpoint <= self.cutoff {
                     history.advance(&history_key(&key.0, self.cutoff + 1))?;
                     continue;
@@ -131,7 +135,7 @@ impl Reading<'_> {
             let key = (*key).try_into().map_err(|_| corrupt("the key of a state entry"))?;
             Ok((EntryKey(key), Some(value.into_vec())))
         });
-        // Accounts have the first domain of all.
+        // The account domain sorts first.
         Ok(accounts.chain(others))
     }
 
@@ -171,8 +175,8 @@ impl Reading<'_> {
     }
 }
 
-/// Hands out the content of the snapshot at an executed cut-off height, in order. Reads the whole state, from one moment
-/// of the database; nothing waits for it.
+/// Passes the items of the snapshot at an executed cut-off height to `take`, in order. Scans the whole state from a
+/// point-in-time view, so it does not block writers.
 pub fn read_snapshot<E: From<StorageError>>(
     database: &Database,
     cutoff: u64,
@@ -211,7 +215,7 @@ pub fn read_snapshot<E: From<StorageError>>(
     Ok(())
 }
 
-/// The executed cut-off heights from one on, the newest first; none below the first epoch's.
+/// The executed cut-off heights from `oldest` on, newest first. None is below the first epoch's cut-off.
 pub fn cutoffs_since(database: &Database, oldest: u64) -> Result<Vec<u64>, StorageError> {
     let totals = super::LedgerReader::new(database.clone()).totals()?;
     let epoch_blocks = super::LedgerReader::new(database.clone()).parameters()?.epoch_blocks;
@@ -219,7 +223,7 @@ pub fn cutoffs_since(database: &Database, oldest: u64) -> Result<Vec<u64>, Stora
     let cutoffs = std::iter::successors(Some(newest), |cutoff| cutoff.checked_sub(epoch_blocks.max(1)));
     let mut found = Vec::new();
     for cutoff in cutoffs.take_while(|cutoff| *cutoff > 0 && *cutoff >= oldest) {
-        // A restart passes over cut-offs: those never come, or were blocks like any other.
+        // A restart skips cut-offs: those heights are never reached or are ordinary blocks.
         if database.get(Family::Ledger, &totals_key(cutoff))?.is_some() {
             found.push(cutoff);
         }
@@ -227,8 +231,8 @@ pub fn cutoffs_since(database: &Database, oldest: u64) -> Result<Vec<u64>, Stora
     Ok(found)
 }
 
-/// Adds an item to a database that is being made from a snapshot. A value that does not decode is refused, though a
-/// quorum vouches for it: what is stored can be read.
+/// Adds an item to a database that is being built from a snapshot. An undecodable value is rejected even though a
+/// quorum vouches for it, so that everything stored can be read.
 pub fn put_item(writes: &mut Writes<'_>, item: &SnapshotItem) -> Result<(), StorageError> {
     let SnapshotItem { section, key, value } = item;
     let height = || Fields(key).u64().ok_or_else(|| corrupt("the height of a snapshot's item"));
@@ -263,8 +267,8 @@ pub fn put_item(writes: &mut Writes<'_>, item: &SnapshotItem) -> Result<(), Stor
     }
 }
 
-/// Makes the items of a whole snapshot the ledger: recomputes the commitment from all entries, and lets the ledger begin
-/// at the cut-off. Returns the checkpoint there.
+/// Turns the items of a complete snapshot into a ledger that starts at the cut-off, after recomputing the commitment
+/// from all entries. Returns the checkpoint at the cut-off.
 pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, StorageError> {
     let stored = |key: &[u8], what: &str| {
         let value = database.get(Family::Ledger, key)?;
@@ -282,7 +286,7 @@ pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, Sto
     }
     let mut writes = database.writes();
     writes.put(Family::Ledger, LATTICE_KEY, &encode_lattice(&lattice, &totals))?;
-    // What the block at the cut-off itself has done is not known here.
+    // The effects of the cut-off block itself are not in the snapshot.
     writes.put(Family::Ledger, OLDEST_KEY, &cutoff.saturating_add(1).to_be_bytes())?;
     writes.put(Family::Ledger, STATE_KEY, &totals.encode())?;
     writes.commit_synced()?;

@@ -14,7 +14,7 @@ fn snapshot(database: &Database, cutoff: u64) -> Vec<SnapshotItem> {
     items
 }
 
-/// A long life whose entries change, come and go after the second cut-off too.
+/// A long chain whose entries also change, appear and disappear after the second cut-off.
 fn long_life() -> World {
     let mut world = world();
     busy(&mut world, false);
@@ -22,7 +22,7 @@ fn long_life() -> World {
     assert_eq!(world.act(1, &Operation::UpdateParameters(parameters)), None);
     assert_eq!(world.act(5, &Operation::DeactivateValidator), None);
     assert_eq!(world.act(9, &Operation::ReserveStake { amount: 7 }), None);
-    // The set of the genesis is forgotten meanwhile.
+    // The genesis validator set is pruned along the way.
     world.run_to(170);
     world.pay(6, 7, 1);
     world
@@ -92,7 +92,7 @@ fn a_ledger_from_a_snapshot_goes_on_as_one_that_executed_everything() {
     assert_eq!(joined.executed(), Height(64));
     let repeated = life.executed[63].1.clone();
     for (position, (block, batches)) in life.executed.iter().enumerate().skip(64) {
-        // A transaction that only the snapshot's receipts know is skipped, not judged again.
+        // A transaction whose receipt exists only in the snapshot is skipped, not evaluated again.
         if position == 64 {
             let block = Block { batches: vec![repeated[0].digest(GENESIS_HASH)], ..block.clone() };
             let outcome = open_ledger(&database).execute(&block, &repeated, &mut database.writes()).unwrap();
@@ -127,7 +127,8 @@ fn join(items: &[SnapshotItem], cutoff: u64) -> (tempfile::TempDir, Database) {
     (folder, database)
 }
 
-/// D1, P2: what failed under version 2 left its nonce, and is known to everybody. Version 3 must not execute it.
+/// D1, P2: a transaction that failed under version 2 did not consume its nonce and is public. Version 3 must not
+/// execute it.
 #[test]
 fn what_failed_under_an_older_version_stays_out_and_is_all_that_snapshots_hold_of_the_past() {
     let mut world = world();
@@ -144,7 +145,7 @@ fn what_failed_under_an_older_version_stays_out_and_is_all_that_snapshots_hold_o
     let items = snapshot(&world.database, 64);
     assert_eq!(receipts(&items), 1);
 
-    // A node that was upgraded just now, and one that joins, know it, too.
+    // A node that was just upgraded and a node that joins must also skip it.
     let mut writes = world.database.writes();
     writes.delete_range(Family::Ledger, b"f", b"g").unwrap();
     writes.delete(Family::Ledger, b"indexed").unwrap();

@@ -1,4 +1,4 @@
-//! State entries other than accounts: few, so they are read when needed, and changed through here.
+//! Reads and changes state entries other than accounts. They are few, so they are read on demand.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,7 +10,7 @@ use crate::storage::{Database, Family, StorageError, Writes};
 /// The value of an entry, if there is one.
 type Stored = Option<Vec<u8>>;
 
-/// The entries as of the transaction being executed: the block's changes over the unwritten ones over the database.
+/// The entries as of the executing transaction: the block's changes, layered over unwritten changes, over the database.
 pub(super) struct StateEntries {
     database: Database,
     unwritten: HashMap<EntryKey, Stored>,
@@ -23,12 +23,12 @@ impl StateEntries {
         Self { database, unwritten: HashMap::new(), block: BTreeMap::new() }
     }
 
-    /// What the block leaves behind.
+    /// The current values of the entries that the block has set.
     pub(super) fn new_entries(&self) -> impl Iterator<Item = (&EntryKey, &[u8])> {
         self.block.iter().filter_map(|(key, (_, now))| Some((key, now.as_deref()?)))
     }
 
-    /// Adds the block's changes to the turn's writes, and what was before to the block's log.
+    /// Adds the block's changes to the turn's writes, and the previous values to the block's log.
     pub(super) fn write(
         &mut self,
         writes: &mut Writes<'_>,
@@ -49,7 +49,7 @@ impl StateEntries {
         Ok(())
     }
 
-    /// Forgets the unwritten changes, once they are in the database.
+    /// Clears the unwritten changes after they are committed to the database.
     pub(super) fn clear(&mut self) {
         self.unwritten.clear();
     }

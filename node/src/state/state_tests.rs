@@ -35,7 +35,7 @@ struct World {
     blocks: Vec<Digest>,
     executed: Vec<(Block, Vec<Batch>)>,
     nonces: [u64; 16],
-    /// Of the next blocks.
+    /// Epoch of the next blocks.
     epoch: Epoch,
     _folder: tempfile::TempDir,
 }
@@ -44,7 +44,7 @@ fn world() -> World {
     world_of(open_ledger)
 }
 
-/// Of a chain that began with version 3 of the protocol, and validators with stakes.
+/// A chain that starts with protocol version 3 and staked validators.
 fn newest_world() -> World {
     let mut staked = genesis().genesis;
     staked.validators.iter_mut().for_each(|validator| validator.stake = Some("100000".to_owned()));
@@ -64,7 +64,7 @@ fn world_of(open: impl Fn(&Database) -> Ledger) -> World {
 impl World {
     fn terms(&self, seed: u8) -> Terms {
         let nonce = self.nonces[usize::from(seed)];
-        // Another expiry each time: the same transaction again would be a duplicate.
+        // Vary the expiry height, because an identical transaction would be a duplicate.
         let expiry_height = 5_000 + self.blocks.len() as u64;
         Terms { chain: ChainId::new("demo-1").unwrap(), nonce, fee: 1, expiry_height }
     }
@@ -88,7 +88,7 @@ impl World {
         outcome
     }
 
-    /// Executes one operation in a block of its own.
+    /// Executes one operation in a separate block.
     fn act(&mut self, owner: u8, operation: &Operation) -> Option<Failure> {
         let transaction = self.terms(owner).sign(operation, &key(owner)).unwrap();
         let outcome = self.run(&[transaction]);
@@ -98,7 +98,7 @@ impl World {
         failure
     }
 
-    /// A transfer whose nonce is so many above the sender's.
+    /// A transfer whose nonce exceeds the sender's by `above`.
     fn transfer(&self, from: u8, to: u8, amount: u64, above: u64) -> Bytes {
         let Terms { chain, nonce, fee, expiry_height } = self.terms(from);
         let (nonce, recipient) = (nonce + above, address(to));
@@ -152,7 +152,7 @@ impl World {
         self.ledger.validators_at_cutoff(cutoff).unwrap().members.iter().map(|member| member.owner).collect()
     }
 
-    /// Registers owner's validator with this much stake and activates it.
+    /// Registers the owner's validator with this stake and activates it.
     fn join(&mut self, owner: u8, amount: u64) {
         assert_eq!(self.act(owner, &Operation::ReserveStake { amount }), None);
         assert_eq!(self.act(owner, &Operation::RegisterValidator { name: format!("v{owner}") }), None);
@@ -183,7 +183,7 @@ fn a_stake_of_the_genesis_is_a_part_of_the_supply_and_can_be_taken_back() {
     assert_eq!((supply.supply, supply.staked), (9_000_000 + 100_999, 100_999));
     assert_eq!(world.stake(1), Stake { reserved: 100_999, unbonding: Vec::new() });
     verify_conservation(&world.database).unwrap();
-    // 100 of its power is the stake's, and one was granted.
+    // Of its power, 100 comes from the stake and 1 was granted.
     assert_eq!(world.act(1, &Operation::ReleaseStake { amount: 50_999 }), None);
     world.run_to(32);
     let set = world.ledger.validators_at_cutoff(32).unwrap();
@@ -228,7 +228,8 @@ fn a_validator_joins_at_the_next_cutoff_and_leaves_again() {
     world.run_to(96);
     assert_eq!(world.act(5, &Operation::DeregisterValidator), None);
     assert_eq!(world.act(5, &Operation::ReleaseStake { amount: 50_000 }), None);
-    // Released in epoch 3, so it answers for the set after and two epochs more: until epoch 6, cut off at 192.
+    // Released in epoch 3, the stake stays slashable for the next set and two more epochs: until epoch 6, whose cut-off
+    // is 192.
     world.run_to(191);
     for left in [50_000, 0] {
         // The transactions of block 192 come before its cut-off, those of block 193 after it.
@@ -237,8 +238,8 @@ fn a_validator_joins_at_the_next_cutoff_and_leaves_again() {
     }
 }
 
-/// E4: of four equal validators one may leave almost all of its power. A second one would let the others hold a third each: its
-/// power stays, and so does what answers for it.
+/// E4: one of four equal validators may release almost all of its power. If a second one did, the other two would each
+/// hold a third, so its power and the stake that backs it stay.
 #[test]
 fn released_stake_is_paid_once_the_power_that_rests_on_it_is_gone() {
     let mut world = newest_world();
@@ -253,7 +254,7 @@ fn released_stake_is_paid_once_the_power_that_rests_on_it_is_gone() {
     }
 }
 
-/// Whoever guesses the name of a validator to come keeps it from nobody who has more at stake.
+/// Registering the name of a future validator in advance does not block an owner with more stake.
 #[test]
 fn a_name_is_nobodys_until_its_validator_has_been_active() {
     let reserve = |amount| Operation::ReserveStake { amount };
@@ -288,7 +289,7 @@ fn a_name_is_nobodys_until_its_validator_has_been_active() {
     }
 }
 
-/// E5: light clients go by the unbonding period of the genesis.
+/// E5: light clients rely on the unbonding period in the genesis.
 #[test]
 fn the_unbonding_period_never_gets_shorter_than_the_genesis_says() {
     let genesis = genesis().genesis.parameters;
@@ -404,7 +405,7 @@ fn parameters_need_more_than_two_thirds_and_hold_from_the_cutoff() {
     assert_eq!((*world.ledger.parameters(), world.ledger.next_cutoff()), (wanted, 96));
 }
 
-/// A long life: joins, payments, a jailing, cut-offs.
+/// Runs a long chain with joins, payments, a jailing and cut-offs.
 fn busy(world: &mut World, restart: bool) {
     world.join(5, 50_000);
     for round in 0..90 {
@@ -415,7 +416,7 @@ fn busy(world: &mut World, restart: bool) {
         if round == 40 {
             let report = Operation::ReportEquivocation(equivocation(102, 1));
             assert_eq!(world.act(9, &report), None);
-            // A third of the power would be jailed: remembered for this epoch.
+            // Jailing would reach a third of the power, so the report is only recorded for this epoch.
             world.run_made(1, 0, 2, vec![protocol::contradiction(1, 2)]);
         }
     }
@@ -432,7 +433,7 @@ fn the_commitment_is_that_of_the_whole_state_and_survives_restarts() {
     assert_eq!(one.ledger.checkpoint(80).unwrap(), Some(checkpoint));
     assert_eq!(other.ledger.checkpoint(80).unwrap(), Some(checkpoint));
     assert_eq!(one.ledger.checkpoint(81).unwrap(), None);
-    // A changed entry is found.
+    // A modified entry is detected.
     let mut writes = one.database.writes();
     writes.put(Family::Accounts, &address(3).0, &[1; 16]).unwrap();
     writes.commit_unsynced().unwrap();
@@ -443,7 +444,7 @@ fn the_commitment_is_that_of_the_whole_state_and_survives_restarts() {
 fn version_1_of_every_stored_form_never_changes() {
     let mut world = world();
     busy(&mut world, false);
-    // One entry of every kind of key, in key order, after a life that fills them all.
+    // One entry of every key kind, in key order, from a chain that produces all kinds.
     let mut now = String::new();
     for (family, name) in [
         (Family::Accounts, "accounts"),
@@ -454,7 +455,7 @@ fn version_1_of_every_stored_form_never_changes() {
         let mut kinds = std::collections::BTreeSet::new();
         for item in world.database.scan(family, &[]).unwrap() {
             let (key, value) = item.unwrap();
-            // Addresses are of one kind. The lanes have a test of their own; behind them are the totals.
+            // All addresses count as one kind. The lattice lanes have a separate test, and the totals follow them.
             let kind = if family == Family::Accounts { 0 } else { key[0] };
             if kinds.insert((kind, key.len())) {
                 let value = value.get(2_048..).unwrap_or(&value);

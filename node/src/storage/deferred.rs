@@ -1,8 +1,8 @@
 //! Effects of the blocks since the last checkpoint, in memory (ADR 0046).
 //!
-//! Blocks and bodies are durable before anybody hears of their effects, and executing them again gives the same. So effects wait here, where
-//! every read finds them, and go into the database together: an account that changes often is written once, and what only lives until the
-//! checkpoint never is.
+//! Blocks and bodies are durable before their effects are reported, and executing them again gives the same result.
+//! Effects can therefore stay in memory, where every read finds them, and be written to the database together. An
+//! account that changes often is written once, and data that only lives until the checkpoint is never written.
 
 use std::hash::Hash;
 
@@ -12,27 +12,27 @@ use smallvec::SmallVec;
 use super::Family;
 use super::recent::{Key as Id, Value as Receipt};
 
-/// A key or a value. Those of accounts need no allocation.
+/// A key or a value. Account keys and values fit without an allocation.
 pub(super) type Slice = SmallVec<[u8; 32]>;
 
-/// A new value of a key, or that it has none any more.
+/// A key's new value, or its deletion.
 pub(super) type Update = (Family, Slice, Option<Slice>);
 
 /// A key, and its value unless it is removed.
 pub(super) type Known = (Box<[u8]>, Option<Box<[u8]>>);
 
-/// See the module.
+/// The deferred updates of each family, and the deferred receipts.
 #[derive(Default)]
 pub(super) struct Deferred {
     families: [HashMap<Slice, Option<Slice>>; Family::ALL.len()],
     receipts: HashMap<Id, Receipt>,
 }
 
-/// What is known here of a key.
+/// The result of looking up a key in the deferred effects.
 pub(super) enum Found<'a> {
-    /// Its value, or that it was removed.
+    /// The deferred value, or `None` if the key was deleted.
     Here(Option<&'a [u8]>),
-    /// The database has the answer.
+    /// The key has no deferred update, so read the database.
     Elsewhere,
 }
 
@@ -46,7 +46,7 @@ impl Deferred {
         found.map_or(Found::Elsewhere, Found::Here)
     }
 
-    /// What is known of a family from a key on, in the order of the keys.
+    /// The deferred updates of a family from a key on, in key order.
     pub(super) fn sorted(&self, family: Family, from: &[u8]) -> Vec<Known> {
         let others = self.families[family as usize].iter().map(|(key, value)| (key.as_slice(), value.as_deref()));
         let receipts = (family == Family::Transactions).then_some(&self.receipts).into_iter().flatten();
@@ -65,18 +65,18 @@ impl Deferred {
         self.receipts.extend(receipts);
     }
 
-    /// Takes out the receipts.
+    /// Removes and returns the receipts.
     pub(super) fn take_receipts(&mut self) -> Vec<(Id, Receipt)> {
         drain(&mut self.receipts).collect()
     }
 
-    /// Takes out what there is of another family.
+    /// Removes and returns the updates of a family other than `Transactions`.
     pub(super) fn take(&mut self, family: Family) -> impl Iterator<Item = (Slice, Option<Slice>)> {
         drain(&mut self.families[family as usize])
     }
 }
 
-/// Empties a map, which keeps room for about as much again and not for the most there ever was.
+/// Empties a map. It keeps capacity for about twice its current size instead of its peak size.
 fn drain<K: Eq + Hash, V>(map: &mut HashMap<K, V>) -> impl Iterator<Item = (K, V)> {
     map.shrink_to(2 * map.len());
     map.drain()

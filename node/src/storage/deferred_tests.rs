@@ -11,7 +11,7 @@ fn all(database: &Database, family: Family) -> Vec<(Vec<u8>, Vec<u8>)> {
     entries.map(|(key, value)| (key.into_vec(), value.into_vec())).collect()
 }
 
-/// `a`, `b` and `c` are written; then `b` changes, `c` goes, and `d`, a receipt and a block come.
+/// Writes `a`, `b` and `c`. A deferred turn then changes `b`, deletes `c`, and adds `d`, a receipt and a block.
 fn with_a_turn(database: &Database) {
     let mut writes = database.writes();
     for key in [b"a", b"b", b"c"] {
@@ -49,7 +49,7 @@ fn deferred_effects_are_read_at_once_and_a_crash_loses_all_of_them_and_nothing_e
     let database = Database::open(folder.path()).unwrap();
     with_a_turn(&database);
     assert_has_the_turn(&database);
-    // Sorting takes no receipt whose block would be executed again.
+    // Sorting must not persist a receipt whose block would be executed again.
     database.settle(Family::Transactions).unwrap();
     drop(database);
     let database = Database::open(folder.path()).unwrap();
@@ -75,7 +75,7 @@ fn effects_that_are_due_take_the_earlier_ones_along() {
     assert_eq!(all(&database, Family::Ledger), []);
 }
 
-/// Questions about a height rest on it: who has seen a block's history sees its height, and the other way round.
+/// Queries at a height rely on this: a reader that sees a block's history also sees its height, and vice versa.
 #[test]
 fn readers_find_a_turn_whole_also_while_effects_move() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The column families: which context owns each, and how its tables are laid out and merged.
+//! The column families: the module that owns each, and its table layout and compaction settings.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,10 +11,10 @@ use rocksdb::{
 
 use super::Horizons;
 
-/// Column families, by the context that owns them.
+/// Column families, grouped by owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
-    /// consensus: certificates and proposals above the last finalised block, highest votes seen.
+    /// `consensus`: certificates and proposals above the last finalized block, and the highest votes seen.
     Consensus,
     /// `block_store`: finalised blocks by height, finalisations by height.
     Blocks,
@@ -24,13 +24,13 @@ pub enum Family {
     Accounts,
     /// `state`: state entries other than accounts.
     State,
-    /// `state`: former values of state entries, by entry and checkpoint.
+    /// `state`: previous values of state entries, by entry and checkpoint.
     History,
     /// `state`: receipts by transaction id.
     Transactions,
     /// `state`: totals and the executed height.
     Ledger,
-    /// event store: what blocks and bodies do not say of a block's events, by height.
+    /// `event_store`: the event data that cannot be derived from blocks and bodies, by height.
     Events,
 }
 
@@ -48,10 +48,11 @@ impl Family {
         Self::Events,
     ];
 
-    /// Those whose entries wait in memory for their checkpoint, as receipts do. History is made by the checkpoint.
+    /// Families whose entries stay in memory until their checkpoint, like receipts. History is written by the
+    /// checkpoint itself.
     pub(super) const DEFERRED: [Self; 4] = [Self::Accounts, Self::State, Self::Ledger, Self::Events];
 
-    /// Those that grow with the chain and are merged by size.
+    /// Families that grow with the chain and use size-tiered (universal) compaction.
     pub(super) const MERGED_BY_SIZE: [Self; 2] = [Self::Transactions, Self::History];
 
     pub(super) fn name(self) -> &'static str {
@@ -72,13 +73,13 @@ impl Family {
     pub(super) fn table(self) -> BlockBasedOptions {
         let mut table = BlockBasedOptions::default();
         if matches!(self, Self::Accounts | Self::Transactions) {
-            // Whether there is such an account or transaction a filter answers from memory, mostly.
+            // A Bloom filter answers most existence checks for accounts and transactions from memory.
             table.set_bloom_filter(10.0, false);
         }
         table
     }
 
-    /// How RocksDB keeps the family.
+    /// The RocksDB options of the family.
     pub(super) fn options(self, cache: &Cache, horizons: Arc<Horizons>) -> Options {
         let mut options = Options::default();
         options.set_compression_type(COMPRESSION);
@@ -87,25 +88,26 @@ impl Family {
         options.set_max_write_buffer_number(4);
         let mut table = self.table();
         table.set_block_cache(cache);
-        // Otherwise every table that is open holds its own, outside of any bound, and memory grows with the database.
+        // Otherwise every open table holds its own index and filter, and memory grows with the database without a
+        // limit.
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
         if Self::MERGED_BY_SIZE.contains(&self) {
-            // They grow with the chain, and every table has keys from everywhere: merged by size each entry is written a few times, by
-            // levels ever more often.
+            // These families grow with the chain, and every table spans the whole key range. Universal compaction
+            // rewrites each entry a few times, while leveled compaction would rewrite it more and more often.
             options.set_compaction_style(DBCompactionStyle::Universal);
             options.set_universal_compaction_options(&merging());
             options.set_level_zero_file_num_compaction_trigger(MERGED_TOGETHER);
-            // A merge of all there is takes minutes, and writes do not wait for it.
+            // A full compaction takes minutes and must not stall writes.
             options.set_level_zero_slowdown_writes_trigger(2 * TABLES_MAX);
             options.set_level_zero_stop_writes_trigger(4 * TABLES_MAX);
-            // Until `merge_by_size`.
+            // `merge_by_size` enables compactions after the database is open.
             options.set_disable_auto_compactions(true);
         }
         match self {
             Self::Accounts => {
-                // Keys are public keys, written in no order, and several a transaction: a hash table takes them at a quarter of
-                // the cost of a skip list. The order is made when the buffer is flushed.
+                // Keys are public keys, written in random order, several per transaction. A hash table inserts them at
+                // a quarter of the cost of a skip list. They are sorted when the buffer is flushed.
                 options.set_prefix_extractor(SliceTransform::create_fixed_prefix(HASHED_BYTES));
                 options.set_memtable_factory(MemtableFactory::HashLinkList { bucket_count: HASH_BUCKETS });
             }
@@ -118,9 +120,10 @@ impl Family {
                 keep_above(horizons.history.load(Ordering::Relaxed), key.last_chunk())
             }),
             Self::Batches => {
-                // Large and, being mostly keys and signatures, hardly compressible. In files of their own they are
-                // written once and not again by every compaction. They are pruned in the order in which they came, so that
-                // old files die whole: RocksDB's collection would only copy what lives, ever more of it.
+                // Bodies are large and hardly compressible, since they are mostly keys and signatures. In blob files
+                // they are written once instead of by every compaction. They are pruned in arrival order, so old files
+                // become obsolete as a whole. RocksDB's blob garbage collection would only copy a growing amount of
+                // live data.
                 options.set_enable_blob_files(true);
                 options.set_min_blob_size(BLOB_BYTES_MIN);
             }
@@ -131,25 +134,27 @@ impl Family {
     }
 }
 
-/// Of tables.
+/// Compression of table files.
 pub(super) const COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 
-/// So many tables of a family merged by size are merged at once, neither more nor fewer. An entry is written again each time that the chain
-/// has grown twentyfold or so. RocksDB's own way takes earlier merged tables in as soon as the new ones together are as large, by chance after
-/// an hour or two: all there is then costs every validator minutes of work at once.
+/// The exact number of tables that one universal compaction merges. An entry is rewritten each time the chain grows
+/// about twentyfold. By default, RocksDB includes previously merged tables as soon as the new ones add up to the same
+/// size. That happens by chance after an hour or two, and the resulting full compaction costs every validator minutes
+/// of work at the same time.
 const MERGED_TOGETHER: i32 = 20;
 
-/// Tables that a family merged by size may have before RocksDB merges the newest ones whatever their sizes, each time anew. A week at full load
-/// leaves some 80.
+/// Number of tables in a universally compacted family above which RocksDB repeatedly merges the newest ones regardless
+/// of size. A week at full load leaves about 80.
 const TABLES_MAX: i32 = 256;
 
-/// Of a family merged by size, how much that is forgotten may still be on the disk, of what was kept when all was merged last.
+/// Limit on pruned data still on disk in a universally compacted family, as a percentage of the data that the last full
+/// compaction kept.
 pub(super) const FORGOTTEN_PERCENT_MAX: i32 = 400;
 
-/// More than that comes together only in what is kept for ever.
+/// A size amplification limit that only a family with unlimited retention can reach.
 const NEVER_PERCENT: i32 = 1_000_000;
 
-/// First bytes of a key that are hashed in a write buffer; enough to tell keys apart.
+/// Length of the key prefix that a write buffer hashes. It is enough to distinguish keys.
 const HASHED_BYTES: usize = 8;
 
 /// Buckets of a hashed write buffer: 1 MiB of pointers for some 200,000 entries.
@@ -158,18 +163,18 @@ const HASH_BUCKETS: usize = 1 << 17;
 /// Values from this size on live in blob files.
 const BLOB_BYTES_MIN: u64 = 1 << 10;
 
-/// How tables of a family merged by size are chosen.
+/// The options that select tables for universal compaction.
 fn merging() -> UniversalCompactOptions {
     let mut merging = UniversalCompactOptions::default();
     merging.set_size_ratio(0);
     merging.set_min_merge_width(MERGED_TOGETHER);
     merging.set_max_merge_width(MERGED_TOGETHER);
-    // Until something is forgotten, merging everything frees nothing.
+    // Until data is pruned, a full compaction frees no space.
     merging.set_max_size_amplification_percent(NEVER_PERCENT);
     merging
 }
 
-/// Options of an open database that let a family merged by size begin to merge. The limit has no other way in.
+/// Options that enable universal compaction on an open database. The table limit can only be set this way.
 pub(super) fn merge_by_size() -> [(&'static str, String); 2] {
     [
         ("compaction_options_universal", format!("{{max_read_amp={TABLES_MAX};}}")),
@@ -177,7 +182,7 @@ pub(super) fn merge_by_size() -> [(&'static str, String); 2] {
     ]
 }
 
-/// Keeps an entry above the horizon, and one without a height, which is for its reader to complain of.
+/// Keeps entries above the horizon. Also keeps entries without a height, so that their reader reports the corruption.
 fn keep_above(horizon: u64, height: Option<&[u8; 8]>) -> Decision {
     match height {
         Some(height) if u64::from_be_bytes(*height) <= horizon => Decision::Remove,
@@ -196,9 +201,9 @@ mod tests {
     use super::super::Database;
     use super::*;
 
-    /// About as many as in an hour at full load.
+    /// About the number of write buffers flushed in an hour at full load.
     const BUFFERS: u64 = 150;
-    /// What a buffer holds on average.
+    /// Average number of entries per buffer.
     const ENTRIES: u64 = 200;
 
     #[test]
@@ -213,7 +218,7 @@ mod tests {
             let entries = ENTRIES * 2 / 3 + numbers.next().unwrap() % (ENTRIES * 2 / 3);
             for number in numbers.by_ref().take(entries as usize) {
                 let key = [number.to_be_bytes(), u64::MAX.to_be_bytes()].concat();
-                // Large enough that what each table has besides entries is little, as in a node's, and not to be compressed.
+                // Incompressible, and large enough that per-table overhead is small, as it is on a real node.
                 let value: Vec<u8> = (1..64).flat_map(|part| number.wrapping_mul(2 * part + 1).to_be_bytes()).collect();
                 database.db.put_cf(family, key, value).unwrap();
             }

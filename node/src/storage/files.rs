@@ -1,10 +1,10 @@
-//! Checks the files of a closed database from outside.
+//! Verifies the files of a closed database.
 //!
-//! RocksDB checks every block of a table and every blob that it reads. Of its logs, the write-ahead log and the manifest,
-//! it takes damage at the end for a write that was torn by a crash, which was never acknowledged, and forgets it
-//! without a word: right for a node that starts after a power cut, wrong for whoever wants to know whether a byte was
-//! flipped. So the logs are checked here, record by record to the last byte, by their format: blocks of 32 KiB, in
-//! each records of CRC-32C (4, masked), length (2), type (1) and the payload.
+//! RocksDB verifies every table block and blob that it reads. In the write-ahead log and the manifest, however, it
+//! treats corruption at the end as an unacknowledged write torn by a crash and silently discards it. That is right for
+//! a node that starts after a power loss, but it hides flipped bytes from a verification. This module therefore checks
+//! every log record up to the last byte. A log consists of 32 KiB blocks, and each record in a block has a masked
+//! CRC-32C (4 bytes), a length (2), a type (1) and the payload.
 
 use std::path::Path;
 
@@ -12,10 +12,10 @@ use super::{Database, StorageError, cannot};
 
 const BLOCK_BYTES: usize = 32 * 1024;
 const HEADER_BYTES: usize = 7;
-/// Longest name in CURRENT.
+/// Prefix of the file name in CURRENT.
 const MANIFEST_PREFIX: &str = "MANIFEST-";
 
-/// What was read.
+/// Counts of the verified items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FilesReport {
     /// Records of the logs.
@@ -47,7 +47,7 @@ fn masked_crc(parts: [&[u8]; 2]) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
 
-/// Counts the records of a log; the error is the offset of the first byte that belongs to no sound one.
+/// Counts the records of a log. The error is the offset of the first byte that is not part of a valid record.
 fn check_log(bytes: &[u8]) -> Result<u64, usize> {
     let mut records = 0;
     for (number, block) in bytes.chunks(BLOCK_BYTES).enumerate() {
@@ -57,13 +57,13 @@ fn check_log(bytes: &[u8]) -> Result<u64, usize> {
             let damaged = number * BLOCK_BYTES + offset;
             let is_last = rest.len() + offset < BLOCK_BYTES;
             if rest.len() < HEADER_BYTES && !is_last && rest.iter().all(|&byte| byte == 0) {
-                // What is left of a block is too short for a header.
+                // The rest of the block is too short for a header.
                 break;
             }
             let header = rest.first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
             let [crc @ .., low, high, kind] = *header;
             let end = HEADER_BYTES + usize::from(u16::from_le_bytes([low, high]));
-            // No log here is recycled (see `logs`): the sum covers the type and the payload.
+            // Logs are never recycled (see `logs`), so the checksum covers the type and the payload.
             let payload = rest.get(HEADER_BYTES..end).ok_or(damaged)?;
             if masked_crc([&[kind], payload]) != u32::from_le_bytes(crc) {
                 return Err(damaged);
@@ -75,8 +75,8 @@ fn check_log(bytes: &[u8]) -> Result<u64, usize> {
     Ok(records)
 }
 
-/// Checks the logs of a closed database, and reads every entry of every family, which checks tables, blobs and segments. Finds any
-/// flipped byte that could change what is read.
+/// Checks the logs of a closed database and reads every entry of every family, which verifies tables, blobs and
+/// segments. Detects any flipped byte that could change the result of a read.
 pub fn check_files(directory: &Path) -> Result<FilesReport, StorageError> {
     let mut report = FilesReport::default();
     let current = directory.join("CURRENT");
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn the_checksum_is_that_of_rocksdb() {
-        // The check value of CRC-32C, and the mask by hand.
+        // The standard CRC-32C check value, masked manually.
         let crc: u32 = 0xe306_9283;
         assert_eq!(masked_crc([b"12345", b"6789"]), crc.rotate_right(15).wrapping_add(0xa282_ead8));
     }
@@ -128,7 +128,7 @@ mod tests {
         let database = Database::open(folder.path()).unwrap();
         for number in 0..300_u32 {
             let mut writes = database.writes();
-            // Now and then longer than a block, so that there are fragments and padding of every length.
+            // Some values exceed a block, which produces fragments and padding of every length.
             let value = vec![number as u8; 1 + number as usize * 331 % 40_000];
             writes.put(Family::Blocks, &number.to_be_bytes(), &value).unwrap();
             writes.commit_synced().unwrap();

@@ -1,15 +1,16 @@
-//! Looks at the headers in RocksDB's logs, the write-ahead log and the manifest, before RocksDB reads them.
+//! Checks the record headers in RocksDB's write-ahead log and manifest before RocksDB reads them.
 //!
-//! Its reader (11.8) trusts the type of a record before it checks the record's sum. A type that only recycled logs have is
-//! fatal in a log that is not recycled: in its first record it makes the reader take everything for the rest of an older
-//! log and forget it without a word; in a later one the reader comes back to the same record for ever, and the node would
-//! neither start nor say why. One flipped bit does it. No log here is recycled ([`super::RECOVERY`] excludes it), so such a
-//! type is damage.
+//! RocksDB's log reader (11.8) trusts a record's type before it verifies the checksum. A type that only recycled logs
+//! use is fatal in a log that is not recycled. In the first record, it makes the reader silently discard the whole log
+//! as the remainder of an older one. In a later record, the reader loops forever, and the node neither starts nor
+//! reports why. One flipped bit is enough. Logs are never recycled here ([`super::RECOVERY`] excludes it), so such a
+//! type is corruption.
 //!
-//! Nor does RocksDB miss its write-ahead logs if somebody has tidied `*.log` away: each family would go back to its own last flush.
-//! Everything else is for RocksDB to judge.
+//! RocksDB also does not notice if the `*.log` files were deleted: each family would revert to its own last flush. All
+//! other checks are left to RocksDB.
 //!
-//! A log is blocks of 32 KiB; in each, records of CRC (4), length (2, little-endian), type (1) and payload.
+//! A log consists of 32 KiB blocks. Each record in a block has a CRC (4 bytes), a length (2, little-endian), a type (1)
+//! and the payload.
 
 use std::fs::File;
 use std::io;
@@ -24,7 +25,7 @@ const HEADER_BYTES: u64 = 7;
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// Refuses a folder with such a record, and a database without a write-ahead log. Reads headers only.
+/// Rejects a database that has a recycled record type or no write-ahead log. Reads only record headers.
 pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
     let failed = |error| cannot("read", directory)(error);
     let entries = match std::fs::read_dir(directory) {
@@ -38,7 +39,7 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = is_number(name.strip_suffix(".log"));
         has_log |= is_log;
-        // RocksDB writes its options down after it has made a log.
+        // RocksDB writes its options file after it creates a log.
         was_open |= is_number(name.strip_prefix("OPTIONS-"));
         if (is_log || is_number(name.strip_prefix("MANIFEST-")))
             && let Some(offset) = recycled_record(&path).map_err(cannot("read", &path))?
@@ -58,7 +59,7 @@ fn is_number(text: Option<&str>) -> bool {
     text.is_some_and(|text| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Where the first record of a recycled log is.
+/// The offset of the first record with a recycled type.
 fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
     let file = File::open(path)?;
     let bytes = file.metadata()?.len();
@@ -76,7 +77,7 @@ fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
             return Ok(Some(offset));
         }
         let record = HEADER_BYTES + u64::from(u16::from_le_bytes([low, high]));
-        // As RocksDB: after an empty record of type 0, and one that does not fit, the next block is looked at.
+        // Like RocksDB, skip to the next block after an empty record of type 0 or a record that does not fit.
         offset += if record > rest || record == HEADER_BYTES && kind == 0 { rest } else { record };
     }
     Ok(None)

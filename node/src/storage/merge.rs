@@ -1,10 +1,10 @@
-//! Ascending entries from two places.
+//! Merges two sorted streams of entries.
 
 use std::iter::Peekable;
 
 use super::StorageError;
 
-/// Two ascending streams as one; of what both have, the first one's.
+/// Merges two ascending streams. If both have a key, the first stream's value wins.
 pub(crate) struct Merge<A: Iterator, B: Iterator> {
     first: Peekable<A>,
     second: Peekable<B>,

@@ -1,5 +1,6 @@
-//! One RocksDB for the node. Every context owns its column families and is the only one to read or write them; the
-//! driver's turn collects the writes of all contexts into one atomic, synced batch. Effects of blocks join that of their checkpoint.
+//! The node's RocksDB database. Each module owns its column families and is their only reader and writer. A driver turn
+//! collects the writes of all modules into one atomic, synced batch. The effects of blocks are deferred to the batch of
+//! their checkpoint.
 
 mod deferred;
 mod families;
@@ -35,20 +36,21 @@ pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::Writes;
 
-/// Damage at the tail of the log is a torn, never acknowledged write; anywhere else it is corruption. RocksDB's default
-/// would forget everything after a damaged record without a word.
+/// Treats an invalid tail of the log as a torn, unacknowledged write, and an invalid record anywhere else as
+/// corruption. RocksDB's default would silently discard everything after an invalid record.
 const RECOVERY: DBRecoveryMode = DBRecoveryMode::TolerateCorruptedTailRecords;
 
-/// What reads keep of tables, all families together. By default each would have a cache of its own, which fills over hours.
+/// Size of the block cache that all families share. By default, each family would have its own cache, which fills over
+/// hours.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// Bytes of all write buffers together. Without a bound, those of seldom written families fill over many minutes.
+/// Total size of all write buffers. Without a limit, the buffers of rarely written families fill over many minutes.
 const WRITE_BUFFERS_BYTES: usize = 128 << 20;
 
-/// Bytes of a flush or compaction that are handed to the disk at once.
+/// Bytes that a flush or compaction writes between incremental syncs.
 const FLUSH_BYTES: u64 = 1 << 20;
 
-/// The error in the ledger's words; RocksDB's own say where.
+/// Converts a RocksDB error to a storage error. RocksDB's message identifies the location.
 fn failed(error: rocksdb::Error) -> StorageError {
     match error.kind() {
         rocksdb::ErrorKind::Corruption => StorageError::Corrupt(error.into_string()),
@@ -56,12 +58,12 @@ fn failed(error: rocksdb::Error) -> StorageError {
     }
 }
 
-/// Turns an I/O error into one that says what was being done to what.
+/// Wraps an I/O error with the action and the path.
 pub(crate) fn cannot<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(std::io::Error) -> StorageError + 'a {
     move |error| StorageError::Failed(format!("cannot {action} {}: {error}", path.display()))
 }
 
-/// Families that no context reads or writes: this module keeps its own books there.
+/// Families for this module's internal bookkeeping. No other module reads or writes them.
 const OWN_FAMILIES: [&str; 3] = [RECENT, RUNS, SEGMENTS];
 
 fn family_named<'d>(database: &'d DB, name: &str) -> Result<&'d ColumnFamily, StorageError> {
@@ -71,7 +73,7 @@ fn family_named<'d>(database: &'d DB, name: &str) -> Result<&'d ColumnFamily, St
 /// A key and its value.
 pub type Entry = (Box<[u8]>, Box<[u8]>);
 
-/// Heights at and below which compaction drops entries of a family, in the background: nobody deletes them one by one.
+/// Heights at or below which background compaction drops a family's entries. They are never deleted individually.
 #[derive(Debug, Default)]
 struct Horizons {
     history: AtomicU64,
@@ -89,7 +91,8 @@ pub struct Database {
     horizons: Arc<Horizons>,
 }
 
-/// Half of the files that this process may open: an archive has more tables than that, one day, and connections need the rest.
+/// Half of the process's open file limit. An archive node eventually has more tables than that, and connections need
+/// the rest.
 fn tables_open_max() -> i32 {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX);
     i32::try_from(files / 2).unwrap_or(i32::MAX)
@@ -104,14 +107,14 @@ impl Database {
         options.create_missing_column_families(true);
         options.set_max_background_jobs(2);
         options.set_max_open_files(tables_open_max());
-        // Bit by bit, so that flushes do not hold up the log's syncs.
+        // Sync incrementally, so that flushes do not delay syncs of the write-ahead log.
         options.set_bytes_per_sync(FLUSH_BYTES);
         options.set_recycle_log_file_num(4);
         options.set_max_total_wal_size(256 << 20);
         options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
         options.set_keep_log_file_num(4);
         options.set_wal_recovery_mode(RECOVERY);
-        // There is one writer, the driver; hashed write buffers know no other way.
+        // The driver is the only writer, and hashed write buffers do not support concurrent writes.
         options.set_allow_concurrent_memtable_write(false);
         let horizons = Arc::new(Horizons::default());
         let cache = Cache::new_lru_cache(CACHE_BYTES);
@@ -119,7 +122,7 @@ impl Database {
             .map(|family| ColumnFamilyDescriptor::new(family.name(), family.options(&cache, Arc::clone(&horizons))));
         let own = [
             ColumnFamilyDescriptor::new(RECENT, Options::default()),
-            // These two are read as blocks are, and so share their cache.
+            // These two families are read like blocks, so they share the cache.
             ColumnFamilyDescriptor::new(RUNS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
             ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
         ];
@@ -138,7 +141,7 @@ impl Database {
         logs::check(directory)?;
         let mut options = Options::default();
         options.set_wal_recovery_mode(RECOVERY);
-        // Those of older versions lack some.
+        // Databases of older versions lack some families.
         let names = DB::list_cf(&options, directory).map_err(failed)?;
         let names = names.iter().filter(|name| {
             OWN_FAMILIES.contains(&name.as_str()) || Family::ALL.iter().any(|family| family.name() == *name)
@@ -193,7 +196,7 @@ impl Database {
         value.map_or(Ok(None), |value| self.resolve(family, key, value))
     }
 
-    /// The value of a key that is written and not in its family yet.
+    /// The value of a key that is written but not yet sorted into its family.
     fn unsorted(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         match family {
             Family::Transactions => Ok(self.recent.get(key)),
@@ -202,12 +205,12 @@ impl Database {
         }
     }
 
-    /// What a stored value stands for: that of a body may point into a segment.
+    /// Resolves a stored value, which for a batch body may be a pointer into a segment.
     fn resolve(&self, family: Family, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
         if family == Family::Batches { segments::resolve(&self.db, key, value) } else { Ok(Some(value)) }
     }
 
-    /// Reads many values of one family; the answers are in the order of the keys.
+    /// Reads many values of one family. The results are in the order of the keys.
     pub fn get_many<'k>(
         &self,
         family: Family,
@@ -242,12 +245,12 @@ impl Database {
         from: &'a [u8],
     ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 'a, StorageError> {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
-        // Without it a family with hashed write buffers would be walked by hash.
+        // Otherwise a family with hashed write buffers would be iterated in hash order.
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
-        // Held until the walk has begun, so that no effects move in between.
+        // Hold the lock until the iterator exists, so that no effects move to the database in between.
         let deferred = self.deferred();
-        // What is sorted in between is in both.
+        // Entries that are sorted in the meantime appear in both sources.
         let recent = if family == Family::Transactions { self.recent.sorted(from) } else { Vec::new() };
         let runs = (family == Family::History).then(|| Merged::read(&self.db, &self.db.snapshot())).transpose()?;
         let runs = runs.into_iter().flatten().skip_while(move |item| item.as_ref().is_ok_and(|(key, _)| **key < *from));
@@ -275,13 +278,14 @@ impl Database {
         Ok(merge(runs.into_iter().map(Ok), tables.map(|item| item.map_err(failed))))
     }
 
-    /// The database as it is now, whatever is written while it is read: without deferred effects, receipts that are not settled and the bodies in
-    /// segments. Held long, it keeps what is deleted meanwhile.
+    /// A point-in-time view of the database. It excludes deferred effects, unsettled receipts and bodies in segments.
+    /// While it is held, data deleted in the meantime stays on disk.
     pub fn view(&self) -> View<'_> {
         View { database: self, snapshot: self.db.snapshot() }
     }
 
-    /// Reads every entry of every family, past the cache; returns how many there are. Finds damaged tables, blobs and segments.
+    /// Reads every entry of every family, bypassing the cache, and returns their number. Detects corrupt tables, blobs
+    /// and segments.
     pub fn read_all(&self) -> Result<u64, StorageError> {
         let mut entries = 0;
         let families = Family::ALL.map(|family| self.family(family)).into_iter();
@@ -299,13 +303,13 @@ impl Database {
         Ok(entries)
     }
 
-    /// Gives back the room of bodies that were removed, as far as whole segments are free. For one thread.
+    /// Frees the disk space of segments whose bodies were all removed. Call it from one thread only.
     pub fn remove_unneeded_segments(&self) -> Result<(), StorageError> {
         segments::remove_unneeded(&self.db)
     }
 
-    /// Lets compaction drop history whose key ends in, and receipts whose value begins with, a height at or below these.
-    /// Nothing may be read there any more. The horizons start at 0 with every start.
+    /// Lets compaction drop history and receipts at or below these heights. The height is the suffix of a history key
+    /// and the prefix of a receipt. Those heights must no longer be read. The horizons reset to 0 at every start.
     pub fn forget_through(&self, history: u64, transactions: u64) -> Result<(), StorageError> {
         self.horizons.transactions.fetch_max(transactions, Ordering::Relaxed);
         if self.horizons.history.fetch_max(history, Ordering::Relaxed) == 0 && history > 0 {
@@ -315,7 +319,7 @@ impl Database {
         Ok(())
     }
 
-    /// Changes options of the families that are merged by size; others stay as they are.
+    /// Changes options of the universally compacted families only.
     fn set_options(&self, options: &[(&str, String)]) -> Result<(), StorageError> {
         let options: Vec<(&str, &str)> = options.iter().map(|(name, value)| (*name, value.as_str())).collect();
         for family in Family::MERGED_BY_SIZE {
@@ -324,7 +328,7 @@ impl Database {
         Ok(())
     }
 
-    /// Puts what is written of a family, and kept beside it, into its tables.
+    /// Moves a family's written but unsorted entries into its tables.
     pub fn settle(&self, family: Family) -> Result<(), StorageError> {
         match family {
             Family::Transactions => self.recent.settle(&self.db),
@@ -345,7 +349,8 @@ impl Database {
         Writes::new(self, Effects::Now)
     }
 
-    /// The same for the one thread that executes blocks. Their effects stay in memory until [`Writes::include_deferred`].
+    /// Starts a set of writes for the thread that executes blocks. The blocks' effects stay in memory until
+    /// [`Writes::include_deferred`].
     pub fn writes_deferring_effects(&self) -> Writes<'_> {
         Writes::new(self, Effects::Deferred)
     }
@@ -365,7 +370,7 @@ mod tests {
     fn bytes_of_blob_files(folder: &Path) -> u64 {
         let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
         let blobs = files.filter(|path| path.extension().is_some_and(|extension| extension == "blob"));
-        // One may go meanwhile.
+        // A file may be deleted concurrently.
         blobs.filter_map(|path| path.metadata().ok()).map(|metadata| metadata.len()).sum()
     }
 
@@ -373,7 +378,7 @@ mod tests {
     fn bodies_that_are_pruned_in_their_order_leave_the_disk() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
-        // Digests come in no order.
+        // Digests arrive in random order.
         let key = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
         for number in 0..3 * KEPT {
             let mut writes = database.writes();
@@ -385,7 +390,7 @@ mod tests {
         }
         database.compact(Family::Batches).unwrap();
         let started = Instant::now();
-        // What is kept, and the rest of the oldest file.
+        // Allow for the retained bodies and the rest of the oldest file.
         while bytes_of_blob_files(folder.path()) > 2 * KEPT * BODY_BYTES as u64 {
             assert!(started.elapsed() < Duration::from_secs(30), "{}", bytes_of_blob_files(folder.path()));
             std::thread::sleep(Duration::from_millis(50));

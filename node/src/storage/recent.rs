@@ -1,13 +1,14 @@
-//! Receipts of the last blocks, until they are sorted.
+//! Holds the receipts of recent blocks until they are sorted into a table.
 //!
-//! Ids of transactions come in no order. RocksDB would sort them when it flushes its write buffer, all at once and at the cost of several
-//! signature checks each, and while it does the chain waits as soon as the next buffers are full. So an entry gets there in three steps:
-//! 1. It is written with the other effects of its checkpoint: into the family [`RECENT`], all as one value. Memory has it too, and
-//!    answers for it.
-//! 2. [`ENTRIES_MAX`] of them are sorted on a thread of their own, become a table, and RocksDB takes that in whole.
-//! 3. What stood in [`RECENT`] is removed.
+//! Transaction ids arrive in random order. RocksDB would sort them all at once when it flushes its write buffer, at the
+//! cost of several signature checks per entry, and the chain would stall as soon as the next buffers filled. A receipt
+//! therefore reaches its table in three steps:
+//! 1. It is written with the other effects of its checkpoint, with all receipts as one value in the family [`RECENT`].
+//!    An in-memory copy serves reads.
+//! 2. A background thread sorts [`ENTRIES_MAX`] receipts into a table file, which RocksDB ingests.
+//! 3. The values in [`RECENT`] are deleted.
 //!
-//! Whatever a crash interrupts begins again with step 2: nothing is lost, and what is there twice is there alike.
+//! After a crash, the process resumes at step 2. Nothing is lost, and duplicate entries are identical.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -17,7 +18,7 @@ use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
 use super::sorter::{Sorter, take_in};
 use super::{Entry, Family, StorageError, failed, family_named};
 
-/// Name of the family of values by turn.
+/// Name of the family that holds one value of receipts per turn.
 pub(super) const RECENT: &str = "recent";
 
 /// Width of a transaction's id.
@@ -26,18 +27,18 @@ const KEY_BYTES: usize = 32;
 /// Width of a stored receipt.
 pub const RECEIPT_BYTES: usize = 37;
 
-/// As many are sorted at once. A hash table of 2^17 places, 9 MiB, holds them and the checkpoint's that go beyond: votes would wait while it
-/// is doubled.
+/// Number of receipts sorted at once. A hash table with 2^17 slots (9 MiB) holds them plus the excess of the last
+/// checkpoint, so votes never wait for it to be resized.
 const ENTRIES_MAX: usize = 6 << 14;
 
-/// The table that is being written.
+/// Temporary file name of the table being written.
 const TABLE_NAME: &str = "receipts.tmp";
 
 pub(super) type Key = [u8; KEY_BYTES];
 pub(super) type Value = [u8; RECEIPT_BYTES];
 type Table = HashMap<Key, Value>;
 
-/// What is not in RocksDB's own tables yet.
+/// The receipts that are not in RocksDB's tables yet.
 #[derive(Default)]
 struct Tables {
     growing: Table,
@@ -53,11 +54,11 @@ impl Tables {
     }
 }
 
-/// See the module.
+/// The unsorted receipts and the thread that sorts them.
 #[derive(Default)]
 pub(super) struct Recent {
     tables: Arc<RwLock<Tables>>,
-    /// Held while a turn is in memory and not yet in the database: it must not be sorted before it is certain.
+    /// Held while a turn is in memory but not yet in the database. A turn must not be sorted before it is written.
     writing: Arc<Mutex<()>>,
     sorter: Sorter,
 }
@@ -74,14 +75,15 @@ fn write(tables: &RwLock<Tables>) -> RwLockWriteGuard<'_, Tables> {
     tables.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One entry, if its widths are right.
+/// Builds an entry after checking the key and value lengths.
 pub(super) fn entry(key: &[u8], value: &[u8]) -> Result<(Key, Value), StorageError> {
     let read = || Some((key.try_into().ok()?, value.try_into().ok()?));
     read().ok_or_else(|| StorageError::Corrupt("a receipt or its transaction's id has the wrong length".to_owned()))
 }
 
 impl Recent {
-    /// What the last process left unsorted. A database that no version with this family has opened has none.
+    /// Loads the receipts that the previous process left unsorted. A database that only older versions have opened has
+    /// no such family.
     pub(super) fn load(database: &DB) -> Result<Self, StorageError> {
         let mut tables = Tables::default();
         let Some(family) = database.cf_handle(RECENT) else { return Ok(Self::default()) };
@@ -100,7 +102,7 @@ impl Recent {
         Ok(Self { tables: Arc::new(RwLock::new(tables)), writing: Arc::default(), sorter: Sorter::default() })
     }
 
-    /// The value of a key, if it is one of these.
+    /// The value of a key, if it is among the unsorted receipts.
     pub(super) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         read(&self.tables).get(key).map(|value| value.to_vec())
     }
@@ -117,7 +119,7 @@ impl Recent {
         entries
     }
 
-    /// Applies a turn's writes with these entries among them. Readers find them a moment before.
+    /// Applies a turn's writes together with these entries. Readers see the entries slightly before the other writes.
     pub(super) fn write(
         &self,
         database: &DB,
@@ -138,7 +140,7 @@ impl Recent {
         database.write_opt(batch, options).map_err(failed)
     }
 
-    /// To be called after a write: has the entries sorted once there are enough.
+    /// Starts a sort if enough entries have accumulated. Call it after a write.
     pub(super) fn sort_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
         let backlog = read(&self.tables).growing.len() / ENTRIES_MAX;
         if backlog == 0 {
@@ -148,20 +150,20 @@ impl Recent {
         self.sorter.begin(backlog, move || sort(&database, &tables, &writing))
     }
 
-    /// Has all entries sorted before it returns.
+    /// Sorts all entries before returning.
     pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
         self.sorter.now(|| sort(database, &self.tables, &self.writing))
     }
 }
 
-/// Steps 2 and 3. There is one at a time.
+/// Performs steps 2 and 3. Only one sort runs at a time.
 fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(), StorageError> {
     let (table, next) = {
         let _nobody_writes = lock(writing);
         let mut tables = write(tables);
         let empty = Table::with_capacity(tables.growing.len().min(ENTRIES_MAX));
         let mut table = std::mem::replace(&mut tables.growing, empty);
-        // What could not be taken in before.
+        // Include the entries of a previous sort that failed.
         for (key, value) in tables.sorting.iter() {
             table.entry(*key).or_insert(*value);
         }
@@ -186,7 +188,7 @@ mod tests {
     use super::super::Database;
     use super::*;
 
-    /// Keys in no order.
+    /// Pseudorandom keys.
     fn key(number: usize) -> Key {
         let mut key = [0; KEY_BYTES];
         key[..8].copy_from_slice(&(number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
@@ -219,7 +221,7 @@ mod tests {
             put(&database, start..(start + 1_000).min(count), 1);
         }
         check(&database, count, |_| 1);
-        // A later one replaces what is sorted, or being sorted.
+        // A later write replaces an entry that is sorted or being sorted.
         put(&database, 10..20, 2);
         let value = |number| if (10..20).contains(&number) { 2 } else { 1 };
         check(&database, count, value);
@@ -236,7 +238,7 @@ mod tests {
         check(&database, count, value);
     }
 
-    /// RocksDB takes a table in by a second name. A crash may leave the first.
+    /// RocksDB ingests a table by creating a hard link. A crash may leave the original name behind.
     #[test]
     fn a_leftover_that_is_a_table_in_use_is_not_written_over() {
         let folder = tempfile::tempdir().unwrap();

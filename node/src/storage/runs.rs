@@ -1,13 +1,14 @@
-//! History of the last checkpoints, until it is merged into a table (ADR 0050).
+//! Holds the history of recent checkpoints until it is merged into a table (ADR 0050).
 //!
-//! A checkpoint has history of thousands of entries, whose keys belong between those of the checkpoints before. Votes would wait while
-//! RocksDB finds the place of each. So history gets there in three steps:
-//! 1. A checkpoint writes all of its own as one value, a sorted [`Run`], into the family [`RUNS`] under its height. Readers search it there.
-//! 2. [`BYTES_MAX`] of runs are merged on a thread of their own into a table, and RocksDB takes that in whole.
+//! A checkpoint has history for thousands of entries, whose keys interleave with those of earlier checkpoints. Votes
+//! would wait while RocksDB inserted each one. History therefore reaches its table in three steps:
+//! 1. A checkpoint writes all its history as one sorted value, a [`Run`], into the family [`RUNS`] under its height.
+//!    Readers search it there.
+//! 2. A background thread merges [`BYTES_MAX`] of runs into a table file, which RocksDB ingests.
 //! 3. These runs are removed.
 //!
-//! Whatever a crash interrupts begins again with step 2. Who looks at runs first and then at tables, or at both at one moment, misses
-//! nothing, and what is in both is there alike.
+//! After a crash, the process resumes at step 2. A reader misses nothing if it reads the runs before the tables, or
+//! both from one snapshot. Entries that appear in both are identical.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -22,23 +23,25 @@ use super::{Entry, Family, StorageError, failed, family_named};
 /// Name of the family of runs.
 pub(super) const RUNS: &str = "runs";
 
-/// The table that is being written.
+/// Temporary file name of the table being written.
 const TABLE_NAME: &str = "history.tmp";
 
 const VERSION: u8 = 1;
 
-/// As much is merged at once. The family's write buffer holds that and what comes meanwhile, so that runs are not flushed.
+/// Size of the runs that triggers a merge. The family's write buffer holds this plus the runs that arrive during the
+/// merge, so runs are not flushed.
 const BYTES_MAX: usize = 24 << 20;
 
-/// Or as many runs: a question about an old height searches each.
+/// Number of runs that triggers a merge. A query about an old height searches every run.
 const RUNS_MAX: usize = 256;
 
-/// What has a history. A key of [`Family::History`] is a name and the height of a checkpoint.
+/// The key of an entry that has history. A key of [`Family::History`] is a name followed by a checkpoint height.
 pub type Name = [u8; 33];
 
 /// The history of one checkpoint.
 ///
-/// Stored as: version; name and value of each entry; where each entry ends, and their number, in four bytes each.
+/// Encoding: the version, the name and value of each entry, the end offset of each entry (4 bytes each), and the number
+/// of entries (4 bytes).
 pub struct Run {
     bytes: Vec<u8>,
     ends: Vec<[u8; 4]>,
@@ -51,11 +54,11 @@ impl Default for Run {
 }
 
 impl Run {
-    /// Adds an entry whose name is above all before; `value` appends its value.
+    /// Adds an entry whose name is greater than all previous names. `value` appends its value.
     pub fn push(&mut self, name: &Name, value: impl FnOnce(&mut Vec<u8>)) {
         self.bytes.extend_from_slice(name);
         value(&mut self.bytes);
-        // RocksDB refuses a longer value.
+        // The length fits in 32 bits, because RocksDB rejects longer values.
         self.ends.push((self.bytes.len() as u32).to_be_bytes());
     }
 
@@ -122,10 +125,10 @@ pub(super) fn get(database: &DB, key: &[u8]) -> Result<Option<Vec<u8>>, StorageE
     Ok(Stored::read(&run)?.find(name)?.map(<[u8]>::to_vec))
 }
 
-/// What the runs from a checkpoint on have of one name, ascending, as entries of [`Family::History`].
+/// The history of one name in the runs from a checkpoint on, as ascending entries of [`Family::History`].
 pub(super) fn of(database: &DB, name: &Name, checkpoint: u64) -> Result<Vec<Entry>, StorageError> {
     let Some(family) = database.cf_handle(RUNS) else { return Ok(Vec::new()) };
-    // This sort of walk copies no run.
+    // A raw iterator does not copy the runs.
     let mut runs = database.raw_iterator_cf(family);
     runs.seek(checkpoint.to_be_bytes());
     let mut entries = Vec::new();
@@ -138,16 +141,16 @@ pub(super) fn of(database: &DB, name: &Name, checkpoint: u64) -> Result<Vec<Entr
     Ok(entries)
 }
 
-/// What all runs hold, ascending, as entries of [`Family::History`].
+/// Iterates over the contents of all runs as ascending entries of [`Family::History`].
 pub(super) struct Merged {
     /// By checkpoint, ascending.
     runs: Vec<Entry>,
-    /// Of each run that is not at its end: the next name, the run, and the name's place in it.
+    /// For each run with entries left: the next name, the run's index, and the name's index in the run.
     heads: BinaryHeap<Reverse<(Name, usize, usize)>>,
 }
 
 impl Merged {
-    /// Copies the runs of one moment. A database that no version with this family has opened has none.
+    /// Copies the runs from a database snapshot. A database that only older versions have opened has no such family.
     pub(super) fn read(database: &DB, moment: &Snapshot<'_>) -> Result<Self, StorageError> {
         let mut merged = Self { runs: Vec::new(), heads: BinaryHeap::new() };
         let Some(family) = database.cf_handle(RUNS) else { return Ok(merged) };
@@ -179,16 +182,16 @@ impl Iterator for Merged {
     }
 }
 
-/// Writes runs, and has them merged once there are enough.
+/// Writes runs and starts a merge when enough have accumulated.
 #[derive(Default)]
 pub(super) struct Runs {
-    /// Of the runs since the last merge began.
+    /// Total weight of the runs written since the last merge began.
     weight: Arc<AtomicUsize>,
     sorter: Sorter,
 }
 
 impl Runs {
-    /// Weighs what the last process has left.
+    /// Computes the weight of the runs that the previous process left.
     pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
         let runs = Self::default();
         for run in database.iterator_cf(family_named(database, RUNS)?, IteratorMode::Start) {
@@ -217,7 +220,7 @@ impl Runs {
         Ok(())
     }
 
-    /// To be called after a write.
+    /// Starts a merge if enough runs have accumulated. Call it after a write.
     pub(super) fn merge_when_full(&self, database: &Arc<DB>) -> Result<(), StorageError> {
         let backlog = self.weight.load(Relaxed) / BYTES_MAX;
         if backlog == 0 {
@@ -227,7 +230,7 @@ impl Runs {
         self.sorter.begin(backlog, move || merge(&database, &weight))
     }
 
-    /// Has all runs merged before it returns.
+    /// Merges all runs before returning.
     pub(super) fn settle(&self, database: &DB) -> Result<(), StorageError> {
         self.sorter.now(|| merge(database, &self.weight))
     }
@@ -245,7 +248,7 @@ fn merge(database: &DB, weight: &AtomicUsize) -> Result<(), StorageError> {
     merged.runs.iter().for_each(|(checkpoint, _)| removal.delete_cf(family, checkpoint));
     take_in(database, Family::History, TABLE_NAME, merged)?;
     database.write(removal).map_err(failed)?;
-    // Now that next to nothing in the write buffer is needed any more, next to nothing of it reaches the disk.
+    // Almost everything in the write buffer is now deleted, so this flush writes almost nothing to disk.
     database.flush_cf(family).map_err(failed)
 }
 

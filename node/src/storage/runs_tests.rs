@@ -11,7 +11,7 @@ fn name(number: u8) -> Name {
     [number; 33]
 }
 
-/// Each checkpoint changes other names, by values of other lengths; some change none.
+/// Each checkpoint changes different names, with values of different lengths. Some change none.
 fn value(number: u8, checkpoint: u64) -> Option<Vec<u8>> {
     let changes = (u64::from(number) + checkpoint).is_multiple_of(3) && checkpoint % 50 != 49;
     changes.then(|| checkpoint.to_be_bytes().repeat(usize::from(number % 4)))
@@ -36,7 +36,7 @@ fn history(database: &Database, number: u8, from: u64) -> Vec<Entry> {
     database.history_of(&name(number), from).unwrap().map(Result::unwrap).collect()
 }
 
-/// In every way that history is read.
+/// Checks the history through every read path.
 fn check(database: &Database, sealed: u64) {
     let all: Vec<Entry> = (0..NAMES).flat_map(|number| expected(number, 0..sealed)).collect();
     let scan = |from| database.scan(Family::History, from).unwrap().map(Result::unwrap).collect::<Vec<_>>();
@@ -144,7 +144,7 @@ fn version_1_of_a_run_never_changes_and_nothing_else_passes_for_one() {
     assert_eq!(hex::encode(&bytes), format!("01{}07{}000000230000004400000002", "aa".repeat(33), "bb".repeat(33)));
     let find = |bytes: &[u8]| Stored::read(bytes)?.find(&name(0xaa)).map(|value| value.map(<[u8]>::to_vec));
     assert_eq!(find(&bytes).unwrap(), Some(vec![7]));
-    // The version, both ends and the number.
+    // Corrupt the version, both end offsets and the entry count.
     for place in [0, 68, 72, 76] {
         let mut damaged = bytes.clone();
         damaged[place] ^= 0x80;

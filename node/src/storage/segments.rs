@@ -1,8 +1,9 @@
-//! Bodies in files beside RocksDB's, so that they reach the disk once and not also through its log (ADR 0048).
+//! Stores batch bodies in segment files, so that they are written to disk once instead of also through RocksDB's
+//! write-ahead log (ADR 0048).
 //!
-//! A segment is bodies one behind the other and nothing else. They are appended and synced first; then one atomic write gives each a
-//! pointer as its value in [`Family::Batches`], and an entry in the family [`SEGMENTS`], from its place to its key. So whatever the database
-//! names is on the disk, and what a crash tears nothing names.
+//! A segment is a plain concatenation of bodies. Bodies are appended and synced first. One atomic write then stores a
+//! pointer to each in [`Family::Batches`], and maps its location to its key in the family [`SEGMENTS`]. Everything that
+//! the database references is therefore on disk, and nothing references data torn by a crash.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,22 +16,22 @@ use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
 
 use super::{Family, StorageError, cannot, failed, family_named};
 
-/// Name of the family of keys by place.
+/// Name of the family that maps body locations to keys.
 pub(super) const SEGMENTS: &str = "segments";
 
-/// Of a segment's file; its name is its number.
+/// Extension of segment files, which are named by number.
 const EXTENSION: &str = "bodies";
 
-/// First byte of a pointer. A body begins with the number of its format.
+/// First byte of a pointer. An inline body starts with its format version instead.
 const POINTER: u8 = 0xff;
 
-/// A segment of this size gets no more.
+/// Size at which a segment is closed.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// Bodies go in about the order in which they came: behind so many segments that are still needed none is looked at.
+/// Bodies are removed roughly in arrival order, so cleanup stops after this many segments that are still needed.
 const NEEDED_MAX: usize = 4;
 
-/// Where a body is. As bytes, places sort as they lie.
+/// The location of a body. Encoded locations sort in file order.
 #[derive(Clone, Copy)]
 struct Place {
     segment: u64,
@@ -68,17 +69,17 @@ impl Place {
 #[derive(Default)]
 struct Tail {
     segment: u64,
-    /// None until this process has something to append: it goes on with no file that another one may have torn.
+    /// `None` until this process first appends. It never continues a file that a previous process may have torn.
     file: Option<File>,
     bytes: u64,
 }
 
-/// See the module. The default is for a database that is only read.
+/// Appends bodies to segments. The default value is for a read-only database.
 #[derive(Default)]
 pub(super) struct Segments(Mutex<Tail>);
 
 impl Segments {
-    /// Refuses a database that lacks a segment or the end of one, and removes the files that it does not name.
+    /// Rejects a database with a missing or truncated segment, and removes unreferenced segment files.
     pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
         let mut named = BTreeSet::new();
         let mut segment = 0;
@@ -99,7 +100,7 @@ impl Segments {
         Ok(Self(Mutex::new(Tail { segment, ..Tail::default() })))
     }
 
-    /// Makes bodies durable and adds to `batch` what names them. It must be applied or dropped before the next call.
+    /// Makes bodies durable and adds their pointers to `batch`, which must be applied or dropped before the next call.
     pub(super) fn append(
         &self,
         database: &DB,
@@ -133,7 +134,8 @@ impl Segments {
     }
 }
 
-/// The body that a value of [`Family::Batches`] points to, or the value if it is no pointer. `None` if it was removed since the value was read.
+/// Resolves a value of [`Family::Batches`] to its body. A value that is not a pointer is returned as is. Returns `None`
+/// if the body was removed after the value was read.
 pub(super) fn resolve(database: &DB, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
     read(database, Place::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
@@ -153,7 +155,7 @@ pub(super) fn read_all(database: &DB) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Removes the oldest segments that nothing points into. The last one stays: a write that names more of it may be on its way.
+/// Removes the oldest unreferenced segments. The last segment stays, because a pending write may reference it.
 pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
     let (mut lasts, mut needed) = (last_places(database)?.peekable(), 0);
     while needed < NEEDED_MAX
@@ -166,7 +168,7 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
         }
         let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
         database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(failed)?;
-        // A power cut must not bring a pointer back.
+        // A power loss must not restore a pointer into the removed file.
         database.flush_wal(true).map_err(failed)?;
         let path = path_of(database, last.segment);
         fs::remove_file(&path).map_err(cannot("remove", &path))?;
@@ -174,7 +176,8 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// True if a key points into the segment that ends with this place. Asked from the end, where the first answer mostly says so.
+/// True if a key points into the segment that ends at `last`. Searches backward, because the last body usually gives
+/// the answer.
 fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
     let from = last.encode();
     for entry in database.iterator_cf(family_named(database, SEGMENTS)?, IteratorMode::From(&from, Direction::Reverse))
@@ -191,7 +194,7 @@ fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
     Ok(false)
 }
 
-/// The last place of each segment, the oldest first.
+/// The last location in each segment, oldest segment first.
 fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Place, StorageError>>, StorageError> {
     let mut cursor = database.raw_iterator_cf(family_named(database, SEGMENTS)?);
     let mut from = 0_u64;
@@ -219,7 +222,7 @@ fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
     Ok(body)
 }
 
-/// The file of a place, if it is there and long enough.
+/// Opens a segment file and checks that it is long enough to hold `place`.
 fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
     let file = File::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => {
@@ -235,7 +238,7 @@ fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
     Ok(file)
 }
 
-/// An empty segment whose name outlasts a power cut.
+/// Creates an empty segment whose directory entry survives a power loss.
 fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
     let path = path_of(database, segment);
     let file = File::create_new(&path).map_err(cannot("create", &path))?;

@@ -22,7 +22,7 @@ fn remove(database: &Database, numbers: &[u8]) {
     database.remove_unneeded_segments().unwrap();
 }
 
-/// The keys there are; each has its body, however it is read.
+/// Returns the stored keys, after checking that both a scan and a point read return each body.
 fn held(database: &Database) -> Vec<u8> {
     let check = |(key, value): super::super::Entry| {
         assert_eq!(*value, body(key[0]));
@@ -36,7 +36,7 @@ fn segments(folder: &Path) -> Vec<u64> {
     (0..20).filter(|number| folder.join(format!("{number:06}.bodies")).exists()).collect()
 }
 
-/// A database with a segment for each list: every start begins one.
+/// A database with one segment per list, since every start begins a new segment.
 fn with_segments(folder: &Path, lists: &[&[u8]]) -> Database {
     for list in lists {
         put(&Database::open(folder).unwrap(), list);
@@ -78,7 +78,7 @@ fn a_full_segment_gets_no_more() {
 #[test]
 fn bodies_whose_write_a_crash_has_prevented_are_not_there_and_harm_nothing() {
     let folder = tempfile::tempdir().unwrap();
-    // Behind others, and alone in a new segment.
+    // First after other bodies, then alone in a new segment.
     for before in [&[1][..], &[]] {
         let database = Database::open(folder.path()).unwrap();
         put(&database, before);
@@ -95,7 +95,7 @@ fn bodies_whose_write_a_crash_has_prevented_are_not_there_and_harm_nothing() {
 #[test]
 fn a_segment_goes_with_its_last_body_and_one_that_stays_holds_up_no_other() {
     let folder = tempfile::tempdir().unwrap();
-    // 5 was kept twice.
+    // Body 5 is stored twice.
     let database = with_segments(folder.path(), &[&[1, 2], &[3, 4], &[5], &[5, 6], &[7]]);
     remove(&database, &[2, 3]);
     assert_eq!(segments(folder.path()), [1, 2, 4, 5]);

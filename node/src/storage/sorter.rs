@@ -1,4 +1,4 @@
-//! Making tables beside the database, on a thread that votes do not wait for (ADR 0035).
+//! Builds table files on a background thread that votes do not wait for (ADR 0035).
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,17 +8,18 @@ use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::{COMPRESSION, Family, StorageError, cannot, failed, family_named};
 
-/// So many times what is sorted at once may wait for the thread. Then writes do.
+/// Maximum backlog, in multiples of the amount sorted at once. Beyond it, writes wait for the thread.
 const BACKLOG_MAX: usize = 8;
 
 type Thread = JoinHandle<Result<(), StorageError>>;
 
-/// Sees to it that there is one sort at a time.
+/// Ensures that only one sort runs at a time.
 #[derive(Default)]
 pub(super) struct Sorter(Mutex<Option<Thread>>);
 
 impl Sorter {
-    /// Begins a sort unless the last is still at work. `backlog` is how many times its share is there to be sorted. Fails if the last has.
+    /// Starts a sort unless the previous one is still running. `backlog` is the unsorted data in multiples of the
+    /// amount sorted at once. Fails if the previous sort failed.
     pub(super) fn begin(
         &self,
         backlog: usize,
@@ -51,7 +52,7 @@ impl Sorter {
 
 impl Drop for Sorter {
     fn drop(&mut self) {
-        // Who opens the database next must find it closed. What failed is sorted then.
+        // The database must be closed before it is opened again. A failed sort is repeated after that.
         let _ = finish(&mut self.last());
     }
 }
@@ -61,22 +62,22 @@ fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
     thread.join().unwrap_or_else(|_| Err(StorageError::Failed("the table sorter thread panicked".to_owned())))
 }
 
-/// Makes a table of ascending entries, at least one, in the file `name`, and has RocksDB take it into a family. The entries must be of
-/// turns that are written.
+/// Writes ascending entries to the table file `name` and ingests it into a family. There must be at least one entry,
+/// and all must belong to turns that are already written.
 pub(super) fn take_in(
     database: &DB,
     family: Family,
     name: &str,
     entries: impl Iterator<Item = Result<(impl AsRef<[u8]>, impl AsRef<[u8]>), StorageError>>,
 ) -> Result<(), StorageError> {
-    // A table outlasts a power cut. The turns that it is of must, too.
+    // An ingested table survives a power loss, so the turns that it came from must be durable too.
     database.flush_wal(true).map_err(failed)?;
     let mut options = Options::default();
     options.set_compression_type(COMPRESSION);
     options.set_block_based_table_factory(&family.table());
     let path = Path::new(database.path()).join(name);
-    // RocksDB takes a table in by a second name and then removes this one, which a crash may undo. Writing over it would destroy the
-    // table that is in use.
+    // RocksDB ingests a table by creating a hard link and then removing this name, and a crash may undo the removal.
+    // Overwriting the file would then destroy a live table.
     if let Err(error) = std::fs::remove_file(&path)
         && error.kind() != std::io::ErrorKind::NotFound
     {

@@ -1,20 +1,20 @@
-//! Reading the database as it was at one moment.
+//! Point-in-time reads of the database.
 
 use rocksdb::ReadOptions;
 
 use super::runs::Merged;
 use super::{Database, Entry, Family, StorageError, failed};
 
-/// The database at one moment.
+/// A point-in-time view of the database.
 pub struct View<'a> {
     pub(super) database: &'a Database,
     pub(super) snapshot: rocksdb::Snapshot<'a>,
 }
 
-/// So many steps cost less than a seek.
+/// Number of iterator steps that cost less than one seek.
 const CURSOR_STEPS: u32 = 8;
 
-/// For what is read once, front to back: what queries keep in the cache stays there.
+/// Options for a single sequential scan, which must not evict the cache entries that queries use.
 fn once() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_total_order_seek(true);
@@ -23,7 +23,7 @@ fn once() -> ReadOptions {
 }
 
 impl View<'_> {
-    /// A walk that begins at the first entry of [`Family::History`].
+    /// A cursor at the first entry of [`Family::History`].
     pub fn history(&self) -> Result<Cursor<'_>, StorageError> {
         let mut tables = self.snapshot.raw_iterator_cf_opt(self.database.family(Family::History)?, once());
         tables.seek_to_first();
@@ -31,12 +31,12 @@ impl View<'_> {
         Ok(Cursor { tables, of_runs: runs.next().transpose()?, runs })
     }
 
-    /// Reads one value of another family.
+    /// Reads one value of a family other than `History`.
     pub fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.snapshot.get_cf(self.database.family(family)?, key).map_err(failed)
     }
 
-    /// Iterates over keys of another family at or after `from`, in key order.
+    /// Iterates in key order over a family other than `History`, starting at `from`.
     pub fn scan<'s>(
         &'s self,
         family: Family,
@@ -48,19 +48,19 @@ impl View<'_> {
     }
 }
 
-/// Key and value in place.
+/// A borrowed key and value.
 pub type BorrowedEntry<'c> = (&'c [u8], &'c [u8]);
 
-/// A walk over history that can leave entries out.
+/// A cursor over history that can skip entries.
 pub struct Cursor<'v> {
     tables: rocksdb::DBRawIterator<'v>,
-    /// The present entry of the runs, and those behind it.
+    /// The current entry of the runs. `runs` yields the following ones.
     of_runs: Option<Entry>,
     runs: Merged,
 }
 
 impl Cursor<'_> {
-    /// The present entry; `None` behind the last.
+    /// The current entry, or `None` at the end.
     pub fn entry(&self) -> Result<Option<BorrowedEntry<'_>>, StorageError> {
         let of_tables = self.tables.item();
         if of_tables.is_none() {
@@ -70,7 +70,7 @@ impl Cursor<'_> {
         Ok(of_runs.chain(of_tables).min_by_key(|(key, _)| *key))
     }
 
-    /// Goes to the first entry at or after a key that lies ahead.
+    /// Moves forward to the first entry at or after `to`.
     pub fn advance(&mut self, to: &[u8]) -> Result<(), StorageError> {
         while self.of_runs.as_ref().is_some_and(|(key, _)| &key[..] < to) {
             self.of_runs = self.runs.next().transpose()?;

@@ -1,4 +1,5 @@
-//! Writes that are applied together, now or, if they are effects of blocks, with the next checkpoint.
+//! Atomic write batches. Writes are applied at commit, except block effects, which can be deferred to the next
+//! checkpoint.
 
 use rocksdb::{WriteBatch, WriteOptions};
 
@@ -9,11 +10,11 @@ use super::{Database, Family, Run, StorageError, failed};
 /// When effects of blocks go into the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effects {
-    /// With all other writes. For databases where none are deferred, or keys that none is of.
+    /// With all other writes. Only for databases or keys that have no deferred effects.
     Now,
-    /// Later: they can be read at once, and a crash loses them.
+    /// Later. They are readable immediately, but a crash loses them.
     Deferred,
-    /// With all other writes, and with them all that were deferred before.
+    /// With all other writes, together with all previously deferred effects.
     Due,
 }
 
@@ -38,20 +39,20 @@ impl<'a> Writes<'a> {
         } else if self.defers(family) {
             self.updates.push((family, Slice::from_slice(key), Some(Slice::from_slice(value))));
         } else {
-            // A run would hide it. Nodes write history by `put_history`.
+            // An unmerged run would shadow this value. Nodes write history with `put_history`.
             self.database.settle(family)?;
             self.batch.put_cf(self.database.family(family)?, key, value);
         }
         Ok(())
     }
 
-    /// Sets values of [`Family::Batches`], by key, and writes them to the disk once instead of twice, at the price of a sync before it returns. For the
-    /// one thread that keeps bodies, once before each commit.
+    /// Sets values of [`Family::Batches`] by key. They are written to disk once instead of twice, at the cost of a sync
+    /// before returning. Only the thread that stores bodies may call this, once per commit.
     pub fn put_bodies(&mut self, bodies: &[(Vec<u8>, Vec<u8>)]) -> Result<(), StorageError> {
         self.database.segments.append(&self.database.db, &mut self.batch, bodies)
     }
 
-    /// Sets all entries of [`Family::History`] that are of one checkpoint.
+    /// Sets all entries of [`Family::History`] for one checkpoint.
     pub fn put_history(&mut self, checkpoint: u64, run: Run) -> Result<(), StorageError> {
         self.database.runs.put(&self.database.db, &mut self.batch, checkpoint, run)
     }
@@ -62,13 +63,14 @@ impl<'a> Writes<'a> {
             self.updates.push((family, Slice::from_slice(key), None));
             return Ok(());
         }
-        // Of no cost to a node: old receipts and history go by compaction.
+        // This costs a running node nothing, because compaction removes its old receipts and history.
         self.database.settle(family)?;
         self.batch.delete_cf(self.database.family(family)?, key);
         Ok(())
     }
 
-    /// Removes all keys from `from` up to but without `to`, at the cost of one. Deferred effects stay.
+    /// Removes the keys from `from` up to but excluding `to`, at the cost of one delete. Deferred effects are not
+    /// removed.
     pub fn delete_range(&mut self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageError> {
         self.batch.delete_range_cf(self.database.family(family)?, from, to);
         Ok(())
@@ -78,14 +80,14 @@ impl<'a> Writes<'a> {
         self.effects != Effects::Now && Family::DEFERRED.contains(&family)
     }
 
-    /// Has the effects of all executed blocks go into the database with these writes.
+    /// Commits the deferred effects of all executed blocks together with these writes.
     pub fn include_deferred(&mut self) {
         if self.effects == Effects::Deferred {
             self.effects = Effects::Due;
         }
     }
 
-    /// Applies all writes atomically and returns when they are durable, deferred effects aside.
+    /// Applies all writes atomically and returns when they are durable, except for deferred effects.
     pub fn commit_synced(self) -> Result<(), StorageError> {
         self.commit(true)
     }
@@ -100,7 +102,7 @@ impl<'a> Writes<'a> {
         match effects {
             Effects::Now => write(database, batch, &receipts, sync)?,
             Effects::Deferred => {
-                // First what they follow from.
+                // Write the blocks and bodies before exposing the effects that derive from them.
                 write(database, batch, &[], sync)?;
                 if !updates.is_empty() || !receipts.is_empty() {
                     database.deferred_mut().extend(updates, receipts);
@@ -108,8 +110,8 @@ impl<'a> Writes<'a> {
                 return Ok(());
             }
             Effects::Due => {
-                // Readers wait while effects move, or they would find some from before this turn beside some from after it. They do not
-                // wait for the disk.
+                // Readers are blocked while effects move, or they would see a mix of values from before and after this
+                // turn. They do not wait for the disk sync.
                 let mut deferred = database.deferred_mut();
                 deferred.extend(updates, receipts);
                 for family in Family::DEFERRED {

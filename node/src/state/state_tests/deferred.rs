@@ -1,4 +1,4 @@
-//! Effects that wait for their checkpoint (ADR 0046), against a ledger that writes them with every block.
+//! Compares effects deferred to their checkpoint (ADR 0046) with a ledger that writes them with every block.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ fn content(database: &Database) -> Vec<crate::storage::Entry> {
     families.into_iter().flat_map(|family| database.scan(family, &[]).unwrap().map(Result::unwrap)).collect()
 }
 
-/// A process: opens the database, executes up to a height, and ends without a word. Says at which height it began.
+/// Simulates a process that opens the database, executes up to a height and crashes. Returns its starting height.
 fn live(
     folder: &std::path::Path,
     chain: &World,
@@ -53,7 +53,7 @@ fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_sa
     }
 }
 
-/// E6: without it a start could not tell who validates the blocks above.
+/// E6: otherwise a starting node could not determine the validators of the following blocks.
 #[test]
 fn the_last_block_before_a_restart_is_written_at_once() {
     let (chain, restart) = restart::stopped();
@@ -62,7 +62,7 @@ fn the_last_block_before_a_restart_is_written_at_once() {
     assert_eq!(live(folder.path(), &chain, height, &[], |_| {}), height);
 }
 
-/// E5: its link is written in the same turn, and `verify` refuses the link of a block that is not executed.
+/// E5: its link is written in the same turn, and `verify` rejects the link of a block that is not executed.
 #[test]
 fn the_last_block_of_an_epoch_is_written_at_once() {
     let mut chain = TestChain::new();

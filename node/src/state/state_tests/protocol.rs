@@ -1,4 +1,4 @@
-//! What the ledger makes of what blocks say of their makers and of contradictions.
+//! How the ledger handles the version signals and equivocation reports in blocks.
 
 use bizra_ledger::Report;
 use bizra_simplex::{Contradiction, SignedVote, Version};
@@ -6,7 +6,7 @@ use bizra_simplex::{Contradiction, SignedVote, Version};
 use super::*;
 
 impl World {
-    /// Executes a block of the epoch of a height, made by a validator that goes by this version.
+    /// Executes a block of `epoch` from a proposer that signals this version.
     pub(super) fn run_made(
         &mut self,
         epoch: u64,
@@ -41,19 +41,19 @@ pub(super) fn contradiction(epoch: u64, signer: u16) -> Contradiction {
 fn a_version_is_activated_at_the_cutoff_once_more_than_two_thirds_of_the_power_signal_it() {
     let mut world = world();
     assert_eq!(world.version_of(0), 2);
-    // The first validator makes all other blocks here, and goes by version 1.
+    // The first validator proposes all other blocks here and signals version 1.
     world.run_made(0, 1, 4, Vec::new());
     world.run_made(0, 2, 3, Vec::new());
     world.run_to(31);
     assert_eq!(world.ledger.power_signalling(3), 200, "half of the power is not enough");
-    // The cut-off's own block counts: three quarters go by version 3, one quarter by version 4.
+    // The cut-off block counts too: three quarters signal at least version 3, and one quarter version 4.
     world.run_made(0, 3, 3, Vec::new());
     assert_eq!(
         (world.version_of(1), world.ledger.power_signalling(3), world.ledger.power_signalling(4)),
         (3, 300, 100)
     );
     assert_eq!(world.ledger.parameters().protocol_version, 3);
-    // Signals survive a restart; the last one counts, and none takes back what was activated.
+    // Signals survive a restart. The latest signal counts, and none reverts an activated version.
     world.ledger = open_ledger(&world.database);
     assert_eq!(world.ledger.power_signalling(4), 100);
     for proposer in 1..4 {
@@ -64,7 +64,7 @@ fn a_version_is_activated_at_the_cutoff_once_more_than_two_thirds_of_the_power_s
     verify_commitment(&world.database).unwrap();
 }
 
-/// P2: the set that begins must be able to run what the one that ends has agreed on.
+/// P2: the next set must be able to run the version that the current set agreed on.
 #[test]
 fn a_version_waits_for_a_quorum_of_the_next_set_too() {
     let mut world = world();
@@ -85,7 +85,7 @@ fn owners_cannot_set_the_version() {
     let mut world = world();
     let wanted = Parameters { protocol_version: 3, ..genesis().genesis.parameters };
     assert_eq!(world.act(1, &Operation::UpdateParameters(wanted)), Some(Failure::ProtocolVersionSignalled));
-    // What they approved before a version was activated holds without undoing that.
+    // Parameters approved before a version was activated take effect without reverting the version.
     let wanted = Parameters { stake_per_power: 7, ..genesis().genesis.parameters };
     for owner in [1, 2, 3] {
         assert_eq!(world.act(owner, &Operation::UpdateParameters(wanted)), None);
@@ -119,7 +119,7 @@ fn a_report_in_a_block_jails_as_a_transaction_does_and_is_told_once() {
     }
     let outcome = world.run_made(0, 2, 2, vec![contradiction(0, 0)]);
     assert_eq!(outcome.reports, [report(1, 0, Some(Failure::AlreadyPunished))]);
-    // A signature that is not the validator's changes nothing, and neither does one of an unknown validator.
+    // An invalid signature has no effect, and neither does a report about an unknown validator.
     let mut forged = contradiction(0, 2);
     forged.second.signature = Signature([1; 64]);
     let outcome = world.run_made(0, 2, 2, vec![forged, contradiction(0, 7)]);

@@ -1,4 +1,4 @@
-//! What the ledger makes of turns to lead (T2).
+//! How the ledger accounts for leader turns (T2).
 
 use bizra_ledger::{Conduct, ValidatorSetRecord};
 use bizra_simplex::{Reputation, Turns};
@@ -6,7 +6,7 @@ use bizra_simplex::{Reputation, Turns};
 use super::*;
 
 impl World {
-    /// Executes a block that the leader of this view has made.
+    /// Executes a block proposed by the leader of this view.
     fn run_in_view(&mut self, epoch: u64, view: View) {
         let proposer = self.set(epoch).validator_set().unwrap().leader(view);
         let block = Block { epoch: Epoch(epoch), view, proposer, ..self.block(&[]) };
@@ -17,7 +17,7 @@ impl World {
         self.executed.push((block, Vec::new()));
     }
 
-    /// Executes blocks to a height; the views of this validator are given up.
+    /// Executes blocks up to a height. The views led by `absent` are nullified.
     fn run_without(&mut self, absent: Option<u16>, epoch: u64, from: View, height: u64) -> View {
         let leaders = self.set(epoch).validator_set().unwrap();
         let mut view = from;
@@ -51,7 +51,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     let mut world = world();
     let begun = world.run_without(Some(3), 0, View(1), 20);
     assert_eq!((world.turns(4), world.turns(1)), (Turns { led: 0, missed: 6 }, Turns { led: 6, missed: 0 }));
-    // What was counted is in the state: a restart changes nothing.
+    // The counts are part of the state, so they survive a restart.
     world.ledger = open_ledger(&world.database);
     let begun = world.run_without(Some(3), 0, begun, 32);
     let absent = world.conduct(1, 3);
@@ -63,7 +63,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     let (set, voters) = (world.set(1), world.set(1).voters());
     assert_eq!((voters[3].power, voters[3].reputation), (voters[0].power, absent.reputation));
     assert_eq!(world.turns(4), Turns::default(), "a cut-off begins the count anew");
-    // E1: the boundary names who leads, and so does what it is compared with after a restart.
+    // E1: the boundary commits to the leader schedule, and so does the set that is reloaded after a restart.
     let mut whole = set.clone();
     whole.members[3].conduct = Conduct::default();
     assert_ne!(set.hash(), whole.hash());
@@ -74,7 +74,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     // The last blocks of the epoch count for the one after the next.
     world.run_without(Some(3), 0, begun, 40);
     assert_eq!(world.turns(4), Turns { led: 0, missed: 3 });
-    // It is back: fewer turns at first, all of them counted, all of its power in turns soon.
+    // The validator returns. It gets fewer turns at first, all are counted, and it soon regains its full share.
     world.run_without(None, 1, View(1), 64);
     let back = world.conduct(2, 3);
     assert_eq!((back.turns.missed, back.turns.led > 0), (3, true));

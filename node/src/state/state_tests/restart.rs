@@ -23,8 +23,8 @@ fn member(owner: u8, consensus: u8, power: u64) -> Member {
     }
 }
 
-/// A chain of 45 blocks with a fifth validator, and a restart there: owners 3 and 4 have new keys, 2 and 5 are left out,
-/// and 6 is new, with the name of 2's node.
+/// A chain of 45 blocks with a fifth validator, and a restart at its end. Owners 3 and 4 have new keys, 2 and 5 are
+/// excluded, and 6 is new and takes the name of 2's node.
 pub(super) fn stopped() -> (World, LedgerRestart) {
     let mut world = world();
     world.join(5, 50_000);
@@ -87,7 +87,7 @@ fn a_restart_is_executed_with_the_first_block_after_it() {
     assert!(world.ledger.validators_of_epoch(0).is_some());
     verify_conservation(&world.database).unwrap();
 
-    // Owners that were left out are inactive, and keep their money; the newcomer has the name.
+    // Excluded owners become inactive and keep their funds. The new owner holds the name.
     let status = |world: &World, owner: u8| match world.reader().validator(&address(owner), None).unwrap() {
         AtHeight::Found((validator, ..), _) => validator.map(|validator| validator.status),
         other => panic!("{other:?}"),
@@ -97,7 +97,7 @@ fn a_restart_is_executed_with_the_first_block_after_it() {
     assert_eq!(world.stake(5).reserved, 50_000);
     assert_eq!(status(&world, 6), Some(ValidatorStatus::Active));
 
-    // The chain goes on over checkpoints and the end of the epoch, and what is stored is what was committed to.
+    // The chain continues across checkpoints and the end of the epoch, and the stored state matches the commitment.
     while world.ledger.executed() < Height((EPOCH + 1) * 32) {
         next(&mut world, &pinned, EPOCH).unwrap();
     }
@@ -109,7 +109,7 @@ fn a_restart_is_executed_with_the_first_block_after_it() {
     assert_eq!(after.members[0].conduct.turns.led, (EPOCH + 1) * 32 - 45, "turns before the restart do not count");
 }
 
-/// A validator that was only cut off may have voted in the same epoch of the chain that was given up.
+/// A validator that was only partitioned may have voted in the same epoch of the abandoned chain.
 #[test]
 fn votes_of_the_chain_that_was_given_up_contradict_none_of_the_one_that_goes_on() {
     let (mut world, restart) = stopped();
@@ -138,7 +138,7 @@ fn a_restart_that_the_state_does_not_confirm_is_never_executed() {
         (LedgerRestart { signers: [1, 2].map(address).into(), ..restart.clone() }, |error| {
             matches!(error, RestartError::Owners { signed: 200, total: 400, .. })
         }),
-        // Consensus keys and a validator that joined too late weigh nothing.
+        // Consensus keys and a validator that joined too late carry no power.
         (LedgerRestart { signers: [1, 2, 5, 101, 102, 103].map(address).into(), ..restart.clone() }, |error| {
             matches!(error, RestartError::Owners { signed: 200, .. })
         }),
@@ -150,7 +150,7 @@ fn a_restart_that_the_state_does_not_confirm_is_never_executed() {
         assert!(is_expected(&error), "{error}");
         assert_eq!(open_ledger(&world.database).executed(), Height(45), "nothing was written");
     }
-    // The old validators go on without having heard of it: not here.
+    // A block from old validators that are unaware of the restart is rejected.
     assert!(next(&mut world, std::slice::from_ref(&restart), 0).is_err());
     next(&mut world, &[restart], EPOCH).unwrap();
 }
