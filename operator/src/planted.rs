@@ -1,9 +1,9 @@
-//! Bugs that the crash campaign plants to see whether its oracles find them. Without the cargo feature `planted`, which no shipped
-//! binary is built with, [`is`] is a constant `false` and every hook is compiled away.
+//! Bugs that the crash campaign injects to verify that its oracles detect them. Release binaries are built without the
+//! Cargo feature `planted`, so [`is`] is a constant `false` and every hook is compiled away.
 
 macro_rules! bugs {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// A bug that a test can plant.
+        /// A bug that a test can inject.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug { $($(#[$doc])* $name,)* }
 
@@ -20,45 +20,45 @@ macro_rules! bugs {
 }
 
 bugs! {
-    /// A deletion names neither uid nor version.
+    /// A deletion has no UID or resource version precondition.
     DeletionUnbound = "deletion_unbound",
-    /// An eviction does not name the uid.
+    /// An eviction has no UID precondition.
     EvictionUnbound = "eviction_unbound",
-    /// A status is written whatever version the object has by now.
+    /// A status write ignores the resource version.
     StatusUnbound = "status_unbound",
-    /// A volume claim goes with its node.
+    /// A PVC is deleted with its node.
     VolumeOwned = "volume_owned",
     /// The disruption budget has no owner.
     BudgetUnowned = "budget_unowned",
     /// The finalizer is only removed by an operator that finds data to delete.
     FinalizerKept = "finalizer_kept",
-    /// A pool tells that it has seen its spec before it acts on it, and acts on a spec once.
+    /// A pool reports its observed generation before it acts, and acts on each generation only once.
     StatusFirst = "status_first",
-    /// What has failed is not tried again.
+    /// A failed reconcile is not retried.
     NoRetry = "no_retry",
-    /// A status that could not be written counts as written.
+    /// A failed status write counts as successful.
     LostReport = "lost_report",
-    /// Certificates are first issued by the operator that makes the genesis, and by no other.
+    /// Only the operator that creates the genesis issues the first certificates.
     CertificatesOnce = "certificates_once",
-    /// An authority is only retired along with a publication.
+    /// A CA is retired only in a reconcile that also publishes certificates.
     AuthorityKept = "authority_kept",
-    /// A list does not tell that what is not on it is gone.
+    /// A relist does not remove objects that are missing from the list.
     GoneKept = "gone_kept",
-    /// A cache answers although it owes an own write.
+    /// A cache serves reads before it has seen this process's own write.
     OwnWritesUnread = "own_writes_unread",
-    /// A pod is made before its configuration.
+    /// A pod is created before its configuration.
     PodFirst = "pod_first",
-    /// What the Network applies overwrites who has fenced a node.
+    /// The Network's apply overwrites a user's fence on a node.
     FenceOverwritten = "fence_overwritten",
-    /// A volume that is larger than its spec is made smaller.
+    /// A volume that is larger than its spec is shrunk.
     VolumeShrinks = "volume_shrinks",
-    /// Every node is changed at once, and nobody asks for a permit.
+    /// All nodes are updated at once, without permits.
     PermitIgnored = "permit_ignored",
-    /// A Service that is there is as it should be.
+    /// An existing Service is never updated.
     ServiceOnce = "service_once",
-    /// A pod whose end was told of counts as ended.
+    /// A pod counts as deleted once the status reports hibernation.
     HibernationTold = "hibernation_told",
-    /// Nobody is woken by what becomes of a pod, nor by its silence.
+    /// Neither a change to a pod nor a failed poll triggers a reconcile.
     LossUnnoticed = "loss_unnoticed",
 }
 
@@ -67,15 +67,15 @@ mod active {
     use super::Bug;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    /// The place of the planted one, from 1.
+    /// The one-based index of the injected bug, or 0 for none.
     static ACTIVE: AtomicUsize = AtomicUsize::new(0);
 
-    /// Plants a bug in every operator of this process, or none.
+    /// Injects a bug into every operator in this process, or clears it.
     pub fn plant(bug: Option<Bug>) {
         ACTIVE.store(bug.map_or(0, |bug| bug as usize + 1), Ordering::SeqCst);
     }
 
-    /// True if this bug is planted.
+    /// True if this bug is injected.
     pub fn is(bug: Bug) -> bool {
         ACTIVE.load(Ordering::Relaxed) == bug as usize + 1
     }
@@ -84,12 +84,12 @@ mod active {
 #[cfg(feature = "planted")]
 pub use active::{is, plant};
 
-/// True if this bug is planted: never, in this build.
+/// Always false: this build cannot inject bugs.
 #[cfg(not(feature = "planted"))]
 #[inline]
 pub const fn is(_bug: Bug) -> bool {
     false
 }
 
-/// Whether this build can plant bugs. A binary that is shipped asserts that it cannot.
+/// Whether this build can inject bugs. Release binaries assert that it cannot.
 pub const PLANTABLE: bool = cfg!(feature = "planted");

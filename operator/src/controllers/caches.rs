@@ -1,8 +1,8 @@
-//! The kinds that are cached, and what of them.
+//! Defines which kinds are cached and which of their fields are kept.
 //!
-//! Plans read little of a pod, and it is the largest object of a node, so its containers are cut down to name and image, and
-//! what is said of them to how they run and how they ended. A plan that needs more of a kind changes `prune` here first: objects
-//! read live are pruned, too, so a test notices.
+//! A pod is a node's largest object and plans read little of it, so its containers are reduced to name and image, and
+//! their statuses to current and last state. If a plan needs another field, change `prune` here first. Objects from
+//! live reads are pruned too, so tests catch an omission.
 
 use k8s_openapi::{
     api::{
@@ -23,9 +23,9 @@ use crate::{
     runtime::{Cache, Cached, Debt, Target},
 };
 
-/// Everything a network is made of has this label.
+/// Every resource of a network has this label.
 const OF_A_NETWORK: &str = labels::NETWORK;
-/// What `kubectl apply` keeps for itself; as large as the object.
+/// The annotation written by `kubectl apply`. It is as large as the object.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// One cache of each kind.
@@ -37,11 +37,11 @@ pub struct Caches {
     pub pools: Cache<NodePool>,
     /// Nodes.
     pub nodes: Cache<BizraNode>,
-    /// Validators.
+    /// Number of validators.
     pub validators: Cache<Validator>,
     /// Pods of networks.
     pub pods: Cache<Pod>,
-    /// Volume claims of networks.
+    /// PVCs of networks.
     pub claims: Cache<PersistentVolumeClaim>,
     /// `ConfigMap`s of networks.
     pub config_maps: Cache<ConfigMap>,
@@ -58,7 +58,7 @@ pub struct Caches {
 }
 
 impl Caches {
-    /// Notes an own write of an object of any kind. What is not cached owes nothing.
+    /// Records a write by this process that the cache has yet to see. Uncached kinds are ignored.
     pub fn owe(&self, target: &Target, debt: Debt) {
         let key = target.key();
         match target.kind() {
@@ -79,13 +79,13 @@ impl Caches {
     }
 }
 
-/// A kind with its cache.
+/// A kind that has a cache.
 pub trait Kept: Cached {
-    /// The only way such an object is made is by creating it, which meets one that is there: so that none is in the cache is
-    /// reason enough to try. Others are overwritten, and asked for before.
+    /// True if the kind is only written with create, which fails if the object exists, so a cache miss is reason enough
+    /// to try. Other kinds are overwritten, so a cache miss is first confirmed with a live read.
     const IS_CREATE_ONLY: bool;
 
-    /// Its cache.
+    /// The cache of this kind.
     fn cache(caches: &Caches) -> &Cache<Self>;
 }
 
@@ -122,7 +122,7 @@ fn prune_metadata<K: kube::Resource<DynamicType = ()>>(object: &mut K) {
     }
 }
 
-/// What a network has only one of is read by all its nodes.
+/// Only per-node objects are packed, because network-wide objects are read by every node.
 fn is_of_a_node(metadata: &ObjectMeta) -> bool {
     pod::label(metadata, labels::NODE).is_some()
 }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_packed_is_read_as_it_was_told() {
+    fn a_packed_object_is_read_back_unchanged() {
         is_read_as_it_was_told(fixtures::pod_of(0, Some(&fixtures::report(1, "demo-1", None))));
         is_read_as_it_was_told(fixtures::deleting(fixtures::pod_of(0, None)));
         let mut claim = fixtures::claim_of(0);
@@ -286,13 +286,13 @@ mod tests {
             Some(serde_json::from_value(json!({"phase": "Bound", "capacity": {"storage": "10Gi"}})).unwrap());
         is_read_as_it_was_told(claim);
         let config = config_map::config(&fixtures::node(0), "demo-v0", "default", "a = 1\n".to_owned());
-        // Empty is not absent.
+        // An empty map must stay distinct from a missing one.
         is_read_as_it_was_told(ConfigMap { data: Some(BTreeMap::new()), ..config.clone() });
         is_read_as_it_was_told(config);
     }
 
     #[test]
-    fn a_pruned_pod_tells_its_keys_and_its_ends() {
+    fn a_pruned_pod_keeps_its_key_report_and_termination_states() {
         let report = fixtures::report(1, "demo-1", None);
         let mut pod = fixtures::pod_of(0, Some(&report));
         let status = pod.status.as_mut().unwrap();

@@ -1,4 +1,4 @@
-//! What all reconciliations share.
+//! State shared by all reconciles: the client, settings, caches, backoff and status write throttling.
 
 use std::{
     collections::BTreeMap,
@@ -28,30 +28,30 @@ use crate::{
 /// Settings of the controllers.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Namespace of the operator; certificate authorities are kept there.
+    /// The operator's namespace, which holds the CA Secrets.
     pub operator_namespace: String,
-    /// Image of nodes that name none.
+    /// Image for nodes that do not specify one.
     pub default_image: ImageSpec,
-    /// Time after which polled numbers are written even if nothing else changed.
+    /// Interval at which polled numbers are written even if nothing else changed.
     pub status_interval: Duration,
     /// Namespaces to watch; empty for all.
     pub namespaces: Vec<String>,
-    /// Most reconciliations of a kind that are at work at the same time.
+    /// Maximum number of concurrent reconciles per kind.
     pub concurrency: u16,
     /// How long to wait before something is done about a node.
     pub healing: HealingLimits,
-    /// What the cluster wants of every pod.
+    /// Platform requirements that apply to every pod.
     pub platform: Platform,
 }
 
 impl Settings {
-    /// Whether this operator is there for a namespace.
+    /// Whether this operator watches the namespace.
     pub fn watches(&self, namespace: &str) -> bool {
         self.namespaces.is_empty() || self.namespaces.iter().any(|watched| watched == namespace)
     }
 }
 
-/// What all reconciliations share.
+/// State shared by all reconciles.
 pub struct Context {
     /// The API server.
     pub client: Client,
@@ -59,21 +59,21 @@ pub struct Context {
     pub settings: Settings,
     /// Publishes events.
     pub announcer: Announcer,
-    /// What nodes say.
+    /// The polled statuses of nodes.
     pub probes: Arc<Probes>,
     /// Metrics.
     pub metrics: Metrics,
-    /// What the watches have told.
+    /// Objects received from watches.
     pub caches: Caches,
-    /// Live looks that new nodes share.
+    /// Live reads shared by new nodes.
     pub(super) looks: Looks,
     next_numbers_at: Mutex<Instant>,
-    /// When an object last had to wait long for a worker.
+    /// The last time that an object waited at least `BUSY_WAIT` for a worker.
     busy_at: Mutex<Option<Instant>>,
     books: Mutex<BTreeMap<String, Book>>,
 }
 
-/// What is remembered of an object between reconciliations. Losing it costs a write or a shorter wait.
+/// Per-object state kept between reconciles. Losing it costs at most an extra write or a shorter backoff.
 #[derive(Default)]
 struct Book {
     failures: u32,
@@ -82,7 +82,7 @@ struct Book {
     sole_authority: Option<Box<SoleAuthority>>,
 }
 
-/// The only authority of a network, when it was read, and how the Network had been edited by then.
+/// A network's only CA, with the time of the read and the Network's generation and annotations at that time.
 #[derive(Clone)]
 struct SoleAuthority {
     kept: authorities::Kept,
@@ -90,35 +90,35 @@ struct SoleAuthority {
     edits: Edits,
 }
 
-/// Generation and annotations: not the version, which changes with each status.
+/// Generation and annotations. The resource version is unsuitable because it changes with every status write.
 type Edits = (Option<i64>, BTreeMap<String, String>);
 
 fn edits(network: &Network) -> Edits {
     (network.metadata.generation, network.annotations().clone())
 }
 
-/// First and longest wait after a failure.
+/// Initial and maximum backoff after a failure.
 const FIRST_WAIT: Duration = Duration::from_millis(500);
 const LONGEST_WAIT: Duration = Duration::from_mins(2);
 
-/// How often an object that comes up for the first time reports where it is on its way.
+/// Minimum interval between status writes during an object's first startup.
 pub(super) const ON_THE_WAY: Duration = Duration::from_secs(5);
 
 /// The operator is busy while objects wait this long for a worker.
 const BUSY_WAIT: Duration = Duration::from_millis(250);
 
-/// How often an object reports where it is on its way while the operator is busy: each report would keep another from coming up.
+/// The same interval while the operator is busy, when each status write would delay another object's startup.
 const ON_THE_WAY_BUSY: Duration = Duration::from_mins(2);
 
-/// For so long a network's only authority is not read again, unless networks at rest are looked at more often.
+/// How long a network's only CA is cached, unless the status interval is shorter.
 const AUTHORITY_COUNTS: Duration = Duration::from_mins(1);
 
-/// Statuses that are written a second, of all objects together, when nothing but polled numbers has changed. However many
-/// nodes there are, their chains' growth costs the API server no more than that.
+/// Maximum status writes per second, across all objects, in which only polled numbers have changed. This bounds the
+/// load that chain growth puts on the API server, regardless of the number of nodes.
 const NUMBERS_PER_SECOND: u32 = 5;
 
 impl Context {
-    /// A context with nothing remembered.
+    /// Creates a context with empty caches.
     pub fn new(
         client: Client,
         settings: Settings,
@@ -132,8 +132,8 @@ impl Context {
         Self { client, settings, announcer, probes, metrics, caches, looks, next_numbers_at, busy_at, books }
     }
 
-    /// Whether a network is this operator's, or nobody's yet, as one that is not there. Two that look after one would each replace the other's
-    /// certificates.
+    /// Whether this operator manages the network. True also if the network is unclaimed or missing. Two operators
+    /// managing one network would keep replacing each other's certificates.
     pub fn looks_after(&self, network: Option<&Network>) -> bool {
         let noted = network.and_then(|network| network.status.as_ref()?.operator.as_ref());
         noted.is_none_or(|noted| *noted == self.settings.operator_namespace)
@@ -144,12 +144,12 @@ impl Context {
         use_it(books.entry(uid.to_owned()).or_default())
     }
 
-    /// Forgets an object.
+    /// Drops the state kept for an object.
     pub fn forget(&self, uid: &str) {
         self.books.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
     }
 
-    /// How long to wait after another failure of this object: exponential, with jitter.
+    /// Records a failure and returns the backoff: exponential, with jitter.
     pub fn wait_after_failure(&self, uid: &str) -> Duration {
         let failures = self.book(uid, |book| {
             book.failures = book.failures.saturating_add(1);
@@ -159,7 +159,7 @@ impl Context {
         jittered(wait, uid)
     }
 
-    /// The object is fine again.
+    /// Resets the object's backoff.
     pub fn succeeded(&self, uid: &str) {
         self.book(uid, |book| book.failures = 0);
     }
@@ -167,12 +167,12 @@ impl Context {
     /// True if polled numbers may be written although nothing else changed.
     pub fn numbers_are_due(&self, uid: &str) -> bool {
         let interval = self.settings.status_interval;
-        // A new operator waits its turn, too: its start is no news.
+        // The interval also applies after an operator restart, which is no reason to write.
         self.book(uid, |book| book.reported_at.get_or_insert_with(Instant::now).elapsed() >= interval)
             && self.take_turn(Instant::now())
     }
 
-    /// True if it is somebody's turn to write numbers, which uses up the turn.
+    /// Takes a slot from the rate limit on writes of polled numbers. Returns false if none is available.
     fn take_turn(&self, now: Instant) -> bool {
         let mut next = self.next_numbers_at.lock().unwrap_or_else(PoisonError::into_inner);
         let is_turn = now >= *next;
@@ -182,19 +182,19 @@ impl Context {
         is_turn
     }
 
-    /// The status has been written.
+    /// Records that the status was written.
     pub fn reported(&self, uid: &str) {
         self.book(uid, |book| (book.reported_at, book.has_more_to_report) = (Some(Instant::now()), false));
     }
 
-    /// Notes how long an object has waited for a worker.
+    /// Records how long an object waited for a worker.
     pub(super) fn waited(&self, wait: Duration) {
         if wait >= BUSY_WAIT {
             *self.busy_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
     }
 
-    /// True if an object that comes up for the first time may report where it is; else it has more to report a moment later.
+    /// True if an object in its first startup may write its status now. Otherwise the write is marked as deferred.
     pub fn may_report_on_the_way(&self, uid: &str) -> bool {
         let busy_at = *self.busy_at.lock().unwrap_or_else(PoisonError::into_inner);
         let is_busy = busy_at.is_some_and(|at| at.elapsed() < ON_THE_WAY);
@@ -205,20 +205,20 @@ impl Context {
         })
     }
 
-    /// The only authority of a network, if it was read a moment ago. Whoever has changed its Secret touches the Network to have that seen.
+    /// The network's only CA, if it was read recently. After changing its Secret, edit the Network to force a reread.
     pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::Kept> {
         let counts = AUTHORITY_COUNTS.min(self.settings.status_interval);
         let sole = self.book(&network.uid()?, |book| book.sole_authority.clone())?;
         (sole.read_at.elapsed() < counts && sole.edits == edits(network)).then_some(sole.kept)
     }
 
-    /// Notes the only authority of a network, or that none is known to be.
+    /// Caches the network's only CA, or clears the entry.
     pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::Kept>) {
         let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at: Instant::now(), edits: edits(network) }));
         self.book(&network.uid().unwrap_or_default(), |book| book.sole_authority = sole);
     }
 
-    /// True, once, if something was not reported because it was too soon.
+    /// True, once, if a status write was deferred by throttling.
     pub fn take_more_to_report(&self, uid: &str) -> bool {
         self.book(uid, |book| std::mem::take(&mut book.has_more_to_report))
     }
@@ -242,7 +242,7 @@ impl Context {
         result
     }
 
-    /// Replaces an object's status. Its version goes along: a status of a spec that has changed since is not written.
+    /// Replaces an object's status. The write carries the resource version, so it fails if the spec has changed since.
     pub async fn write_status<K: Kept + Serialize>(&self, object: &K) -> Result<(), kube::Error> {
         let api: Api<K> = Api::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
         let owe = |debt| K::cache(&self.caches).owe(key_of(object), debt);
@@ -261,7 +261,7 @@ impl Context {
     }
 }
 
-/// Awaits a write and notes what the caches owe then. Given up half-way, it may or may not have been done: nobody knows.
+/// Awaits a write and records it as pending in the cache. If the future is dropped, the outcome is recorded as unknown.
 async fn settled<T>(write: impl Future<Output = T>, owe: impl Fn(Debt), debt: impl FnOnce(&T) -> Debt) -> T {
     struct Unsettled<F: Fn(Debt)> {
         owe: F,
@@ -278,7 +278,7 @@ async fn settled<T>(write: impl Future<Output = T>, owe: impl Fn(Debt), debt: im
     result
 }
 
-/// Spreads waits by up to a fifth, so that many objects do not come back at once.
+/// Adds up to 20% of jitter, so that many objects are not requeued at once.
 pub(super) fn jittered(wait: Duration, uid: &str) -> Duration {
     let mut hasher = DefaultHasher::new();
     uid.hash(&mut hasher);
@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_write_that_is_given_up_half_way_leaves_a_debt() {
+    async fn a_canceled_write_is_recorded_with_an_unknown_outcome() {
         let owed = Mutex::new(Vec::new());
         let owe = |debt| owed.lock().unwrap_or_else(PoisonError::into_inner).push(debt);
         let end = Debt::End { uid: "u".to_owned() };

@@ -1,4 +1,4 @@
-//! Objects for the tests of plans and reports.
+//! Test fixtures for plans and reports.
 
 use bizra_proto::ceremony::{Genesis, GenesisValidator, KeyReport, prove_possession};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
@@ -66,7 +66,7 @@ pub(crate) fn report(seed: u8, chain_id: &str, pinned: Option<&str>) -> KeyRepor
     }
 }
 
-/// A pod of the ordinal's node whose init container `key` has reported.
+/// The pod of the node with this ordinal, with the key report of its init container `key`.
 pub(crate) fn pod_of(ordinal: i32, report: Option<&KeyReport>) -> Pod {
     let owner = node(ordinal);
     let name = names::validator("demo", ordinal);
@@ -102,7 +102,7 @@ pub(crate) fn pod_of(ordinal: i32, report: Option<&KeyReport>) -> Pod {
     pod
 }
 
-/// A pod of the ordinal's node that runs.
+/// A running pod of the node with this ordinal.
 pub(crate) fn running(ordinal: i32) -> Pod {
     let mut pod = pod_of(ordinal, None);
     let status = json!({"phase": "Running", "containerStatuses": [container("node", &json!({"running": {}}))]});
@@ -136,7 +136,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
     }
 }
 
-/// An authority in its Secret, new at [`now`].
+/// A CA and its Secret, created at [`now`].
 pub(crate) fn kept(generation: u32) -> Kept {
     let now = u64::try_from(now().as_second()).unwrap();
     let write = network::act::create_authority(&network("demo-1"), "bizra-system", generation, now).unwrap();
@@ -145,7 +145,7 @@ pub(crate) fn kept(generation: u32) -> Kept {
     Kept::read(secret).unwrap().unwrap()
 }
 
-/// The Secret with a seed of the owners.
+/// The Secret that holds the owners' seed.
 pub(crate) fn owners() -> Secret {
     written(&network::owners::create(&network("demo-1"), "bizra-system").unwrap())
 }
@@ -178,7 +178,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
     }
 }
 
-/// A pool of network `demo` with this in its spec.
+/// A pool of network `demo` with these spec fields.
 pub(crate) fn pool(spec: &Value) -> NodePool {
     let mut whole = json!({"networkRef": {"name": "demo"}});
     whole.as_object_mut().unwrap().extend(spec.as_object().unwrap().clone());
@@ -190,7 +190,7 @@ pub(crate) fn pool(spec: &Value) -> NodePool {
     .unwrap()
 }
 
-/// The pool's world with these nodes, all in sync with what they were given.
+/// An observation of the pool with these nodes, all in sync on their assigned revision.
 pub(crate) fn pool_observed(pool: &NodePool, ordinals: std::ops::Range<i32>) -> node_pool::observe::Observed {
     let mut observed = node_pool::observe::Observed {
         now: now(),
@@ -225,7 +225,7 @@ pub(crate) fn pool_observed(pool: &NodePool, ordinals: std::ops::Range<i32>) -> 
     observed
 }
 
-/// The pool's node runs what it was given, is in sync, and has no power.
+/// Marks the pool's node as in sync on its assigned revision, without voting power.
 pub(crate) fn come_in_sync(observed: &mut node_pool::observe::Observed, name: &str) {
     let node = observed.nodes.iter_mut().find(|node| node.metadata.name.as_deref() == Some(name)).unwrap();
     let condition = |type_: &str| json!({"type": type_, "status": "True", "reason": "InSync", "message": "", "lastTransitionTime": Time(now())});
@@ -250,7 +250,7 @@ pub(crate) fn deleting<K: Resource<DynamicType = ()>>(mut object: K) -> K {
     object
 }
 
-/// What is written by an apply or create, as a typed object.
+/// The object that an apply or create writes.
 pub(crate) fn written<K: serde::de::DeserializeOwned>(write: &Write) -> K {
     match write {
         Write::Apply(Manifest { body, .. }) | Write::Create(Manifest { body, .. }) => {
@@ -260,12 +260,12 @@ pub(crate) fn written<K: serde::de::DeserializeOwned>(write: &Write) -> K {
     }
 }
 
-/// A genesis that names no owners, as a person may write one.
+/// A genesis without owners, such as a handwritten one.
 pub(crate) fn genesis_map(reports: &[KeyReport]) -> ConfigMap {
     crate::resources::genesis::config_map("demo", "default", &genesis(reports)).unwrap()
 }
 
-/// The genesis that the operator makes of these reports.
+/// The genesis that the operator creates from these reports.
 pub(crate) fn endowed(reports: &[KeyReport]) -> ConfigMap {
     let mut genesis = genesis(reports);
     let network = network("demo-1");

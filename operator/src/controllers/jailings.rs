@@ -1,12 +1,14 @@
-//! What a jailing stops. A validator that signed two conflicting votes was run by somebody twice, and that may have been this
-//! operator's doing: its node is fenced, and of its own accord the operator changes nobody else until a person has looked.
-//! Pure.
+//! Decides how the operator reacts to a jailing. Performs no I/O.
 //!
-//! A Validator's status tells of its jailing; the Network keeps it, so that it outlives the Validator. A jailed key never votes
-//! again, so its fence is never lifted: it goes with the key.
+//! A validator that signed two conflicting votes was probably running twice, possibly because of this operator. Its
+//! node is therefore fenced, and the operator initiates no changes to other validators until a person acknowledges the
+//! jailing.
 //!
-//! Fences must not stop the chain: those that nobody has ordered are of less than a third of the power together, and leave a quorum in
-//! sync. What is beyond is left to a person, and told.
+//! A Validator's status reports the jailing, and the Network records it so that it outlives the Validator. A jailed key
+//! never votes again, so the fence remains for as long as the node has that key.
+//!
+//! Fencing must not halt the chain. Automatic fences together cover less than a third of the power and leave a quorum
+//! in sync. Any further fence is withheld, reported and left to a person.
 
 use std::collections::BTreeSet;
 
@@ -19,17 +21,17 @@ use crate::{
     domain::{conditions::Reason, quorum::Census},
 };
 
-/// Most jailings a status keeps, by its schema.
+/// Maximum number of jailings that the status schema allows.
 const JAILINGS_MAX: usize = 64;
 
-/// Reason of what stands still.
+/// The condition reason while changes are suspended.
 pub const WORD: &str = "JailedValidator";
 
-/// Why a node is left to sign.
+/// Explains why a node is not fenced.
 const WITHHELD: &str = "too little voting power would remain to finalize blocks; to fence it anyway, set spec.signing of the BizraNode to Fenced";
 
-/// The jailings that the Network's status is to hold: what it holds, unless nobody can need it any more, and what Validators
-/// tell beyond that.
+/// The jailings to record in the Network's status: the existing ones that are still needed, and new ones reported by
+/// Validators.
 pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
     let told: Vec<Jailing> = observed.validators.iter().filter_map(of_validator).collect();
     let is_needed = |jailing: &Jailing| {
@@ -54,7 +56,7 @@ fn of_validator(validator: &Validator) -> Option<Jailing> {
     Some(Jailing { id, validator, node, public_key, height, fence_withheld: false })
 }
 
-/// The same jailings, with the fence withheld from those whose nodes the chain cannot do without. One that was fenced stays so.
+/// Withholds the fence from jailings whose nodes the chain needs for a quorum. An existing fence is never withdrawn.
 pub fn bounded(
     mut jailings: Vec<Jailing>,
     network: &Network,
@@ -68,7 +70,7 @@ pub fn bounded(
     for jailing in jailings.iter_mut().filter(|jailing| !is_fenced(jailing)) {
         let mut nodes = holders(jailing, observed);
         if nodes.is_empty() {
-            // Nobody has said yet that it has the key.
+            // No node has reported this key yet.
             nodes.insert(jailing.node.clone());
         }
         jailing.fence_withheld = !census.is_some_and(|census| census.may_be_fenced(&nodes, &fenced));
@@ -79,7 +81,7 @@ pub fn bounded(
     jailings
 }
 
-/// Names of the nodes that have the jailed key, as far as anything is known of their keys.
+/// Names of the nodes known to have the jailed key.
 fn holders(jailing: &Jailing, observed: &Observed) -> BTreeSet<String> {
     let has_it = |node: &&BizraNode| {
         let said = observed.words.get(&node.name_any()).and_then(|word| word.status());
@@ -88,7 +90,7 @@ fn holders(jailing: &Jailing, observed: &Observed) -> BTreeSet<String> {
     observed.nodes.iter().filter(has_it).map(kube::ResourceExt::name_any).collect()
 }
 
-/// What is known of the key from before counts as well.
+/// Checks both the polled key and the key recorded in the status.
 fn has_key(node: &BizraNode, said: Option<&NodeStatus>, key: &str) -> bool {
     let known = node.status.as_ref().and_then(|status| status.public_key.as_deref());
     [known, said.map(|said| said.public_key.as_str())].contains(&Some(key))
@@ -98,7 +100,7 @@ fn is_acknowledged(network: &Network, jailing: &Jailing) -> bool {
     network.spec.acknowledged_jailings.contains(&jailing.id)
 }
 
-/// Why nothing is changed of the operator's own accord, if one of these jailings waits for a person.
+/// The reason to suspend automatic changes, if any of these jailings is unacknowledged.
 pub fn standstill(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
     let waiting: Vec<&Jailing> = jailings.iter().filter(|jailing| !is_acknowledged(network, jailing)).collect();
     let Jailing { validator, node, fence_withheld, .. } = waiting.first()?;
@@ -111,12 +113,12 @@ pub fn standstill(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
     Some(Reason::new(WORD, message))
 }
 
-/// The same by what the Network's status holds.
+/// Like [`standstill`], for the jailings in the Network's status.
 pub fn standstill_of(network: &Network) -> Option<Reason> {
     standstill(network, network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default())
 }
 
-/// The jailing of this node's key, if it is noted.
+/// The recorded jailing of this node's key, if any.
 fn jailing_of<'a>(node: &BizraNode, network: Option<&'a Network>, said: Option<&NodeStatus>) -> Option<&'a Jailing> {
     let jailings = &network?.status.as_ref()?.jailings;
     jailings.iter().find(|jailing| has_key(node, said, &jailing.public_key))
@@ -130,8 +132,8 @@ pub fn withheld(node: &BizraNode, network: Option<&Network>, said: Option<&NodeS
     Some(Reason::new("FenceWithheld", message))
 }
 
-/// Why a node is to sign nothing: it was told so, or the chain has jailed its key. A node that may have such a key is fenced until it says
-/// that it has another.
+/// Why a node must not sign: its spec fences it, or the chain has jailed its key. A node that may have a jailed key
+/// stays fenced until it reports a different one.
 pub fn fence(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
     if node.spec.signing == Signing::Fenced {
         return Some(Reason::new("Fenced", "signing is disabled because spec.signing is Fenced"));

@@ -68,10 +68,10 @@ fn a_node_is_fenced_for_as_long_as_it_may_have_the_jailed_key() {
     let jailed = Some("Jailed".to_owned());
     let (known, other) = (with_key(node(2), KEY), with_key(node(2), "06"));
     assert_eq!(word(&known, None), jailed);
-    assert_eq!(word(&known, Some("06")), jailed, "its volume was replaced, and its status does not say so yet");
+    assert_eq!(word(&known, Some("06")), jailed, "its volume was replaced, but its status is not updated yet");
     assert_eq!(word(&other, Some(KEY)), jailed);
     assert_eq!(word(&other, Some("06")), None);
-    assert_eq!(word(&node(3), None), None, "nobody else");
+    assert_eq!(word(&node(3), None), None, "other nodes are not fenced");
     network.spec.acknowledged_jailings.push(format!("{KEY}@77"));
     assert!(fence(&known, Some(&network), None).is_some(), "acknowledged, and still jailed");
 }
@@ -81,7 +81,7 @@ fn key(ordinal: i32) -> String {
     format!("{ordinal:064}")
 }
 
-/// Seven validators of power 1 in sync, of which these are told to be jailed.
+/// Seven synced validators with power 1, of which these are reported as jailed.
 fn seven(jailings: &[i32]) -> Observed {
     let mut observed = network_observed();
     for ordinal in 0..7 {
@@ -106,7 +106,7 @@ fn seven(jailings: &[i32]) -> Observed {
     observed
 }
 
-/// The nodes that are fenced for what the observation tells, which the Network's status holds afterwards.
+/// Records the observed jailings in the Network's status, and returns the nodes that are fenced.
 fn fenced(network: &mut Network, observed: &Observed) -> Vec<i32> {
     let nodes: Vec<&BizraNode> = observed.nodes.iter().collect();
     let census = Census::take(None, &nodes, &observed.pods, &observed.words, Freshness::Polled);
@@ -129,7 +129,7 @@ fn fences_that_nobody_ordered_never_stop_the_chain() {
 }
 
 #[test]
-fn nobody_is_fenced_without_an_order_while_the_others_are_no_quorum_in_sync() {
+fn no_node_is_fenced_automatically_while_the_others_lack_a_quorum() {
     let mut network = network("demo-1");
     let mut observed = seven(&[0]);
     for silent in ["demo-v5", "demo-v6"] {

@@ -1,4 +1,4 @@
-//! The controllers. Each has a folder with the same four files: observe, plan, act, report.
+//! The controllers. Each has a directory with the same four steps: observe, plan, act and report.
 
 pub mod bizra_node;
 pub mod caches;
@@ -8,7 +8,7 @@ mod context;
 pub(crate) mod fixtures;
 pub mod jailings;
 #[cfg(test)]
-// Its objects are few and small; whether they are copied does not matter.
+// The model's objects are few and small, so copying them does not matter.
 #[allow(clippy::unwrap_used, clippy::panic, clippy::trivially_copy_pass_by_ref, clippy::cast_possible_wrap)]
 mod model;
 pub mod network;
@@ -27,30 +27,30 @@ use std::time::Duration;
 
 use crate::runtime::WriteError;
 
-/// A number of a node as a status has it: Kubernetes knows no unsigned ones.
+/// Converts a number for use in a status. Kubernetes has no unsigned integers.
 fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// When an object is looked at again.
+/// When to reconcile an object next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Action {
     again: Option<Duration>,
 }
 
 impl Action {
-    /// After this time, or sooner if something happens.
+    /// Reconcile after this delay, or earlier on a change.
     pub fn requeue(wait: Duration) -> Self {
         Self { again: Some(wait) }
     }
 
-    /// When something happens.
+    /// Reconcile only on a change.
     pub fn await_change() -> Self {
         Self { again: None }
     }
 }
 
-/// Why a reconciliation failed. It is tried again, later and later.
+/// Why a reconcile failed. It is retried with exponential backoff.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileError {
     /// The API server could not be read.
@@ -68,10 +68,10 @@ pub enum ReconcileError {
     /// A write failed.
     #[error(transparent)]
     Act(#[from] WriteError),
-    /// Certificates could not be made.
+    /// A certificate could not be created.
     #[error(transparent)]
     Certificate(#[from] crate::certificates::CertificateError),
-    /// It took too long; the API server may hang.
+    /// The reconcile timed out. The API server may be unresponsive.
     #[error("timed out after {} s; the API server may be overloaded", .0.as_secs())]
     TimedOut(Duration),
     /// The status could not be written.
@@ -80,7 +80,7 @@ pub enum ReconcileError {
 }
 
 impl ReconcileError {
-    /// The write that the API server refuses, if that is what failed.
+    /// The write error, if the API server rejected a write.
     pub fn refusal(&self) -> Option<&WriteError> {
         match self {
             Self::Act(error) => Some(error).filter(|error| error.is_refusal()),

@@ -1,6 +1,6 @@
-//! How controllers read. A plan is made from caches as long as what it does can be taken back; what cannot (a genesis, a permit,
-//! an eviction, a deletion, a new volume) is planned again from live reads before it is done. Whatever the source, no read misses a
-//! write of this process: where a cache does, the API server is asked.
+//! The controllers' read path. Reversible plans are made from caches. A plan with an irreversible step (a genesis, a
+//! permit, an eviction, a deletion or a new volume) is recomputed from live reads before it is executed. Every read
+//! reflects this process's own writes: if a cache is behind, the read goes to the API server.
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
@@ -14,14 +14,14 @@ use crate::{
     runtime::{Answer, Cached as _, Patience, find, key_of, named, workers::aside},
 };
 
-/// How long a read waits for a watch to tell of an own write before it asks the API server. Watches fall behind when the API server has too
-/// much to do, and then more reads would not help.
+/// How long a read waits for a watch to deliver this process's write before it queries the API server. Watches lag when
+/// the API server is overloaded, and more reads would not help then.
 const PATIENCE: Patience = Patience { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
 
 /// Where to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// From what watches have told, where that is enough.
+    /// From the watch caches, where that is sufficient.
     Cache,
     /// From the API server.
     Live,
@@ -38,7 +38,8 @@ pub(super) async fn one<K: Kept>(
     read(context, source, namespace, name, what, K::IS_CREATE_ONLY).await
 }
 
-/// Reads one object for whose absence nothing is overwritten: others make it and the watch will tell, or its creation meets what is there.
+/// Reads one object and trusts a cache miss. Use it when a false miss overwrites nothing: either the object is created
+/// elsewhere and the watch will deliver it, or a create request would detect it.
 pub(super) async fn if_watched<K: Kept>(
     context: &Context,
     source: Source,
@@ -96,7 +97,8 @@ pub(super) async fn of_network<K: Kept>(
     some_of_network(context, source, (namespace, network), what, |_| true).await
 }
 
-/// Reads all objects of a network, and every other one of these names. For our own kinds, whose watches and lists leave out nothing.
+/// Reads all objects of a network, and any others with these names. Only for our own kinds, whose watches and lists are
+/// unfiltered.
 pub(super) async fn of_network_or_named<K: Kept>(
     context: &Context,
     source: Source,
@@ -117,7 +119,8 @@ pub(super) async fn of_network_or_named<K: Kept>(
     Ok(objects)
 }
 
-/// Reads the objects of a network whose names are asked for. In a network of a hundred nodes most are no concern of a validator's.
+/// Reads the objects of a network whose names match `is_meant`. In a network of a hundred nodes, most are irrelevant to
+/// a given validator.
 pub(super) async fn some_of_network<K: Kept>(
     context: &Context,
     source: Source,
@@ -130,7 +133,7 @@ pub(super) async fn some_of_network<K: Kept>(
         context.metrics.cache_reads.with_label_values(&["cached"]).inc();
         let objects = cache.some_of_network(namespace, network, &is_meant).into_iter();
         let mut objects: Vec<K> = objects.map(Arc::unwrap_or_clone).collect();
-        // What this process has written is read one by one, if the watch has not told of it in time.
+        // Objects that this process wrote are read individually if the watch has not delivered them in time.
         for key in cache.behind(namespace).into_iter().filter(|key| is_meant(&key.1)) {
             let told = objects.iter().position(|object| key_of(object) == key);
             let now = one::<K>(context, source, namespace, &key.1, what).await?;
@@ -150,7 +153,7 @@ pub(super) async fn some_of_network<K: Kept>(
     live(context, namespace, &selector, what, is_meant).await
 }
 
-/// Some objects of one live list, as a cache would keep them.
+/// The matching objects from one live list, pruned as in the cache.
 async fn live<K: Kept>(
     context: &Context,
     namespace: &str,
@@ -167,7 +170,7 @@ async fn live<K: Kept>(
     Ok(objects)
 }
 
-/// What is seen of every pod of a network, by name, from what watches have told.
+/// A cached summary of every pod of a network, by name.
 pub(super) async fn sightings(
     context: &Context,
     namespace: &str,

@@ -1,4 +1,4 @@
-//! Runs the controllers: watches fill caches and wake objects, workers reconcile what is awake.
+//! Runs the controllers. Watches fill the caches and enqueue objects, and workers reconcile the queued objects.
 
 use std::{
     future::Future,
@@ -37,31 +37,31 @@ use crate::{
     runtime::{follow, queue::Queue, workers::Workers},
 };
 
-/// Time between two sweeps for what no watch would tell of.
+/// Interval between sweeps for orphaned resources that no watch covers.
 const SWEEP_INTERVAL: Duration = Duration::from_mins(5);
 
-/// The same after one that failed.
+/// Retry delay after a failed sweep.
 const SWEEP_AGAIN: Duration = Duration::from_secs(10);
 
-/// Longest a reconciliation may take.
+/// Timeout for one reconcile.
 const TIME_LIMIT: Duration = Duration::from_mins(1);
 
-/// Time between two looks at how much waits and how much is cached, for the metrics.
+/// Interval between updates of the queue depth and cache size metrics.
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves when the controllers are to stop.
 type Stop = Shared<BoxFuture<'static, ()>>;
 
-/// Why the controllers ended.
+/// Why the controllers exited.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// A part ended although nobody asked for it.
+    /// A task exited without being asked to stop.
     #[error("the {0} exited unexpectedly")]
     Ended(&'static str),
 }
 
-/// Runs until `stop` resolves; reconciliations that have begun are finished then. `changed` tells of nodes whose own word has
-/// changed.
+/// Runs until `stop` resolves, then finishes the reconciles in progress. `changed` delivers the nodes whose reported
+/// status has changed.
 pub async fn run(
     context: Arc<Context>,
     changed: mpsc::Receiver<NodeKey>,
@@ -89,14 +89,14 @@ pub async fn run(
         watch::<PodDisruptionBudget>(&mut watches, &context, &queues, namespace.as_ref(), &listed);
     }
     let lists = u32::try_from(watches.len()).unwrap_or(u32::MAX);
-    // Not waited for: roles that were made for an earlier version do not allow them, and only gateways need them.
+    // Do not wait for these: RBAC roles from earlier versions do not allow them, and only gateways need them.
     let unawaited = Arc::new(Semaphore::new(0));
     for namespace in &namespaces {
         watch::<Deployment>(&mut watches, &context, &queues, namespace.as_ref(), &unawaited);
         watch::<HorizontalPodAutoscaler>(&mut watches, &context, &queues, namespace.as_ref(), &unawaited);
     }
     let working = async {
-        // Half a picture is no basis for any plan.
+        // Wait for the initial lists. A plan must not be made from incomplete caches.
         tokio::select! {
             _ = listed.acquire_many(lists) => {}
             () = stop.clone() => return Ok(()),
@@ -133,7 +133,7 @@ fn watch<K: Wakes>(
     });
 }
 
-/// Works on all kinds until it is to stop.
+/// Reconciles all kinds until stopped.
 async fn work_until(context: &Arc<Context>, queues: &Arc<Queues>, stop: &Stop) -> Result<(), RunError> {
     let all = (context, queues, stop);
     tokio::try_join!(
@@ -145,7 +145,7 @@ async fn work_until(context: &Arc<Context>, queues: &Arc<Queues>, stop: &Stop) -
     .map(drop)
 }
 
-/// Gives what is due of one kind to its workers.
+/// Dispatches the due objects of one kind to its workers.
 async fn work<K, F>(
     kind: &'static str,
     queue: fn(&Queues) -> &Queue,
@@ -193,7 +193,7 @@ where
     Ok(())
 }
 
-/// Counts and times a reconciliation; says when the object is to be looked at again.
+/// Runs, counts and times one reconcile. Returns the requeue delay.
 async fn measured<K, F>(
     kind: &'static str,
     object: Arc<K>,
@@ -205,7 +205,7 @@ where
     F: Future<Output = Result<Action, ReconcileError>>,
 {
     let timer = context.metrics.reconcile_seconds.with_label_values(&[kind]).start_timer();
-    // Whatever hangs must not wedge an object for ever.
+    // A hung call must not block an object forever.
     let result = tokio::time::timeout(TIME_LIMIT, reconcile(Arc::clone(&object), Arc::clone(context))).await;
     let result = result.unwrap_or(Err(ReconcileError::TimedOut(TIME_LIMIT)));
     timer.observe_duration();
@@ -224,7 +224,7 @@ where
     }
 }
 
-/// Wakes nodes that say something new.
+/// Enqueues the nodes whose reported status has changed.
 async fn forward(mut changed: mpsc::Receiver<NodeKey>, queues: &Queues) {
     while let Some(key) = changed.recv().await {
         if planted::is(Bug::LossUnnoticed) {
@@ -232,7 +232,7 @@ async fn forward(mut changed: mpsc::Receiver<NodeKey>, queues: &Queues) {
         }
         queues.wake_node_now(key);
     }
-    // The poller is gone; the controllers go on without it.
+    // The poller has exited. The controllers continue without it.
     future::pending::<()>().await;
 }
 

@@ -1,4 +1,4 @@
-//! Which object is in trouble, as a metric: whoever is woken at night has to know where to look.
+//! Exports the faults in objects' conditions as a metric, so that an alert can name the affected object.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use prometheus::IntGaugeVec;
 use super::caches::Kept;
 use crate::{api::condition, runtime::Change};
 
-/// What conditions say while something is wrong that does not pass by itself, or not soon.
+/// Condition types and statuses that indicate a fault that will not clear on its own, or not soon.
 const TROUBLES: [(&str, &str); 4] = [
     (condition::QUORUM_SAFE, "False"),
     (condition::STALLED, "True"),
@@ -17,10 +17,10 @@ const TROUBLES: [(&str, &str); 4] = [
     (condition::JAILED_VALIDATOR, "True"),
 ];
 
-/// Keeps the gauge at what an object's conditions say. `conditions` are none for kinds without.
+/// Updates the gauge from an object's conditions. `conditions` returns an empty slice for kinds that have none.
 pub(super) fn tell<K: Kept>(change: &Change<K>, conditions: fn(&K) -> &[Condition], gauge: &IntGaugeVec) {
     let (before, now) = (troubles(change.old.as_deref(), conditions), troubles(change.new.as_deref(), conditions));
-    // Nearly always: every change of every object comes by here.
+    // The common case: this function runs for every change to every object.
     if before == now {
         return;
     }
@@ -28,7 +28,7 @@ pub(super) fn tell<K: Kept>(change: &Change<K>, conditions: fn(&K) -> &[Conditio
     let (kind, namespace, name) = (K::kind(&()), object.namespace().unwrap_or_default(), object.name_any());
     let series = |(type_, reason): &(&str, &str)| [&namespace, &*kind, &name, *type_, *reason].map(ToOwned::to_owned);
     for gone in before.difference(&now) {
-        // It is there: it came with the change that told of the trouble.
+        // The series exists: it was added by the change that reported the fault.
         let _ = gauge.remove_label_values(&series(gone));
     }
     for new in now.difference(&before) {
@@ -36,7 +36,7 @@ pub(super) fn tell<K: Kept>(change: &Change<K>, conditions: fn(&K) -> &[Conditio
     }
 }
 
-/// Type and reason of what an object's conditions say is wrong.
+/// Type and reason of each condition that indicates a fault.
 fn troubles<K>(object: Option<&K>, conditions: fn(&K) -> &[Condition]) -> BTreeSet<(&str, &str)> {
     let conditions = object.map_or(&[][..], conditions).iter();
     let wrong = conditions.filter(|now| TROUBLES.contains(&(now.type_.as_str(), now.status.as_str())));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_series_for_as_long_as_the_trouble_lasts() {
+    fn a_series_exists_for_as_long_as_the_fault_lasts() {
         let labels = ["namespace", "kind", "name", "condition", "reason"];
         let gauge = IntGaugeVec::new(Opts::new("trouble", "Of a test."), &labels).unwrap();
         let reasons = || -> Vec<String> {

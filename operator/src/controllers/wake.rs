@@ -1,4 +1,4 @@
-//! Whom a change concerns.
+//! Maps watch events to the objects that need a reconcile.
 
 use k8s_openapi::{
     api::{
@@ -21,14 +21,15 @@ use crate::{
     runtime::{Change, ObjectKey, key_of, queue::Queue},
 };
 
-/// Changes of one node come in twos and threes; they are looked at together.
+/// Debounce delay for a node, whose changes arrive in small bursts.
 const NODE_DELAY: Duration = Duration::from_millis(50);
-/// Changes of a network's many parts are looked at together.
+/// Debounce delay for the many resources of a network.
 const NETWORK_DELAY: Duration = Duration::from_millis(200);
-/// Nodes that follow a network mostly come many at a time; validators list them together. Each has a pod to start meanwhile.
+/// Full nodes are usually added in bulk, so validators' peer lists are updated in batches. The new pods are still
+/// starting during this delay.
 const FOLLOWERS_DELAY: Duration = Duration::from_secs(2);
 
-/// What waits to be reconciled.
+/// The work queue of each kind.
 #[derive(Default)]
 pub(super) struct Queues {
     pub(super) networks: Queue,
@@ -38,7 +39,7 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    /// Wakes a node at once.
+    /// Enqueues a node without delay.
     pub(super) fn wake_node_now(&self, key: ObjectKey) {
         self.nodes.wake(key, Duration::ZERO);
     }
@@ -93,12 +94,12 @@ impl Queues {
     }
 }
 
-/// A kind whose changes wake somebody.
+/// A kind whose changes trigger reconciles.
 pub(super) trait Wakes: Kept {
-    /// Wakes whom the change concerns, and forgets what is gone.
+    /// Enqueues the objects that the change affects, and drops the state of deleted objects.
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues);
 
-    /// Conditions of a kind of our own.
+    /// The object's conditions. Empty for built-in kinds.
     fn conditions(&self) -> &[Condition] {
         &[]
     }
@@ -116,7 +117,7 @@ impl Wakes for Network {
             context.probes.distrust(&uid);
             context.forget(&uid);
         } else {
-            // Its own report, too: a permit is acted on by the reconciliation after the one that granted it.
+            // Include our own status writes: a permit is acted on by the reconcile after the one that granted it.
             queues.network(&network.metadata, network.metadata.name.as_deref());
         }
         let orders = |network: &Self| {
@@ -169,7 +170,7 @@ impl Wakes for BizraNode {
             node.metadata.deletion_timestamp.is_none().then(|| node.uid())
         };
         if is_there(&change.old) != is_there(&change.new) {
-            // Validators list the nodes that follow, and whoever votes lists whoever else does.
+            // Validators list the full nodes as peers, and every voting node lists the other voting nodes.
             let network = &node.spec.network_ref.name;
             let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
             let validators = context.caches.validators.of_network(namespace, network);
@@ -207,7 +208,7 @@ impl Wakes for Validator {
         } else if !change.is_own_report {
             queues.validators.wake(key_of(validator.as_ref()), NODE_DELAY);
         }
-        // A Network has its own validators join and leave one after the other.
+        // A Network adds and removes its own validators one at a time, so it needs to see their progress.
         let told = |validator: &Self| {
             let status = validator.status.as_ref();
             (status.map(|status| status.conditions.clone()), status.and_then(|status| status.power.clone()))
@@ -216,8 +217,8 @@ impl Wakes for Validator {
         if owner_of::<Network>(&validator.metadata).is_some() && !compares(change, is_same) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));
         }
-        // Who votes, and whose keys may be given up, is read off here. A node's controller looks at it by itself as often as
-        // at anything else, so numbers and transactions wake nobody.
+        // Node controllers use this to learn which nodes vote and whose keys can be rotated. They also reread it
+        // periodically, so changes to numbers and transactions need not enqueue them.
         let told = |validator: &Option<Arc<Self>>| {
             let validator = validator.as_ref()?;
             let nodes: Vec<String> = replacement::nodes(validator).map(str::to_owned).collect();
@@ -258,7 +259,7 @@ impl Wakes for PersistentVolumeClaim {
 
 impl Wakes for ConfigMap {
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues) {
-        // A node's own configuration is no business of the network.
+        // A node's own configuration does not affect the network.
         if of_node(change, queues) {
             return;
         }
@@ -266,7 +267,7 @@ impl Wakes for ConfigMap {
         let Some(map) = change.new.as_ref().or(change.old.as_ref()) else { return };
         let Some(network) = pod::label(&map.metadata, labels::NETWORK) else { return };
         match (&change.old, &change.new) {
-            // Certificates come one after the other; each concerns its own node.
+            // Certificates are issued one at a time, and each affects only its own node.
             (Some(old), Some(new)) if map.name_any() == names::certificates(network) => {
                 let part = |map: &Self, key: &str| map.data.as_ref().and_then(|data| data.get(key)).cloned();
                 let differs = |key: &str| part(old, key) != part(new, key);
@@ -324,13 +325,14 @@ impl Wakes for HorizontalPodAutoscaler {
     }
 }
 
-/// A repair is ordered in a status and carried out when it is read back: this report is news to its own node.
+/// True if the recorded repair changed. A repair is executed when it is read back, so this status write must enqueue
+/// its own node.
 fn orders_repair(change: &Change<BizraNode>) -> bool {
     let repair = |node: &Option<Arc<BizraNode>>| node.as_ref()?.status.as_ref()?.repair.clone();
     repair(&change.old) != repair(&change.new)
 }
 
-/// True if there is an object before and after, and they are the same by this comparison.
+/// True if the object exists before and after the change, and `is_same` holds.
 fn compares<K>(change: &Change<K>, is_same: impl Fn(&K, &K) -> bool) -> bool {
     matches!((&change.old, &change.new), (Some(old), Some(new)) if is_same(old, new))
 }
@@ -344,7 +346,7 @@ fn is_same(old: &ObjectMeta, new: &ObjectMeta) -> bool {
         && old.owner_references == new.owner_references
 }
 
-/// Wakes the nodes an object names before and after; false if it names none.
+/// Enqueues the nodes that the old and new object refer to. Returns false if there are none.
 fn of_node<K: Kept>(change: &Change<K>, queues: &Queues) -> bool {
     let mut is_of_node = false;
     for object in change.old.iter().chain(&change.new) {
@@ -356,7 +358,7 @@ fn of_node<K: Kept>(change: &Change<K>, queues: &Queues) -> bool {
     is_of_node
 }
 
-/// Wakes the network that an object is a part of, or the pool.
+/// Enqueues the pool or network that an object belongs to.
 fn of_network<K: Kept>(change: &Change<K>, queues: &Queues) {
     for object in change.old.iter().chain(&change.new) {
         match pod::label(object.meta(), labels::POOL) {
@@ -366,7 +368,7 @@ fn of_network<K: Kept>(change: &Change<K>, queues: &Queues) {
     }
 }
 
-/// By label; if somebody has taken that, by owner.
+/// The node that an object belongs to, by label or, if the label was removed, by owner reference.
 fn node_of(metadata: &ObjectMeta) -> Option<String> {
     pod::label(metadata, labels::NODE).or_else(|| owner_of::<BizraNode>(metadata)).map(str::to_owned)
 }
@@ -386,7 +388,7 @@ mod tests {
     use crate::controllers::fixtures;
 
     #[test]
-    fn a_report_that_orders_a_repair_is_news_to_its_own_node_and_another_is_not() {
+    fn only_a_status_write_that_changes_the_repair_enqueues_its_own_node() {
         let reported = |height: i64, repair: bool| {
             let mut node = fixtures::node(0);
             let mut status = json!({"observedGeneration": 1, "height": height});

@@ -1,4 +1,4 @@
-//! Does what was planned, one write at a time.
+//! Executes the plan, one write at a time.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,14 +21,14 @@ use crate::{
     runtime::{Announcement, Severity, WriteError, WriteOutcome},
 };
 
-/// How soon a permit that could not be used is tried again: the others may be well a moment later.
+/// Delay before retrying a permit that failed the final check. The other nodes may be healthy a moment later.
 const WITHHELD: Duration = Duration::from_secs(2);
 
-/// How soon an eviction that was refused is tried again: the budget's controller may have to catch up first.
+/// Delay before retrying a rejected eviction. The disruption budget's controller may need to catch up first.
 const REFUSED: Duration = Duration::from_secs(5);
 
-/// Evicts the pod if it may go, and if that still holds by live reads: the permit and the others' words are a reconciliation
-/// old by now. Returns how soon to try again, if it could not be done.
+/// Evicts the pod if the plan allows it and live reads confirm that, since the permit and the other nodes' statuses are
+/// one reconcile old. Returns the retry delay if the eviction was not possible.
 pub(super) async fn evict(
     context: &Context,
     node: &BizraNode,
@@ -74,7 +74,7 @@ pub(super) async fn evict(
     }
 }
 
-/// True if the Network still holds this permit, and a quorum remains by what every other node answers now.
+/// True if the Network still holds this permit and a fresh poll of all other nodes shows that a quorum remains.
 async fn permit_stands(context: &Context, node: &BizraNode, permit: &Permit) -> Result<bool, ReconcileError> {
     let (client, namespace) = (&context.client, node.namespace().unwrap_or_default());
     let name = &node.spec.network_ref.name;
@@ -99,7 +99,8 @@ async fn permit_stands(context: &Context, node: &BizraNode, permit: &Permit) -> 
     Ok(judged.is_ok())
 }
 
-/// True if the Network holds exactly this permit, it may still be used, and nobody has ordered a standstill.
+/// True if the Network holds exactly this permit, the permit has not expired, and the Network is not paused, hibernated
+/// or being deleted.
 pub(in crate::controllers) fn is_held(network: &Network, permit: &Permit, now: Timestamp) -> bool {
     let held = network.status.as_ref().and_then(|status| status.permit.as_ref());
     let at_work = network.spec.reconciliation == Reconciliation::Active
@@ -108,7 +109,7 @@ pub(in crate::controllers) fn is_held(network: &Network, permit: &Permit, now: T
     held == Some(permit) && at_work && now < permit.expires_at.0
 }
 
-/// Whether the permit's node may go, by live reads and by `words` that every node was asked for just now; if not, why.
+/// Checks whether the permit's node may be taken down, using live reads and the freshly polled statuses in `words`.
 pub(in crate::controllers) fn judge(
     network: &Network,
     permit: &Permit,
@@ -136,8 +137,8 @@ pub(in crate::controllers) fn judge(
     if verdict.permits(loss) { Ok(()) } else { Err(verdict) }
 }
 
-/// Executes the steps in order. Stops at the first that somebody else was faster with: the rest was planned from what
-/// is no longer so, and the next observation comes soon.
+/// Executes the steps in order. Stops at the first write that loses a race: the remaining steps were planned from stale
+/// state, and the next reconcile follows soon.
 pub(super) async fn act(context: &Context, node: &BizraNode, steps: &[Step]) -> Result<(), WriteError> {
     for step in steps {
         match context.write(&step.write).await? {

@@ -1,5 +1,6 @@
-//! The live look before the first volume of a node that follows. Such nodes come by the hundred, and all would read the same Network and genesis:
-//! those that need a look at the same time share one. It begins after each of them has made its plan, so that it is as fresh as one of their own.
+//! Batches the live reads that precede the creation of a full node's first volume. Full nodes are created by the
+//! hundred and all need the same Network and genesis, so concurrent reconciles share one read. It starts after each of
+//! them has made its plan, so it is as fresh as a separate read would be.
 
 use std::{
     collections::BTreeMap,
@@ -19,13 +20,13 @@ use crate::{
     runtime::{ObjectKey, key_of, workers::aside},
 };
 
-/// A look begins when nobody has joined it for so long, or after so many such times.
+/// A shared read starts when no caller has joined for this long, or after `GATHER_TIMES_MAX` such intervals.
 const GATHER_TIME: Duration = Duration::from_millis(200);
 const GATHER_TIMES_MAX: u32 = 5;
-/// Nodes of a namespace that a look takes in; the others look for themselves.
+/// Maximum number of a namespace's nodes that a shared read covers. The others do their own live reads.
 const NODES_MAX: u32 = 500;
 
-/// What the API server has said.
+/// The result of one shared live read.
 struct Look {
     network: Option<Network>,
     genesis: Option<ConfigMap>,
@@ -33,12 +34,12 @@ struct Look {
     versions: BTreeMap<String, String>,
 }
 
-/// Looks that have not begun, by network.
+/// Shared reads that have not started yet, by network.
 #[derive(Default)]
 pub(in crate::controllers) struct Looks(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<Look>>>>);
 
 impl Looks {
-    /// What `read` gives, called after this was, by this caller or by another one.
+    /// Returns the result of a `read` that starts after this call, whether this caller or another one runs it.
     async fn share<E>(
         &self,
         network: &ObjectKey,
@@ -67,8 +68,8 @@ impl Looks {
     }
 }
 
-/// True if all that the plan does is to make the first volume of a node that follows, and what it was made from is so by live reads. A claim that
-/// is there after all is met by its creation.
+/// True if the plan only creates a full node's first volume and live reads confirm its inputs. If the PVC exists after
+/// all, the create request detects that.
 pub(super) async fn is_confirmed(
     context: &Context,
     node: &BizraNode,
@@ -88,7 +89,7 @@ pub(super) async fn is_confirmed(
 
 impl Look {
     fn confirms(&self, node: &BizraNode, observed: &Observed) -> bool {
-        // Not its version: its status changes all the time while nodes come.
+        // Ignore the resource version: the status changes constantly while nodes are being added.
         let orders = |network: &Network| {
             (network.uid(), network.metadata.generation, network.metadata.deletion_timestamp.is_some())
         };
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_has_changed_behind_the_cache_confirms_nothing() {
+    fn any_change_that_the_cache_missed_fails_the_confirmation() {
         let (mut node, observed) = (node(0), node_observed());
         node.metadata.resource_version = Some("7".to_owned());
         assert!(look("7").confirms(&node, &observed));
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_comes_before_a_look_begins_shares_it_and_who_comes_later_does_not() {
+    async fn only_callers_that_join_before_the_read_starts_share_it() {
         let (looks, begun) = (Looks::default(), Notify::new());
         let share = async |version: &str| {
             let read = async {
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_that_trickle_in_share_a_look_and_do_not_put_it_off_for_ever() {
+    async fn a_steady_stream_of_callers_shares_a_read_without_delaying_it_forever() {
         let looks = Looks::default();
         let share = async |number: u32| {
             tokio::time::sleep(GATHER_TIME / 4 * number).await;

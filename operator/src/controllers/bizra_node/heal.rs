@@ -1,12 +1,13 @@
-//! What is wrong with a node that cannot help itself, and what is done about it. Pure.
+//! Diagnoses a node that cannot recover on its own and chooses a repair. Performs no I/O.
 //!
-//! A repair replaces the pod: as it was (a restart), or with its database set aside, to be fetched from peers (a resync).
-//! It is written into the status first and acted on in a later reconciliation that reads it back, so that an operator which
-//! comes in between knows which pod was to be replaced and why. A node that may vote also needs a permit of its Network.
+//! A repair replaces the pod, either unchanged (a restart) or with its database moved aside and fetched from peers (a
+//! resync). The repair is first written to the status and is executed by a later reconcile that reads it back, so an
+//! operator that takes over in between knows which pod to replace and why. A node that may vote also needs a permit
+//! from its Network.
 //!
-//! The operator's own failed question is never the only witness: a node is stuck if its kubelet finds it not ready all the
-//! time, and damaged if it has said so itself when it stopped. That its keys refuse is also its own last word; new ones are only
-//! made for a node without a vote, or if somebody can put the new key in the place of the old one on the chain.
+//! A failed poll is never the only evidence. A node is stuck only if its kubelet also reports it as continuously not
+//! ready. Its database is corrupt, or its keys refuse to sign, only if its termination message says so. New keys are
+//! generated only for a node without voting power, or if a Validator can rotate to the new key on the chain.
 
 use bizra_proto::{
     exit::{ExitReason, Termination},
@@ -32,23 +33,23 @@ use crate::{
     runtime::shorten,
 };
 
-/// Repairs in a row that did not help, after which somebody has to look.
+/// Number of consecutive failed repairs after which a person must intervene.
 pub const REPAIRS_MAX: i32 = 3;
-/// The first so many repairs of a stuck node are restarts; then it fetches its database anew.
+/// Number of restarts to try on a stuck node before resyncing its database.
 pub const RESTARTS_MAX: i32 = 2;
-/// Ends of a container in a row that make a crash loop.
+/// Number of consecutive container exits that count as a crash loop.
 const CRASHES_MIN: i32 = 3;
-/// The kubelet forgets about ends that are longer ago than this.
+/// The kubelet resets its backoff when the last exit is older than this.
 const CRASH_MEMORY: SignedDuration = SignedDuration::from_mins(10);
-/// Longest part of a node's last words in a message, in bytes.
+/// Maximum length of a node's termination message when quoted in a condition.
 const WORDS_MAX_BYTES: usize = 400;
 
-/// How patient the operator is.
+/// Timeouts for automatic repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HealingLimits {
-    /// A node that makes no progress for so long is stuck.
+    /// A node that makes no progress for this long is stuck.
     pub stuck_after: SignedDuration,
-    /// Time between two repairs of a node; a node that is well for so long is healed.
+    /// Minimum time between two repairs of a node. A node that is healthy after this time counts as repaired.
     pub cool_down: SignedDuration,
 }
 
@@ -58,58 +59,58 @@ impl Default for HealingLimits {
     }
 }
 
-/// What is wrong.
+/// The fault that a node shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Diagnosis {
-    /// It says itself that its database is damaged, and does not run.
+    /// The node has stopped and reports a corrupt database.
     Corrupt(String),
-    /// It runs and comes to nothing.
+    /// The node runs but makes no progress.
     Stuck(String),
-    /// It says itself that its keys are gone or refuse, does not run, and may have others.
+    /// The node has stopped, reports that its keys are missing or refuse to sign, and is eligible for new keys.
     Keyless(String),
-    /// It ends again and again.
+    /// The node exits repeatedly.
     Crashing(String),
 }
 
-/// What is decided about a node.
+/// The repair decision for a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Healing {
-    /// What is wrong, and what is being done about it.
+    /// The fault and the action being taken, for the `Degraded` condition.
     pub trouble: Option<Reason>,
-    /// The repair that the status is to hold.
+    /// The repair to record in the status.
     pub repair: Option<Repair>,
-    /// What comes next.
+    /// The next action.
     pub next: Next,
 }
 
-/// What comes next.
+/// The saga's next action.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Next {
-    /// Nothing now.
+    /// Do nothing for now.
     #[default]
     Wait,
-    /// The repair is carried out on the pod that is there: it was decided before, and the pod still needs it.
+    /// Execute the repair: it was recorded earlier, and the current pod still needs it.
     Act,
-    /// Nothing more is tried.
+    /// Stop attempting repairs.
     GiveUp,
 }
 
 impl Healing {
-    /// Nothing is decided anew.
+    /// Keeps the recorded repair and decides nothing new.
     pub fn unchanged(node: &BizraNode) -> Self {
         Self { repair: node.status.as_ref().and_then(|status| status.repair.clone()), ..Self::default() }
     }
 }
 
-/// Judges a node whose pod is there.
+/// Diagnoses a node and decides whether to repair it.
 pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
     let mut healing = judge(node, observed);
     healing.trouble = healing.trouble.or_else(|| out_of_reach(observed));
     healing
 }
 
-/// A node whose host is out of reach by Kubernetes' word and that does not answer itself. Nothing of it is repaired: its volume,
-/// and its process if that still runs, are where nobody reaches them.
+/// Reports a node that does not respond and whose host Kubernetes considers unreachable. It is not repaired, because
+/// neither its volume nor its process, which may still be running, can be reached.
 fn out_of_reach(observed: &Observed) -> Option<Reason> {
     let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, Word::Unknown(_)))?;
     let lost = hosts::loss(pod)?.what;
@@ -117,7 +118,7 @@ fn out_of_reach(observed: &Observed) -> Option<Reason> {
     Some(Reason::new("HostUnreachable", message))
 }
 
-/// `kept` is what was decided before.
+/// Combines the current diagnosis with the repair recorded in the status.
 fn judge(node: &BizraNode, observed: &Observed) -> Healing {
     let kept = node.status.as_ref().and_then(|status| status.repair.clone());
     let Some(pod) = observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
@@ -132,7 +133,7 @@ fn judge(node: &BizraNode, observed: &Observed) -> Healing {
         }
         Some(Diagnosis::Corrupt(what)) => disturbed(observed, pod, kept, (RepairCause::DatabaseCorrupt, &what)),
         Some(Diagnosis::Keyless(what)) => {
-            // What was repaired before is no matter of the keys.
+            // Earlier repairs for other causes do not count toward a key repair.
             let kept = kept.filter(|kept| kept.cause == RepairCause::KeyRefused);
             disturbed(observed, pod, kept, (RepairCause::KeyRefused, &what))
         }
@@ -148,7 +149,7 @@ fn since(now: Timestamp, then: &Time) -> SignedDuration {
     now.duration_since(then.0)
 }
 
-/// True if this pod was made to carry out the repair.
+/// True if this pod was created to execute the repair.
 pub fn is_used(repair: &Repair, pod: &Pod) -> bool {
     pod::annotation(&pod.metadata, labels::REPAIR) == Some(&repair.pod_uid)
 }
@@ -166,25 +167,25 @@ fn under_way(repair: &Repair) -> Reason {
     )
 }
 
-/// Nothing is wrong now.
+/// Handles a node that currently shows no fault.
 fn undisturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing {
     let Some(kept) = kept else { return Healing::default() };
     let used = is_used(&kept, pod);
     if matches!(&observed.word, Word::Status(said) if said.sync_state() == SyncState::InSync) {
-        // It is forgotten when the node has been well for a while, or has helped itself.
+        // Clear the repair once the cool-down has passed, or if the node recovered without it.
         let over = !used || since(observed.now, &kept.ordered_at) >= observed.limits.cool_down;
         return Healing { repair: (!over).then_some(kept), ..Healing::default() };
     }
     let trouble = if used {
         under_way(&kept)
     } else {
-        // The kubelet is just trying again.
+        // The kubelet is merely restarting the container.
         Reason::new(&format!("{:?}", kept.cause), "the node showed this fault earlier; waiting to see whether it recovers")
     };
     Healing { trouble: Some(trouble), repair: Some(kept), next: Next::Wait }
 }
 
-/// Something is wrong that can be repaired.
+/// Handles a repairable fault.
 fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
     let word = format!("{cause:?}");
     let uid = pod.uid().unwrap_or_default();
@@ -194,13 +195,13 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
         next: Next::Wait,
     };
     if observed.is_on_trial {
-        // A repaired node would look like one with which all went well: one that diverges starts again from its peers' state.
+        // A repair would hide a bad image: a node that diverges would restart from its peers' state and look healthy.
         return told(
             "a canary is not repaired while it tests a new image; revert spec.image of its Network",
             None,
         );
     }
-    // What was never carried out does not count: the pod was replaced for another reason.
+    // A repair that was never executed does not count: the pod was replaced for another reason.
     let tried = kept.as_ref().map_or(0, |kept| kept.attempt - i32::from(!is_used(kept, pod)));
     if let Some(kept) = kept.as_ref().filter(|kept| kept.pod_uid == uid && kept.cause == cause) {
         let next = match kept.action {
@@ -225,7 +226,7 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
         && is_recent(kept, observed)
     {
         let left = observed.limits.cool_down.saturating_sub(since(observed.now, &kept.ordered_at));
-        // Minutes, so that the message does not change all the time.
+        // Use minutes, so that the message does not change on every reconcile.
         let next = format!("repair {tried} did not fix it; next attempt in {} min", left.as_secs() / 60 + 1);
         return told(&next, Some(kept.clone()));
     }
@@ -238,9 +239,9 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
     told("scheduling a repair", Some(order(observed.now, (cause, action), uid, tried + 1)))
 }
 
-/// A repair that is decided on now.
+/// Creates a repair record with the current time.
 pub fn order(now: Timestamp, (cause, action): (RepairCause, RepairAction), pod_uid: String, attempt: i32) -> Repair {
-    // As the API server keeps it.
+    // The API server stores whole seconds.
     let seconds = Timestamp::from_second(now.as_second()).unwrap_or(now);
     Repair { cause, action, pod_uid, ordered_at: Time(seconds), attempt }
 }
@@ -263,12 +264,13 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
     stuck(observed, pod).map(Diagnosis::Stuck)
 }
 
-/// True of a node without a vote, and of one whose lost key its owner can replace on the chain.
+/// True if the node has no voting power, or if its owner can rotate a lost key on the chain.
 pub fn may_have_new_keys(node: &BizraNode, observed: &Observed) -> bool {
     observed.is_full_node(node) || observed.keeper.is_some()
 }
 
-/// What a node that does not run said last, if it was that its keys are gone or refuse. It may have said so before it began, too.
+/// The termination message of a stopped node, if it reports that the keys are missing or refuse to sign. The message
+/// may also come from the init container.
 fn refused_keys(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|_| !container_runs(pod))?;
     let mut init = status.init_container_statuses.iter().flatten();
@@ -278,19 +280,19 @@ fn refused_keys(pod: &Pod) -> Option<String> {
     Some(format!("the node stopped: {}", words_of(end)))
 }
 
-/// True if the node does not run because its volume is full, by its own last word.
+/// True if the node has stopped and its termination message reports a full volume.
 pub fn is_stopped_by_full_volume(pod: &Pod) -> bool {
     let end = pod::node_status(pod).and_then(last_end);
     !container_runs(pod) && end.is_some_and(|end| reason_of(end) == Some(ExitReason::VolumeFull))
 }
 
-/// The end of the container that was, or is, the last.
+/// The container's most recent termination, whether current or previous.
 fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let now = container.state.as_ref().and_then(|state| state.terminated.as_ref());
     now.or_else(|| container.last_state.as_ref()?.terminated.as_ref())
 }
 
-/// Why the node stopped, by its own word.
+/// The exit reason that the node reported.
 fn reason_of(end: &ContainerStateTerminated) -> Option<ExitReason> {
     let words = serde_json::from_str::<Termination>(end.message.as_deref().unwrap_or_default());
     words.map(|words| words.reason).ok().or_else(|| ExitReason::from_code(end.exit_code))
@@ -306,7 +308,7 @@ fn words_of(end: &ContainerStateTerminated) -> String {
 }
 
 fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Option<String> {
-    // A damaged database has a row of its own, also while the kubelet tries again.
+    // A corrupt database is diagnosed separately, even while the kubelet restarts the container.
     let end =
         last_end(container).filter(|end| end.exit_code != 0 && reason_of(end) != Some(ExitReason::DatabaseCorrupt))?;
     let is_recent = end.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_MEMORY);
@@ -320,15 +322,15 @@ fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Opt
     ))
 }
 
-/// What a node that runs and comes to nothing is told of: only if its kubelet has found it not ready all the time, and
-/// only while the network goes on without it, so that it is this node which hangs.
+/// Describes a node that runs but makes no progress. The kubelet must have reported it as continuously not ready, and
+/// the network must have a quorum without it, which shows that the fault lies with this node.
 fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     let patience = observed.limits.stuck_after;
     let network = observed.network.as_ref()?.status.as_ref()?;
     if !is_true(&network.conditions, condition::QUORUM_SAFE) || !container_runs(pod) || observed.idle < patience {
         return None;
     }
-    // That the pod is not ready is not the kubelet's word then, but that of those who miss the kubelet.
+    // On a lost host, `Ready=False` is set by the control plane, not by the kubelet, so it is no evidence.
     if hosts::loss(pod).is_some() {
         return None;
     }
@@ -357,7 +359,7 @@ fn stands_still(said: &NodeStatus) -> Option<&'static str> {
     match said.sync_state() {
         SyncState::Starting => Some("starting"),
         SyncState::CatchingUp => Some("catching up"),
-        // What keeps it from voting is nothing that a restart helps against.
+        // A restart does not fix whatever keeps a synced node from voting.
         SyncState::InSync | SyncState::Unspecified => None,
     }
 }

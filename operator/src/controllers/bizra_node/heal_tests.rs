@@ -31,14 +31,14 @@ fn observed_with(container: &Value, ready_since: Option<Timestamp>) -> Observed 
     observed
 }
 
-/// Decides, and keeps the decision in the status.
+/// Runs the decision and records it in the status.
 fn decide_and_keep(node: &mut BizraNode, observed: &Observed) -> Healing {
     let healing = decide(node, observed);
     node.status.get_or_insert_default().repair.clone_from(&healing.repair);
     healing
 }
 
-/// The node's pod is made anew, to repair what was decided.
+/// Recreates the node's pod to execute the recorded repair.
 fn replace(observed: &mut Observed, node: &BizraNode, uid: &str) {
     let replaced = &node.status.as_ref().unwrap().repair.as_ref().unwrap().pod_uid;
     let pod = observed.pod.as_mut().unwrap();
@@ -51,7 +51,7 @@ fn word(healing: &Healing) -> &str {
 }
 
 #[test]
-fn a_damaged_database_is_repaired_only_in_the_reconciliation_after_the_decision() {
+fn a_corrupt_database_is_repaired_only_in_the_reconcile_after_the_decision() {
     let (mut node, observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
     let first = decide_and_keep(&mut node, &observed);
     assert_eq!((word(&first), first.next), ("DatabaseCorrupt", Next::Wait));
@@ -60,7 +60,8 @@ fn a_damaged_database_is_repaired_only_in_the_reconciliation_after_the_decision(
     assert_eq!((repair.action, repair.pod_uid.as_str(), repair.attempt), (RepairAction::Resync, "pod-0", 1));
     let second = decide_and_keep(&mut node, &observed);
     assert_eq!((word(&second), second.next, &second.repair), ("DatabaseCorrupt", Next::Act, &Some(repair.clone())));
-    // The kubelet tries again in between: a node that runs is not taken down for it, and one that is well is forgotten.
+    // The kubelet restarts the container meanwhile. A running node is not evicted, and a healthy node's repair is
+    // cleared.
     let mut running = observed_with(&container("node", &json!({"running": {}})), None);
     let between = decide(&node, &running);
     assert_eq!((word(&between), between.next, &between.repair), ("DatabaseCorrupt", Next::Wait, &Some(repair)));
@@ -70,7 +71,7 @@ fn a_damaged_database_is_repaired_only_in_the_reconciliation_after_the_decision(
 }
 
 #[test]
-fn what_an_image_does_to_a_canary_is_left_to_be_seen() {
+fn a_canary_that_tests_an_image_is_not_repaired() {
     let (mut node, mut observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
     observed.is_on_trial = true;
     for _ in 0..2 {
@@ -82,7 +83,7 @@ fn what_an_image_does_to_a_canary_is_left_to_be_seen() {
 }
 
 #[test]
-fn repairs_that_do_not_help_come_later_and_end() {
+fn failed_repairs_are_spaced_out_and_limited() {
     let (mut node, mut observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
     for attempt in 1..=REPAIRS_MAX {
         let decided = decide_and_keep(&mut node, &observed);
@@ -98,13 +99,13 @@ fn repairs_that_do_not_help_come_later_and_end() {
     observed.now = later(1_000_000);
     let last = decide_and_keep(&mut node, &observed);
     assert_eq!((word(&last), last.next), ("RepairExhausted", Next::GiveUp));
-    // Whoever has looked has repairs counted anew.
+    // A person can reset the repair count.
     node.status.as_mut().unwrap().repair = None;
     assert_eq!(decide(&node, &observed).repair.unwrap().attempt, 1);
 }
 
 #[test]
-fn a_pod_that_was_replaced_for_another_reason_was_no_repair() {
+fn a_pod_replaced_for_another_reason_does_not_count_as_a_repair() {
     let (mut node, mut observed) = (node(0), observed_with(&crashed(CORRUPT, 1), None));
     decide_and_keep(&mut node, &observed);
     observed.pod.as_mut().unwrap().metadata.uid = Some("pod-9".to_owned());
@@ -112,7 +113,7 @@ fn a_pod_that_was_replaced_for_another_reason_was_no_repair() {
     assert_eq!((repair.attempt, repair.pod_uid.as_str()), (1, "pod-9"));
 }
 
-/// A node that runs and has come to nothing for `idle`, by its own word and its kubelet's.
+/// A running node that has made no progress for `idle`, and that its kubelet reports as not ready.
 fn standing_still(idle: SignedDuration, unready_for: i64) -> Observed {
     let mut observed = observed_with(&container("node", &json!({"running": {}})), Some(later(-unready_for)));
     observed.idle = idle;
@@ -130,7 +131,7 @@ fn standing_still(idle: SignedDuration, unready_for: i64) -> Observed {
 }
 
 #[test]
-fn a_node_is_stuck_only_by_its_kubelets_word_too_and_while_the_network_goes_on() {
+fn a_node_is_stuck_only_if_its_kubelet_agrees_and_the_network_has_a_quorum() {
     let patience = HealingLimits::default().stuck_after;
     let long = patience.as_secs() + 1;
     let stuck = standing_still(patience, long);
@@ -157,7 +158,7 @@ fn a_node_is_stuck_only_by_its_kubelets_word_too_and_while_the_network_goes_on()
 }
 
 #[test]
-fn a_host_out_of_reach_is_told_and_nothing_on_it_is_repaired() {
+fn an_unreachable_host_is_reported_and_its_node_is_not_repaired() {
     let patience = HealingLimits::default().stuck_after;
     let mut lost = standing_still(patience, patience.as_secs() + 1);
     lost.word = Word::Unknown("no answer".to_owned());
@@ -166,13 +167,13 @@ fn a_host_out_of_reach_is_told_and_nothing_on_it_is_repaired() {
     conditions.push(serde_json::from_value(containers_ready).unwrap());
     let told = decide(&node(0), &lost);
     assert_eq!((word(&told), told.next, &told.repair), ("HostUnreachable", Next::Wait, &None));
-    // Only its kubelet is out of reach.
+    // Only its kubelet is unreachable.
     lost.word = Word::Status(Box::default());
     assert_eq!(decide(&node(0), &lost), Healing::default());
 }
 
 #[test]
-fn a_stuck_node_is_restarted_before_its_database_is_given_up() {
+fn a_stuck_node_is_restarted_before_it_is_resynced() {
     let patience = HealingLimits::default().stuck_after;
     let (mut node, mut observed) = (node(0), standing_still(patience, patience.as_secs() + 1));
     let mut actions = Vec::new();
@@ -185,7 +186,7 @@ fn a_stuck_node_is_restarted_before_its_database_is_given_up() {
 }
 
 #[test]
-fn a_crash_loop_is_told_with_the_last_words_and_left_to_the_kubelet() {
+fn a_crash_loop_is_reported_with_the_termination_message_and_left_to_the_kubelet() {
     let message = r#"{"reason":"StorageFailed","message":"no space left on device"}"#;
     let told = decide(&node(0), &observed_with(&crashed(message, CRASHES_MIN), None));
     assert_eq!((word(&told), told.next, &told.repair), ("CrashLoop", Next::Wait, &None));
@@ -194,14 +195,14 @@ fn a_crash_loop_is_told_with_the_last_words_and_left_to_the_kubelet() {
 }
 
 #[test]
-fn keys_that_refuse_are_replaced_whatever_was_repaired_before_and_whether_the_node_began_or_not() {
+fn refused_keys_are_replaced_regardless_of_earlier_repairs_and_of_which_container_failed() {
     let refused = r#"{"reason":"SigningRecordRefused","message":"there is no record"}"#;
     let mut end = crashed(refused, 1);
     end["lastState"]["terminated"]["exitCode"] = json!(14);
     let (mut node, mut observed) = (node(0), observed_with(&end, None));
-    assert_ne!(word(&decide(&node, &observed)), "KeyRefused", "nobody could rotate the key");
+    assert_ne!(word(&decide(&node, &observed)), "KeyRefused", "no Validator can rotate the key");
     observed.keeper = Some("demo-v0".to_owned());
-    // A repair of something else, not long ago, is in nobody's way.
+    // A recent repair for another cause does not block this one.
     let seconds = Time(now());
     let former = Repair {
         cause: RepairCause::DatabaseCorrupt,
@@ -214,7 +215,7 @@ fn keys_that_refuse_are_replaced_whatever_was_repaired_before_and_whether_the_no
     let repair = decide_and_keep(&mut node, &observed).repair.unwrap();
     assert_eq!((repair.cause, repair.action, repair.attempt), (RepairCause::KeyRefused, RepairAction::NewKeys, 1));
     assert_eq!(decide_and_keep(&mut node, &observed).next, Next::Act);
-    // Those that do not help are bounded as others are.
+    // Failed key repairs have the same limit as other repairs.
     replace(&mut observed, &node, "pod-1");
     assert_eq!(decide_and_keep(&mut node, &observed).next, Next::Wait);
 
@@ -224,7 +225,7 @@ fn keys_that_refuse_are_replaced_whatever_was_repaired_before_and_whether_the_no
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(status).unwrap());
     node.status = None;
     assert_eq!(word(&decide(&node, &observed)), "KeyRefused");
-    // A full node has nobody to ask.
+    // A full node needs no key rotation.
     observed.keeper = None;
     node.status.get_or_insert_default().power = Some("0".to_owned());
     assert_eq!(word(&decide(&node, &observed)), "KeyRefused");

@@ -1,4 +1,4 @@
-//! `BizraNode`: one pod of the same name, its volume and configuration.
+//! The `BizraNode` controller. It owns one pod with the node's name, and manages that pod's volume and configuration.
 
 pub(super) mod act;
 pub(super) mod first_volume;
@@ -18,13 +18,13 @@ use crate::{
     runtime::key_of,
 };
 
-/// How soon a node is looked at again that is not as it should be.
+/// Requeue delay for a node that has not reached its desired state.
 const SOON: Duration = Duration::from_secs(15);
 
-/// How soon a node is looked at again that is about to be asked. The answer itself comes as a wake-up call.
+/// Requeue delay for a node that has not been polled yet. The poll result itself triggers a reconcile.
 const UNASKED: Duration = Duration::from_secs(5);
 
-/// One reconciliation.
+/// Reconciles one `BizraNode`.
 pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = node.uid().unwrap_or_default();
     let mut looked = look(&context, Source::Cache, &node).await?;
@@ -46,12 +46,12 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     let outcome = act::act(&context, &node, &plan.steps).await;
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
     if observed.word == Word::Unasked && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty()) {
-        // Its status stands until it has been asked, else every start of the operator would shake every status.
+        // Keep the status until the first poll. Otherwise every operator restart would change every status.
         outcome?;
         return Ok(Action::requeue(UNASKED));
     }
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
-    // Of a repair something is left to do after the node is ready: to forget it.
+    // A repair needs one more step after the node is ready: clearing it from the status.
     let settled = ready && plan.healing.repair.is_none();
     let pace = if settled && may_rest(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
     context.probes.set_pace(&key_of(&node), pace);
@@ -69,7 +69,8 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
-/// True of a node by whose word nothing is decided while it is well. That it is not any more its kubelet tells.
+/// True if no decision depends on this node's status while it is healthy, so it can be polled rarely. Its kubelet
+/// reports when it stops being healthy.
 fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
     let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
     let is_watched =
@@ -77,7 +78,8 @@ fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -
     observed.follows(node) && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
 }
 
-/// The node, what there is of it and what is to be done; none if it is gone or another one, or another operator's.
+/// Reads the node and its resources, and makes a plan. Returns `None` if the node was deleted or recreated, or if
+/// another operator manages it.
 async fn look(
     context: &Context,
     source: Source,

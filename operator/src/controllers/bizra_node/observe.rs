@@ -1,4 +1,4 @@
-//! What there is, and the node's own latest word.
+//! Reads a node's Kubernetes resources and its latest polled status.
 
 use std::sync::Arc;
 
@@ -25,14 +25,14 @@ use crate::{
     resources::{names, platform::Platform},
 };
 
-/// All a plan is made from.
+/// All inputs to the plan.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// Time of the observation.
     pub now: Timestamp,
-    /// The node's Network, if it is there.
+    /// The node's Network, if it exists.
     pub network: Option<Network>,
-    /// The volume claim of the node's name.
+    /// The node's PVC.
     pub claim: Option<PersistentVolumeClaim>,
     /// The configuration.
     pub config: Option<ConfigMap>,
@@ -40,31 +40,32 @@ pub struct Observed {
     pub genesis: Option<ConfigMap>,
     /// The certificates of the network.
     pub certificates: Option<Arc<ConfigMap>>,
-    /// Names of the network's nodes that are not in its genesis: those that validate or are to, then the others, oldest first.
+    /// Names of the network's nodes that are not in its genesis: current and future validators first, then the others,
+    /// oldest first.
     pub followers: Vec<String>,
-    /// Names of those among them that validate, or are to.
+    /// The current and future validators among `followers`.
     pub voters: Vec<String>,
-    /// The Validator that can put another key in the place of this node's on the chain.
+    /// The Validator that can rotate this node's key on the chain.
     pub keeper: Option<String>,
-    /// The node that validates in this one's place.
+    /// The node that has replaced this one as a validator.
     pub replaced_by: Option<String>,
-    /// The pod of the node's name.
+    /// The pod with the node's name.
     pub pod: Option<Pod>,
-    /// That pod tries an image before validators get it.
+    /// True if the pod is a canary running an image that no validator has yet.
     pub is_on_trial: bool,
-    /// What the node in that pod says.
+    /// The status reported by the node in that pod.
     pub word: Word,
-    /// For how long it has come no further, as far as this operator has looked on.
+    /// How long this operator has observed the node without progress.
     pub idle: SignedDuration,
-    /// The height it was last known to have, if it has fallen silent since.
+    /// The last known height, if the node has since stopped responding.
     pub last_height: Option<u64>,
-    /// How long to wait before something is done about it.
+    /// Timeouts for automatic repair.
     pub limits: HealingLimits,
-    /// What the cluster wants of every pod.
+    /// Platform requirements that apply to every pod.
     pub platform: Platform,
 }
 
-/// The node as it is now; none if it is gone or another one.
+/// Rereads the node. Returns `None` if it was deleted or recreated.
 pub async fn node(context: &Context, source: Source, node: &BizraNode) -> Result<Option<BizraNode>, ReconcileError> {
     let namespace = node.namespace().unwrap_or_default();
     let live: Option<BizraNode> = reading::one(context, source, &namespace, &node.name_any(), "the BizraNode").await?;
@@ -72,12 +73,13 @@ pub async fn node(context: &Context, source: Source, node: &BizraNode) -> Result
 }
 
 impl Observed {
-    /// True of a node that has no power by its status, nor by what it has said since: only such a one is repaired without a permit.
+    /// True if the node has no voting power, according to both its status and its latest poll. Only such a node is
+    /// repaired without a permit.
     pub fn is_full_node(&self, node: &BizraNode) -> bool {
         quorum::is_full_node(node) && !quorum::has_power_now(node, self.word.status())
     }
 
-    /// True of a node that neither the Network nor a Validator means to validate.
+    /// True if neither the Network nor a Validator designates this node as a validator.
     pub fn follows(&self, node: &BizraNode) -> bool {
         let name = node.name_any();
         let is_own = self.network.as_ref().is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);
@@ -85,7 +87,7 @@ impl Observed {
     }
 }
 
-/// Reads everything.
+/// Reads all inputs to the plan.
 pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Result<Observed, ReconcileError> {
     let namespace = node.namespace().unwrap_or_default();
     let name = node.name_any();
@@ -94,15 +96,16 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let network: Option<Network> = reading::one(context, source, &namespace, network_name, "the Network").await?;
     let claim: Option<PersistentVolumeClaim> =
         reading::one(context, source, &namespace, &names::claim(&name), "the PVC").await?;
-    // Without a volume all that is planned is to make one; configuration and pod only show how things stand.
+    // Without a PVC the plan only creates one. The configuration and the pod are then needed only for the status.
     let of_pod = if claim.is_some() { source } else { Source::Cache };
     let config = reading::if_watched(context, of_pod, &namespace, &names::config(&name), "the configuration").await?;
     let genesis = names::genesis(network_name);
     let genesis = reading::if_watched(context, source, &namespace, &genesis, "the genesis").await?;
-    // Nothing that cannot be taken back depends on them, and those of a hundred nodes are a hundred kilobytes.
+    // Use the cache: no irreversible step depends on the certificates, and those of 100 nodes take 100 kB.
     let certificates = context.caches.config_maps.last_told(&(namespace.clone(), names::certificates(network_name)));
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
-    // A list that is a moment old harms nobody, and whoever is missing in it brings this node back.
+    // A slightly stale list is harmless: when a missing node reaches the cache, it triggers another reconcile of this
+    // one.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);
     let default_image = &context.settings.default_image;
     let tries =
@@ -152,8 +155,8 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     })
 }
 
-/// Those that validate or are to, and all, except for whom everybody lists. Oldest first, so that a new node never takes the place of
-/// another.
+/// Returns the current and future validators, and all nodes, both without the `listed` ones that every node already has
+/// as peers. Sorted oldest first, so that a new node never displaces an existing one.
 fn followers(nodes: &[Arc<BizraNode>], listed: &[String], validators: &[Validator]) -> (Vec<String>, Vec<String>) {
     let living = nodes.iter().map(|node| &node.metadata).filter(|node| node.deletion_timestamp.is_none());
     let mut nodes: Vec<_> = living.filter_map(|node| Some((&node.creation_timestamp, node.name.as_ref()?))).collect();
@@ -166,7 +169,7 @@ fn followers(nodes: &[Arc<BizraNode>], listed: &[String], validators: &[Validato
     (voters.clone(), voters.into_iter().chain(others).collect())
 }
 
-/// Where to ask, once the node's container runs.
+/// The address to poll, once the node's container is running.
 fn probe_target(pod: &Pod, network: Option<&Network>) -> Option<ProbeTarget> {
     let status = pod.status.as_ref()?;
     if !quorum::container_runs(pod) {

@@ -1,4 +1,4 @@
-//! What to do next. Pure and total: the same node and observation always give the same plan.
+//! Plans the writes for a node. Pure and total: the same node and observation always produce the same plan.
 
 mod volume;
 
@@ -36,66 +36,66 @@ use crate::{
     runtime::{Manifest, Write, needs_apply},
 };
 
-/// A write, and what to tell people when it is done.
+/// A write, and the Event to emit when it succeeds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     /// The write.
     pub write: Write,
-    /// Reason and note of an event.
+    /// Reason and message of the Event.
     pub event: Option<Reason>,
 }
 
-/// Why a node does not get what it asks for.
+/// Why a node cannot reach its desired state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Somebody has to change something.
+    /// A person must intervene.
     Stalled(Reason),
-    /// It will pass.
+    /// The cause is temporary.
     Waiting(Reason),
 }
 
-/// An order that keeps the operator from doing what it otherwise would.
+/// An override that suspends normal reconciliation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standstill {
-    /// It changes nothing.
+    /// The operator makes no changes.
     Paused(Reason),
-    /// There is to be no pod.
+    /// The network is hibernated, so the node must have no pod.
     Hibernated(Reason),
-    /// There is to be no pod: another node validates in its place.
+    /// Another node has replaced this validator, so it must have no pod.
     Replaced(Reason),
 }
 
-/// What an eviction needs.
+/// The authorization for an eviction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Leave {
-    /// Nothing: the node does not vote.
+    /// No permit is needed, because the node does not vote.
     NotNeeded,
-    /// This permit, checked again right before.
+    /// This permit, which is checked again just before the eviction.
     Granted(Permit),
-    /// A permit that has not been granted.
+    /// A permit is needed and has not been granted.
     Missing,
 }
 
-/// What to do, and what was found on the way.
+/// The writes to perform, and the findings to report in the status.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
     /// Writes, in order.
     pub steps: Vec<Step>,
-    /// What is in the way.
+    /// What blocks progress.
     pub obstacle: Option<Obstacle>,
-    /// The order that is obeyed instead.
+    /// The override in effect.
     pub standstill: Option<Standstill>,
-    /// What the node reports of its keys.
+    /// The node's key report.
     pub key: KeyReading,
-    /// True if the pod was made from what the spec says now; none without a pod.
+    /// Whether the pod matches the current spec. `None` if there is no pod.
     pub up_to_date: Option<bool>,
-    /// Revision the pod should have, if that could be told.
+    /// The pod's desired revision, if it could be computed.
     pub revision: Option<String>,
-    /// The eviction that would bring the pod to that revision, and whether it has to be permitted.
+    /// The eviction that would bring the pod to that revision, and its authorization.
     pub eviction: Option<(Write, Leave)>,
-    /// The repair that the eviction is for; none if it is for a changed spec.
+    /// The repair that the eviction executes. `None` if the eviction is for a spec change.
     pub repairs: Option<Repair>,
-    /// What is wrong with the node, and what is done about it.
+    /// The diagnosis and repair decision.
     pub healing: Healing,
     /// Hash of the network's genesis, if there is one.
     pub genesis_hash: Option<String>,
@@ -104,8 +104,8 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// True if something in it cannot be taken back: a pod goes; a volume is made, which outlives its node, or grown, which
-    /// never shrinks; a repair is ordered, or a pod is made that may carry one out on its database.
+    /// True if the plan has an irreversible step: removing a pod, creating a volume (it outlives its node), expanding a
+    /// volume (it never shrinks), recording a repair, or creating a pod that may repair its database.
     pub fn needs_live_reads(&self, node: &BizraNode) -> bool {
         let known = node.status.as_ref().and_then(|status| status.repair.as_ref());
         let is_of_volume = |write: &Write| match write {
@@ -119,7 +119,7 @@ impl Plan {
     }
 }
 
-/// Makes the plan.
+/// Computes the plan.
 pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) -> Result<Plan, ReconcileError> {
     let mut planner = Planner {
         node,
@@ -204,7 +204,8 @@ impl Planner<'_> {
         self.plan.steps.push(Step { write, event });
     }
 
-    /// From the Network, or, when that is gone, from the volume: a node without Network goes on unchanged.
+    /// The chain ID from the Network or, if that is missing, from the PVC. A node without a Network keeps running
+    /// unchanged.
     fn chain_id(&self) -> Option<String> {
         let from_claim = || {
             let claim = self.observed.claim.as_ref()?;
@@ -213,7 +214,7 @@ impl Planner<'_> {
         self.observed.network.as_ref().map(|network| network.spec.chain_id.clone()).or_else(from_claim)
     }
 
-    /// Everything was judged as ever, to be reported; nothing of it is done.
+    /// If reconciliation is paused, discards the planned writes. The findings are still reported.
     fn pause(&mut self) {
         let by_network = self.observed.network.as_ref().is_some_and(|network| {
             network.spec.reconciliation == Reconciliation::Paused
@@ -239,8 +240,8 @@ impl Planner<'_> {
         self.observed.network.as_ref().is_some_and(|network| network.spec.activity == Activity::Hibernated)
     }
 
-    /// Asked for by name, so it needs no permit. A pod is ended as ever, with its grace, and only its deletion frees the
-    /// volume.
+    /// Deletes the pod for hibernation. The user requested this explicitly, so no permit is needed. The pod gets its
+    /// normal grace period, and the volume is free only once the pod is deleted.
     fn hibernate(&mut self) {
         let network = &self.node.spec.network_ref.name;
         let reason = match &self.observed.pod {
@@ -260,8 +261,8 @@ impl Planner<'_> {
         self.plan.standstill = Some(Standstill::Hibernated(reason));
     }
 
-    /// Another node has its vote, for good. Its pod is ended as ever, which may take until its host is back; object and volume
-    /// stay.
+    /// Deletes the pod of a validator that was permanently replaced. Graceful termination may take until the host
+    /// recovers. The `BizraNode` and its volume are kept.
     fn give_way(&mut self, successor: &str) {
         let message = match &self.observed.pod {
             None => format!("{successor} has replaced this validator; the pod is deleted and the volume is kept"),
@@ -279,7 +280,7 @@ impl Planner<'_> {
         self.observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_some())
     }
 
-    /// True of one of the Network's own validators.
+    /// True if the node is one of the Network's own validators.
     fn is_of_network(&self) -> bool {
         self.observed.network.as_ref().map_or_else(
             || pod::label(&self.node.metadata, labels::COMPONENT) == Some(Component::Validator.label()),
@@ -287,13 +288,13 @@ impl Planner<'_> {
         )
     }
 
-    /// What its pod is made for. One that takes a validator's place keeps off the hosts of the others, too.
+    /// The component that the pod is built as. A replacement validator also avoids the other validators' hosts.
     fn component(&self) -> Component {
         let replaces = pod::annotation(&self.node.metadata, labels::REPLACES).is_some();
         if self.is_of_network() || replaces { Component::Validator } else { Component::FullNode }
     }
 
-    /// Where the node asks for the history of accounts: validators are asked for none.
+    /// The address at which the node queries account history. Validators do not serve history.
     fn history(&self) -> Option<String> {
         let network = self.observed.network.as_ref().filter(|_| self.component() == Component::FullNode)?;
         projection::history_address(network, &network.name_any())
@@ -317,12 +318,14 @@ impl Planner<'_> {
             return;
         };
         let meant = genesis.validators.iter().find(|validator| validator.name == self.name);
-        // Another key of a validator whose owner is known comes by a rotation; one that was rotated in is as good.
+        // If the validator has a known owner, a different key is handled by rotation. A key that was rotated in is as
+        // valid as the genesis key.
         let fixed = meant.filter(|validator| validator.owner.is_none() && !self.has_power());
         self.plan.key_not_in_genesis = fixed.is_some_and(|validator| validator.public_key != report.public_key);
     }
 
-    /// What of the configuration a pod is made from, if it is ours to write or there already.
+    /// Plans the configuration and returns the part that the pod depends on. Returns `None` if the configuration can be
+    /// neither written nor reused.
     fn config(&mut self, volume_id: &str) -> Result<Option<String>, ReconcileError> {
         let Some(network) = &self.observed.network else {
             let kept = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
@@ -352,7 +355,7 @@ impl Planner<'_> {
             );
             return Ok(None);
         }
-        // Whoever votes hears all who vote.
+        // Every validator needs all other validators as peers.
         let followers = if is_validator {
             known
         } else if self.observed.voters.contains(&self.name) {
@@ -376,7 +379,7 @@ impl Planner<'_> {
         let pod_part = config_map::pod_part(&text);
         let desired = config_map::config(self.node, &self.name, &self.namespace, text);
         if self.observed.config.is_none() {
-            // Meets a stranger's of this name, which no cache has.
+            // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.
             self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
         } else if let Some(write) = needs_apply(self.observed.config.as_ref(), &desired)? {
             self.step(write, None);
@@ -384,7 +387,7 @@ impl Planner<'_> {
         Ok(Some(pod_part))
     }
 
-    /// False, with an obstacle, if an object of this name is not ours.
+    /// Returns false and records an obstacle if an object with this name exists and is not ours.
     fn may_have(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.node)) {
             None | Some(Ownership::Ours) => true,
@@ -410,7 +413,7 @@ impl Planner<'_> {
         if !self.may_have(self.observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
             return Ok(());
         }
-        // What was the default when a pod was made stays that of its node: a new operator restarts nobody.
+        // A node keeps the default image that its pod was created with, so an operator upgrade restarts no pods.
         let settled = self
             .observed
             .pod
@@ -473,7 +476,7 @@ impl Planner<'_> {
         }
         let phase = existing.status.as_ref().and_then(|status| status.phase.as_deref());
         if let Some(phase) = phase.filter(|phase| matches!(*phase, "Failed" | "Succeeded")) {
-            // All its processes have ended; the volume is free once the pod is gone.
+            // All its processes have exited. The volume is free once the pod is deleted.
             let why = existing.status.as_ref().and_then(|status| status.reason.clone()).unwrap_or_default();
             let event = Reason::new("PodReplaced", format!("pod {name} has terminated ({phase} {why}); recreating it"));
             self.step(Write::delete(existing), Some(event));
@@ -491,7 +494,8 @@ impl Planner<'_> {
                 return Ok(());
             }
             let leave = self.leave(existing)?;
-            // That it does not vote was said of the pod as it was found; no live look follows, as with a permit.
+            // "Not voting" is true only of the observed pod. Unlike with a permit, no live check follows, so require
+            // that the pod is unchanged.
             let write = if leave == Leave::NotNeeded { Write::evict_unchanged } else { Write::evict };
             self.plan.eviction = Some((write(existing), leave));
         } else if let Some((repair, leave)) = due {
@@ -506,7 +510,7 @@ impl Planner<'_> {
         status.is_some_and(|status| is_true(&status.conditions, condition::QUORUM_SAFE))
     }
 
-    /// Keys of more validators are gone than the chain does without: no rotation is finalised any more.
+    /// Stalls because so many validators have lost their keys that no key rotation can be finalized.
     fn stall_without_quorum(&mut self, what: &str) {
         let message = format!(
             "{what}, and no quorum is in sync to finalize a key rotation; restore the other validators or, if their keys are also lost, see the runbook mass-loss (`bizra-node recover`)"
@@ -514,7 +518,7 @@ impl Planner<'_> {
         self.stall("QuorumLost", message);
     }
 
-    /// The permit of the Network for this repair, if it is out.
+    /// The Network's permit for this repair, if it has been granted.
     fn permit_to_repair(&self, repair: &Repair) -> Option<Permit> {
         let permit = self.observed.network.as_ref()?.status.as_ref()?.permit.clone()?;
         let fits =
@@ -522,8 +526,8 @@ impl Planner<'_> {
         fits.then_some(permit)
     }
 
-    /// Whether the pod may be taken down to be repaired. Who may vote needs a permit even if it does not run: its database
-    /// may be needed.
+    /// The authorization to evict the pod for a repair. A node that may vote needs a permit even when it is not
+    /// running, because its database may be needed.
     fn leave_to_repair(&self, repair: &Repair) -> Leave {
         if self.observed.network.is_none() {
             return Leave::Missing;
@@ -535,7 +539,8 @@ impl Planner<'_> {
         permit.map_or(Leave::Missing, Leave::Granted)
     }
 
-    /// What a new pod is to repair: what was decided when the one before was still there, with the same leave.
+    /// The repair for a new pod to execute. It was decided while the previous pod existed and needs the same
+    /// authorization.
     fn order_for_new_pod(&self) -> Option<pod::RepairOrder<'_>> {
         let repair = self.node.status.as_ref()?.repair.as_ref().filter(|_| self.observed.pod.is_none())?;
         if !self.observed.is_full_node(self.node) {
@@ -543,7 +548,8 @@ impl Planner<'_> {
         }
         let database = match (repair.action, repair.cause) {
             (RepairAction::Restart | RepairAction::NewVolume | RepairAction::NewKeys, _) => pod::DatabaseOrder::Keep,
-            // If the first did not help, the mark may have been what could not be written.
+            // Later attempts reset unconditionally: the first may have failed because the corruption marker could not
+            // be written.
             (RepairAction::Resync, RepairCause::DatabaseCorrupt) if repair.attempt <= 1 => {
                 pod::DatabaseOrder::ResetIfCorrupt
             }
@@ -553,9 +559,9 @@ impl Planner<'_> {
         Some(pod::RepairOrder { replaces: &repair.pod_uid, database, replaces_keys })
     }
 
-    /// Whether the pod may be taken down to be made anew.
+    /// The authorization to evict the pod for a spec change.
     fn leave(&self, existing: &Pod) -> Result<Leave, ReconcileError> {
-        // Without the Network nobody judges whether a quorum remains.
+        // Without the Network, nothing checks that a quorum remains.
         let Some(network) = &self.observed.network else { return Ok(Leave::Missing) };
         if quorum::standing(self.node, Some(existing), Some(&self.observed.word)) == Standing::NotVoting {
             return Ok(Leave::NotNeeded);
@@ -572,7 +578,7 @@ impl Planner<'_> {
         Ok(usable.map_or(Leave::Missing, Leave::Granted))
     }
 
-    /// Changes a pod annotation when a mounted document has changed: the kubelet then refreshes the mounts at once
+    /// Updates a pod annotation when a mounted file has changed. The kubelet then refreshes the mounts immediately
     /// instead of a minute later.
     fn touch(&mut self, existing: &Pod) {
         let documents = self.documents();
@@ -584,11 +590,11 @@ impl Planner<'_> {
         }
     }
 
-    /// The disruption budget counts whoever votes, and finds it by its label: the pod of a node that came to vote later was made
-    /// as that of a full node.
+    /// Updates the component label by which the disruption budget selects validators. The pod of a node that became a
+    /// validator later was created with the full node label.
     fn count_in_budget(&mut self, existing: &Pod) {
         let component = if self.has_power() { Component::Validator } else { self.component() };
-        // Until it has said what it is, it stays what it was.
+        // Keep the label until the node has reported its power.
         let is_known = self.node.status.as_ref().is_some_and(|status| status.power.is_some());
         if is_known && pod::label(&existing.metadata, labels::COMPONENT) != Some(component.label()) {
             let patch = json!({"metadata": {"labels": {labels::COMPONENT: component.label()}}});
@@ -596,8 +602,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Hash of what this node reads from the network's `ConfigMap`s; none while it lacks what it waits for: it needs its
-    /// certificate as well as the genesis, so one look is enough for both.
+    /// Hash of the data that this node reads from the network's `ConfigMap`s. `None` while its certificate is missing:
+    /// the node needs both certificate and genesis, so one refresh covers both.
     fn documents(&self) -> Option<String> {
         let own = config_map::certificate_key(&self.name);
         let certificates = self.observed.certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
@@ -606,8 +612,8 @@ impl Planner<'_> {
             .into_iter()
             .filter_map(|key| certificates?.get(key));
         let genesis = self.observed.genesis.as_ref().and_then(file);
-        // Of the configuration only what is taken up without a restart, and only once it is written: the kubelet would
-        // otherwise look before there is something to see.
+        // Include only the configuration that is reloaded without a restart, and only once it is written. Otherwise the
+        // kubelet would refresh the mount too early.
         let config = self.observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
         let fence = config.filter(|file| config_map::is_fenced(file)).map(|_| "fenced");
         let followers = config.map(|file| config_map::followers(file)).filter(|followers| !followers.is_empty());
@@ -620,7 +626,7 @@ impl Planner<'_> {
     }
 }
 
-/// The purpose that a permit for this must have.
+/// The permit purpose that this repair action requires.
 pub fn purpose_of(action: RepairAction) -> PermitPurpose {
     match action {
         RepairAction::Restart => PermitPurpose::Restart,

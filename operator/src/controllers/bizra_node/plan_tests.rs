@@ -25,7 +25,7 @@ fn obstacle(plan: &Plan) -> &str {
     }
 }
 
-/// A node whose claim, configuration and pod are as planned.
+/// A node whose PVC, configuration and pod match the plan.
 fn settled() -> Observed {
     let mut observed = node_observed();
     observed.claim = Some(claim_of(0));
@@ -39,7 +39,7 @@ fn settled() -> Observed {
 }
 
 #[test]
-fn the_claim_comes_first_and_the_pod_knows_its_uid() {
+fn the_pvc_is_created_first_and_the_pod_records_its_uid() {
     let mut observed = node_observed();
     assert_eq!(targets(&plan_of(&observed)), ["create PersistentVolumeClaim default/demo-v0-data"]);
     observed.claim = Some(claim_of(0));
@@ -51,7 +51,7 @@ fn the_claim_comes_first_and_the_pod_knows_its_uid() {
 }
 
 #[test]
-fn nothing_is_planned_at_rest() {
+fn nothing_is_planned_in_the_steady_state() {
     let plan = plan_of(&settled());
     assert_eq!((targets(&plan), plan.up_to_date, plan.obstacle), (Vec::new(), Some(true), None));
 }
@@ -73,7 +73,7 @@ fn leave(observed: &Observed) -> Leave {
     let plan = plan(&changed_node(), observed, &default_image()).unwrap();
     assert_eq!((targets(&plan), plan.up_to_date), (Vec::new(), Some(false)));
     let (write, leave) = plan.eviction.unwrap();
-    // Without a permit nobody looks again, so the pod must be as it was found.
+    // Without a permit there is no final check, so the pod must be unchanged.
     let version = (leave == Leave::NotNeeded).then(|| "1".to_owned());
     assert!(
         matches!(write, Write::Evict { uid, resource_version, .. } if uid == "pod-0" && resource_version == version)
@@ -84,7 +84,7 @@ fn leave(observed: &Observed) -> Leave {
 #[test]
 fn a_changed_spec_restarts_a_running_pod_only_with_a_permit_for_exactly_that() {
     let mut observed = settled();
-    // A pod whose container does not run is in nobody's way.
+    // A pod whose container is not running needs no permit.
     assert_eq!(leave(&observed), Leave::NotNeeded);
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
     assert_eq!(leave(&observed), Leave::Missing);
@@ -123,7 +123,7 @@ fn running_status() -> serde_json::Value {
 }
 
 #[test]
-fn a_new_default_image_does_not_restart_a_node_that_names_none() {
+fn a_new_default_image_does_not_restart_a_node_without_an_explicit_image() {
     let mut unnamed = node(0);
     unnamed.spec.template.image = ImageSpec::default();
     let plan = plan(&unnamed, &settled(), &node_builder::parse_image("localhost/bizra:next")).unwrap();
@@ -131,7 +131,7 @@ fn a_new_default_image_does_not_restart_a_node_that_names_none() {
 }
 
 #[test]
-fn a_node_that_names_no_image_any_more_goes_back_to_the_default_its_pod_notes() {
+fn removing_the_image_reverts_to_the_default_recorded_on_the_pod() {
     let mut unnamed = node(0);
     unnamed.spec.template.image = ImageSpec::default();
     let mut observed = settled();
@@ -145,7 +145,7 @@ fn a_node_that_names_no_image_any_more_goes_back_to_the_default_its_pod_notes() 
 }
 
 #[test]
-fn an_ended_pod_is_replaced_but_an_ending_one_is_waited_for() {
+fn a_terminated_pod_is_replaced_but_a_terminating_one_is_awaited() {
     let mut observed = settled();
     let phase = |phase: &str| serde_json::from_value(json!({"phase": phase})).unwrap();
     observed.pod.as_mut().unwrap().status = Some(phase("Failed"));
@@ -162,7 +162,7 @@ fn new_documents_touch_the_pod() {
     let mut observed = settled();
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     observed.genesis = Some(genesis_map(&reports));
-    // Once for genesis and certificate: it waits for both.
+    // One patch covers the genesis and the certificate, because the pod waits for both.
     let planned = targets(&plan_of(&observed));
     assert_eq!(planned, ["patch PersistentVolumeClaim default/demo-v0-data"]);
     let certificate = [(config_map::certificate_key("demo-v0"), "certificate".to_owned())];
@@ -172,7 +172,7 @@ fn new_documents_touch_the_pod() {
 }
 
 #[test]
-fn what_is_made_after_the_genesis_needs_no_second_write_for_it() {
+fn objects_created_after_the_genesis_need_no_second_write() {
     let mut observed = node_observed();
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     observed.genesis = Some(genesis_map(&reports));
@@ -188,7 +188,7 @@ fn what_is_made_after_the_genesis_needs_no_second_write_for_it() {
 }
 
 #[test]
-fn what_cannot_be_taken_back_is_looked_at_live() {
+fn irreversible_steps_need_live_reads() {
     let needs =
         |node: &BizraNode, observed: &Observed| plan(node, observed, &default_image()).unwrap().needs_live_reads(node);
     let mut observed = node_observed();
@@ -233,7 +233,7 @@ fn a_volume_of_another_chain_is_refused() {
 }
 
 #[test]
-fn what_belongs_to_others_is_left_alone() {
+fn foreign_objects_are_left_alone() {
     let mut observed = node_observed();
     let mut claim = claim_of(0);
     claim.metadata.labels = None;
@@ -250,7 +250,7 @@ fn what_belongs_to_others_is_left_alone() {
 }
 
 #[test]
-fn without_its_network_a_node_goes_on_unchanged_but_makes_no_volume() {
+fn without_its_network_a_node_runs_unchanged_and_creates_no_volume() {
     let mut observed = settled();
     observed.network = None;
     let plan_ = plan_of(&observed);
@@ -263,7 +263,7 @@ fn without_its_network_a_node_goes_on_unchanged_but_makes_no_volume() {
 }
 
 #[test]
-fn a_network_that_ends_gets_nothing_new() {
+fn nothing_is_created_for_a_terminating_network() {
     let mut observed = node_observed();
     observed.network = Some(deleting(network("demo-1")));
     let plan_ = plan_of(&observed);
@@ -294,7 +294,7 @@ fn a_fresh_key_in_an_existing_chain_is_not_in_the_genesis() {
 }
 
 #[test]
-fn a_paused_node_is_judged_and_nothing_of_it_is_changed() {
+fn a_paused_node_is_evaluated_but_not_changed() {
     let mut observed = settled();
     let mut paused = changed_node();
     paused.spec.reconciliation = Reconciliation::Paused;
@@ -302,7 +302,7 @@ fn a_paused_node_is_judged_and_nothing_of_it_is_changed() {
     assert_eq!((targets(&plan_), plan_.up_to_date, &plan_.eviction), (Vec::new(), Some(false), &None));
     let Some(Standstill::Paused(reason)) = plan_.standstill else { panic!("not paused") };
     assert!(reason.message.ends_with("pending changes: 1"), "{}", reason.message);
-    // By its Network, too, if that controls it; not else.
+    // A paused Network also pauses the node, but only if it controls the node.
     observed.pod = None;
     observed.network.as_mut().unwrap().spec.reconciliation = Reconciliation::Paused;
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
@@ -336,7 +336,7 @@ fn a_fence_is_written_into_the_configuration_and_restarts_nothing() {
     assert_eq!(targets(&plan_), ["apply ConfigMap default/demo-v0-config"]);
     assert_eq!((plan_.up_to_date, &plan_.eviction), (Some(true), &None));
     observed.config = Some(written(&plan_.steps[0].write));
-    // The kubelet is told to look, once there is something to see.
+    // The pod is patched to refresh its mounts only after the configuration is written.
     let plan_ = plan(&fenced, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), plan_.up_to_date), (vec!["patch Pod default/demo-v0".to_owned()], Some(true)));
     let let_go = plan_of(&observed);
@@ -347,7 +347,7 @@ fn a_fence_is_written_into_the_configuration_and_restarts_nothing() {
 }
 
 #[test]
-fn a_validator_lists_who_follows_and_restarts_for_nobody() {
+fn a_validator_lists_full_nodes_as_peers_without_restarting() {
     let mut observed = settled();
     observed.followers = vec!["reader-0".to_owned()];
     let plan_ = plan_of(&observed);
@@ -357,7 +357,7 @@ fn a_validator_lists_who_follows_and_restarts_for_nobody() {
     // Nor without the Network.
     let without = Observed { network: None, ..observed.clone() };
     assert_eq!((targets(&plan_of(&without)), plan_of(&without).up_to_date), (Vec::new(), Some(true)));
-    // The kubelet is told to look, unless the pod waits for more that it is told of.
+    // The pod is patched to refresh its mounts, unless it still waits for its certificate.
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
     let certificate = [(config_map::certificate_key("demo-v0"), "certificate".to_owned())];
     observed.certificates = Some(ConfigMap { data: Some(certificate.into()), ..ConfigMap::default() }.into());
@@ -373,7 +373,7 @@ fn a_validator_lists_who_follows_and_restarts_for_nobody() {
 }
 
 #[test]
-fn a_node_that_follows_lists_validators_and_waits_for_a_place_among_their_peers() {
+fn a_full_node_lists_validators_and_waits_for_a_peer_slot() {
     let mut follower = node(0);
     follower.metadata.owner_references = None;
     let mut observed = node_observed();
@@ -387,14 +387,14 @@ fn a_node_that_follows_lists_validators_and_waits_for_a_place_among_their_peers(
     observed.followers.insert(0, "reader-0".to_owned());
     let plan_ = plan(&follower, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "NetworkFull"));
-    // Validators list no more than a node takes.
+    // Validators list no more peers than a node accepts.
     observed.followers.insert(0, "reader-000".to_owned());
     let config: ConfigMap = written(&plan_of(&observed).steps[0].write);
     assert_eq!(config.data.unwrap()[config_map::FILE].matches("[[peers]]").count(), PEERS_MAX - 1);
 }
 
 #[test]
-fn a_full_volume_is_grown_although_its_node_has_stopped_and_only_as_far_as_allowed() {
+fn a_full_volume_is_expanded_up_to_the_limit_although_its_node_has_stopped() {
     let mut growing = node(0);
     growing.spec.template.storage =
         serde_json::from_value(json!({"size": "10Gi", "autoGrow": {"limit": "11Gi"}})).unwrap();
@@ -407,7 +407,7 @@ fn a_full_volume_is_grown_although_its_node_has_stopped_and_only_as_far_as_allow
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(status).unwrap());
     let plan_ = plan(&growing, &observed, &default_image()).unwrap();
     let Write::Merge { patch, .. } = &plan_.steps[0].write else { panic!("{:?}", plan_.steps) };
-    // Twelve would be a fifth more.
+    // A 20% increase would be 12Gi.
     assert_eq!(patch.pointer("/spec/resources/requests/storage"), Some(&json!("11264Mi")));
     assert!(patch["metadata"]["annotations"][labels::GROWN_AT].is_string());
     assert_eq!(plan_.healing.trouble.unwrap().word, "VolumeFull");
@@ -419,7 +419,7 @@ fn a_full_volume_is_grown_although_its_node_has_stopped_and_only_as_far_as_allow
 }
 
 #[test]
-fn the_budget_finds_the_pod_of_a_node_that_came_to_vote_and_loses_it_when_it_stopped() {
+fn the_budget_label_follows_the_nodes_voting_power() {
     let full = |power: Option<&str>| {
         let mut node = node(0);
         node.metadata.owner_references = None;
@@ -451,7 +451,7 @@ fn the_budget_finds_the_pod_of_a_node_that_came_to_vote_and_loses_it_when_it_sto
 }
 
 #[test]
-fn whoever_votes_lists_all_who_vote_and_a_node_that_only_follows_does_not() {
+fn only_a_voting_node_lists_all_other_voting_nodes() {
     let mut joined = node(0);
     joined.metadata.owner_references = None;
     let mut observed = node_observed();
@@ -471,7 +471,7 @@ fn whoever_votes_lists_all_who_vote_and_a_node_that_only_follows_does_not() {
     assert_eq!(listed(&observed), [true, false]);
 }
 
-/// The Network has, or has not, a quorum in sync, and has given the node's pod the permit to lose its keys, or none.
+/// Sets whether the Network has a quorum in sync, and whether it has granted the node a permit to replace its keys.
 fn network_says(observed: &mut Observed, is_safe: bool, permitted: bool) {
     let time = |seconds: i64| {
         let time = k8s_openapi::jiff::Timestamp::from_second(observed.now.as_second() + seconds).unwrap();
@@ -497,7 +497,7 @@ fn network_says(observed: &mut Observed, is_safe: bool, permitted: bool) {
     observed.network.as_mut().unwrap().status = Some(status);
 }
 
-/// Plans, and keeps the repair that is ordered.
+/// Makes a plan and records its repair in the status.
 fn plan_and_keep(node: &mut BizraNode, observed: &Observed) -> Plan {
     let plan = plan(node, observed, &default_image()).unwrap();
     node.status.get_or_insert_default().repair.clone_from(&plan.healing.repair);
@@ -509,14 +509,14 @@ fn leave_of(plan: &Plan) -> Option<&Leave> {
 }
 
 #[test]
-fn a_validator_whose_claim_was_deleted_gets_another_volume_only_with_a_keeper_and_a_permit() {
+fn a_validators_deleted_pvc_is_replaced_only_with_key_rotation_and_a_permit() {
     let mut observed = settled();
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
     observed.claim = observed.claim.map(deleting);
     network_says(&mut observed, true, false);
     let without = plan_of(&observed);
     assert_eq!((targets(&without), obstacle(&without)), (Vec::new(), "VolumeTerminating"));
-    assert_eq!((leave_of(&without), &without.healing.repair), (None, &None), "nobody could rotate the key");
+    assert_eq!((leave_of(&without), &without.healing.repair), (None, &None), "no Validator can rotate the key");
 
     observed.keeper = Some("demo-v0".to_owned());
     let mut validator = node(0);
@@ -530,7 +530,7 @@ fn a_validator_whose_claim_was_deleted_gets_another_volume_only_with_a_keeper_an
     assert!(matches!(leave_of(&granted), Some(Leave::Granted(permit)) if permit.purpose == PermitPurpose::NewKeys));
     assert_eq!((targets(&granted), granted.repairs.as_ref()), (Vec::new(), Some(&repair)), "evicted, never deleted");
 
-    // Its kubelet ends the pod; only then the claim goes, and the next one comes.
+    // The PVC is removed, and the next one created, only after the kubelet has terminated the pod.
     observed.pod = observed.pod.map(deleting);
     let ending = plan_and_keep(&mut validator, &observed);
     assert_eq!((targets(&ending), leave_of(&ending)), (Vec::new(), None));
@@ -547,7 +547,7 @@ fn a_validator_whose_claim_was_deleted_gets_another_volume_only_with_a_keeper_an
 }
 
 #[test]
-fn a_node_that_has_come_to_vote_since_its_status_was_written_is_not_repaired_as_a_full_node() {
+fn a_node_that_gained_power_since_its_last_status_is_not_repaired_as_a_full_node() {
     let mut observed = settled();
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
     observed.claim = observed.claim.map(deleting);
@@ -567,7 +567,7 @@ fn a_node_that_has_come_to_vote_since_its_status_was_written_is_not_repaired_as_
 }
 
 #[test]
-fn a_lost_claim_of_a_validator_is_deleted_only_when_its_pod_is_gone_and_a_quorum_does_without() {
+fn a_validators_lost_pvc_is_deleted_only_when_its_pod_is_gone_and_the_others_have_a_quorum() {
     let mut observed = settled();
     observed.keeper = Some("demo-v0".to_owned());
     observed.claim.as_mut().unwrap().status = Some(serde_json::from_value(json!({"phase": "Lost"})).unwrap());
@@ -587,7 +587,7 @@ fn a_lost_claim_of_a_validator_is_deleted_only_when_its_pod_is_gone_and_a_quorum
 }
 
 #[test]
-fn keys_that_refuse_are_replaced_on_their_volume_by_the_nodes_own_word_and_never_on_its_silence() {
+fn refused_keys_are_replaced_in_place_only_when_the_node_reports_them() {
     let mut observed = settled();
     observed.keeper = Some("demo-v0".to_owned());
     network_says(&mut observed, true, true);
@@ -601,7 +601,7 @@ fn keys_that_refuse_are_replaced_on_their_volume_by_the_nodes_own_word_and_never
     let status = json!({"phase": "Running", "containerStatuses": [stopped]});
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(status).unwrap());
     let unkept = Observed { keeper: None, ..observed.clone() };
-    assert_eq!(plan_of(&unkept).healing.repair, None, "nobody could rotate the key");
+    assert_eq!(plan_of(&unkept).healing.repair, None, "no Validator can rotate the key");
     let repair = plan_and_keep(&mut validator, &observed).healing.repair.unwrap();
     assert_eq!((repair.cause, repair.action), (RepairCause::KeyRefused, RepairAction::NewKeys));
     let unsafe_ = {
@@ -622,7 +622,7 @@ fn keys_that_refuse_are_replaced_on_their_volume_by_the_nodes_own_word_and_never
 }
 
 #[test]
-fn a_node_in_whose_place_another_validates_has_no_pod_and_keeps_its_volume() {
+fn a_replaced_validator_has_no_pod_and_keeps_its_volume() {
     let mut observed = settled();
     observed.replaced_by = Some("demo-v0-r1".to_owned());
     assert_eq!(targets(&plan_of(&observed)), ["delete Pod default/demo-v0"]);
@@ -640,7 +640,7 @@ fn a_node_in_whose_place_another_validates_has_no_pod_and_keeps_its_volume() {
 }
 
 #[test]
-fn a_key_that_was_rotated_in_is_as_good_as_one_of_the_genesis() {
+fn a_rotated_key_is_as_valid_as_a_genesis_key() {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let mut observed = settled();
     observed.genesis = Some(genesis_map(&reports));
@@ -653,7 +653,7 @@ fn a_key_that_was_rotated_in_is_as_good_as_one_of_the_genesis() {
 }
 
 #[test]
-fn who_follows_gets_its_volume_when_there_is_a_genesis() {
+fn a_full_node_gets_its_volume_once_the_genesis_exists() {
     let (mut follower, mut observed) = (node(7), node_observed());
     follower.metadata.owner_references = None;
     let early = plan(&follower, &observed, &default_image()).unwrap();

@@ -1,4 +1,5 @@
-//! What to say of a node: a pure function of spec, observation and outcome, written last and only if it changed.
+//! Computes a node's status as a pure function of spec, observation and outcome. The status is written last, and only
+//! if it changed.
 
 use bizra_proto::{
     exit::{ExitReason, Termination},
@@ -46,7 +47,7 @@ pub async fn report(
         return Ok(ready);
     }
     let mut news = announcements(&old.conditions, &new.conditions);
-    // On the way up there is much news of little worth; whatever is out of the ordinary is told at once.
+    // Startup passes through many routine states, so throttle those writes. Anything unusual is reported immediately.
     let is_on_the_way = old.version.is_none()
         && is_step(find(&new.conditions, condition::READY))
         && outcome.is_ok()
@@ -57,7 +58,7 @@ pub async fn report(
         return Ok(false);
     }
     let mut written = node.clone();
-    // That a new node is up is the last of the ordinary steps.
+    // A new node's first sync is a routine step and needs no Event.
     if old.version.is_none() && (old.conditions.is_empty() || is_step(find(&old.conditions, condition::READY))) {
         news.retain(|announcement| announcement.reason != "InSync");
     }
@@ -65,7 +66,7 @@ pub async fn report(
         |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|told| told.reason.clone());
     let begun = trouble(&new).filter(|reason| trouble(&old).as_ref() != Some(reason));
     written.status = Some(new);
-    // The observed resourceVersion goes along: a status of a spec that has changed since is not written.
+    // The write carries the observed resourceVersion, so it fails if the spec has changed since.
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
@@ -83,18 +84,18 @@ pub async fn report(
     }
 }
 
-/// The part of a status that is written at once when it changes, and wakes others.
+/// The part of a status whose changes are written immediately and trigger other reconciles.
 pub(in crate::controllers) fn without_numbers(status: &BizraNodeStatus) -> BizraNodeStatus {
     BizraNodeStatus { height: None, lag: None, last_voted_height: None, peers: None, volume: None, ..status.clone() }
 }
 
-/// The status.
+/// Computes the status.
 pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Option<&WriteError>) -> BizraNodeStatus {
     let old = node.status.clone().unwrap_or_default();
     let generation = node.metadata.generation.unwrap_or(0);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let (ready, reason) = match (readiness(node, observed, plan), &refused) {
-        // It is not being made.
+        // The API server rejected a write, so the pod is not being created.
         ((ready, reason), Some(refused)) if reason.word == "PodMissing" => (ready, refused.clone()),
         (said, _) => said,
     };
@@ -221,24 +222,24 @@ fn set_synced(conditions: &mut Conditions<'_>, word: &Word) {
     conditions.set(condition::SYNCED, truth, &reason);
 }
 
-/// Why the node is to sign nothing; none if it may.
+/// Why the node must be fenced. `None` if it may sign.
 fn order_to_fence(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     let said = observed.word.status();
     jailings::fence(node, observed.network.as_ref(), said)
 }
 
-/// Whether the node does as it was told and signs nothing.
+/// Whether the node has confirmed the fence.
 fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, Reason) {
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
     let is_written = file.is_some_and(|file| config_map::is_fenced(file));
     let fenced = |message: &str| (Truth::True, Reason::new(&order.word, message));
     match &observed.word {
         Word::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
-        // There is no process, and the next one reads its orders before anything else.
+        // No process is running, and the next one reads its configuration before it does anything else.
         _ if is_written && observed.pod.is_none() => {
             fenced("there is no pod; the next pod starts fenced")
         }
-        // It has obeyed, and only a changed file makes it forget that.
+        // The node confirmed the fence earlier, and only a configuration change lifts it.
         Word::Unasked | Word::Unknown(_) if is_written && is_true(&old.conditions, condition::FENCED) => {
             let kept = find(&old.conditions, condition::FENCED).map_or("", |told| told.message.as_str());
             fenced(kept)
@@ -250,7 +251,7 @@ fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, 
     }
 }
 
-/// Whether the node is ready, and why not. The first thing in the way is told.
+/// Whether the node is ready. If it is not, the reason is the first blocker.
 fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reason) {
     match (&plan.obstacle, &plan.standstill) {
         (Some(Obstacle::Stalled(reason) | Obstacle::Waiting(reason)), _)
@@ -288,7 +289,7 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
     let due = pod.metadata.deletion_timestamp.as_ref().map_or(now, |time| time.0);
     if now.duration_since(due) > SignedDuration::from_secs(60) {
         let host = hosts::host(pod);
-        // A time and not a duration: what is said must not change with every look.
+        // Use a timestamp, not a duration, so that the message does not change on every reconcile.
         format!(
             "the pod should have terminated at {due}; host {host} may be down (the operator never force-deletes a pod, because its process may still be running)"
         )
@@ -297,7 +298,7 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
     }
 }
 
-/// What the node's own words mean.
+/// Derives readiness from the status that the node reports.
 fn said_readiness(
     node: &BizraNode,
     network: Option<&Network>,
@@ -319,7 +320,7 @@ fn said_readiness(
         SigningState::Locked => {
             return no("SigningLocked", "waiting for a quorum of peers to report the last view that this key signed");
         }
-        // In sync first: a fenced node is one that follows the chain.
+        // Report the sync state first: a fenced node is still expected to follow the chain.
         SigningState::Fenced if !quorum::has_power_now(node, Some(said)) || said.sync_state() != SyncState::InSync => {}
         SigningState::Fenced => {
             let order = jailings::fence(node, network, Some(said));
@@ -347,7 +348,7 @@ fn pod_is_ready(pod: &Pod) -> bool {
     conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// What keeps the node's container from running.
+/// Why the node's container is not running.
 fn pod_trouble(pod: &Pod) -> Option<Reason> {
     let status = pod.status.as_ref();
     let unscheduled = status
@@ -402,7 +403,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
     }
 }
 
-/// What a container that is not running says: its last words if it had any, else the kubelet's.
+/// Why a container is not running: its termination message if it has one, otherwise the kubelet's reason.
 fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     let state = container.state.as_ref()?;
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
@@ -420,7 +421,7 @@ fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     })
 }
 
-/// The reason and message a stopped node left behind.
+/// The reason and message from a stopped node's termination message.
 pub fn last_words(container: &str, terminated: &ContainerStateTerminated) -> Reason {
     let message = terminated.message.as_deref().unwrap_or_default();
     if let Ok(words) = serde_json::from_str::<Termination>(message) {

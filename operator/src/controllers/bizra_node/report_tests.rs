@@ -47,7 +47,7 @@ fn says(sync: SyncState, signing: SigningState) -> Word {
 }
 
 #[test]
-fn a_node_is_ready_only_by_its_own_word() {
+fn readiness_requires_the_nodes_own_report() {
     let silent = Word::Unknown("no answer".to_owned());
     assert!(ready_of(&observed_with(None, silent.clone())).starts_with("False/WaitingForGenesis"));
     assert!(ready_of(&observed_with(Some(running()), silent)).starts_with("Unknown/Unreachable"));
@@ -65,7 +65,7 @@ fn a_node_is_ready_only_by_its_own_word() {
 }
 
 #[test]
-fn a_node_that_has_not_proven_its_key_stays_what_it_was_known_to_be() {
+fn a_node_with_an_unproven_key_keeps_its_last_known_power() {
     let unproven = |signing: SigningState| {
         let said =
             NodeStatus { sync_state: SyncState::InSync.into(), signing_state: signing.into(), ..NodeStatus::default() };
@@ -85,7 +85,7 @@ fn a_node_that_has_not_proven_its_key_stays_what_it_was_known_to_be() {
 }
 
 #[test]
-fn the_last_words_of_a_stopped_node_are_told() {
+fn the_termination_message_of_a_stopped_node_is_reported() {
     let silent = || Word::Unknown("no answer".to_owned());
     let message = r#"{"reason":"WrongGenesis","message":"this volume has pinned another genesis"}"#;
     let mut crashed = container("node", &json!({"waiting": {"reason": "CrashLoopBackOff"}}));
@@ -107,7 +107,7 @@ fn told(node: &BizraNode, observed: &Observed, type_: &str) -> String {
 }
 
 #[test]
-fn a_fence_is_told_only_by_the_node_itself_and_is_not_forgotten_when_it_does_not_answer() {
+fn a_fence_is_confirmed_only_by_the_node_and_persists_while_it_is_unreachable() {
     let mut fenced = node(0);
     let mut word = says(SyncState::InSync, SigningState::Fenced);
     if let Word::Status(said) = &mut word {
@@ -137,7 +137,7 @@ fn a_fence_is_told_only_by_the_node_itself_and_is_not_forgotten_when_it_does_not
 }
 
 #[test]
-fn who_does_what_was_ordered_is_not_on_the_way_to_anything() {
+fn a_node_that_complies_with_an_override_is_not_reconciling() {
     let mut node = node(0);
     node.spec.reconciliation = crate::api::Reconciliation::Paused;
     let mut observed = observed_with(Some(running()), says(SyncState::CatchingUp, SigningState::Allowed));
@@ -182,7 +182,7 @@ fn failed(code: u16, cause: &str) -> WriteError {
 }
 
 #[test]
-fn a_pod_that_the_api_server_refuses_is_not_being_made_and_somebody_has_to_act() {
+fn a_pod_rejected_by_the_api_server_stalls_the_node() {
     let mut observed = observed_with(None, Word::Unasked);
     observed.pod = None;
     let told = |failure: &WriteError, type_: &str| {

@@ -1,4 +1,4 @@
-//! The steps: the operator's, the cluster's, and what goes wrong; and the promises that are checked in every state.
+//! The model's transitions (operator, cluster and faults), and the properties that are checked in every state.
 
 use std::{
     collections::HashMap,
@@ -16,33 +16,33 @@ use super::{
     },
 };
 
-/// Rounds of everybody's work after which a world that still changes is said never to come to rest. A roll of four nodes
-/// takes about forty.
+/// Number of rounds after which a state that still changes is considered not to converge. A rollout to four nodes takes
+/// about 40.
 const ROUNDS_MAX: u32 = 200;
 
-/// Where an operator is stopped.
+/// The point at which an operator is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
-    /// After the first reads: the rest of what it observes is newer.
+    /// After the first reads, so that the rest of its observation is newer.
     Reading,
-    /// Before the write, or the look, of this number.
+    /// Before the write or check with this index.
     Before(usize),
 }
 
 /// One step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// The Network is reconciled, or until it is stopped.
+    /// Reconcile the Network, optionally pausing partway.
     Network(Option<Stop>),
-    /// A `BizraNode` is reconciled, or until it is stopped.
+    /// Reconcile a `BizraNode`, optionally pausing partway.
     Node(usize, Option<Stop>),
-    /// An operator that was stopped goes on.
+    /// A paused operator resumes.
     Resume(usize),
-    /// A node's kubelet and the node itself get on.
+    /// A node and its kubelet make progress.
     Advance(usize),
-    /// Poller and readiness probe look at a node.
+    /// The poller and the readiness probe check a node.
     Poll(usize),
-    /// The garbage collector looks at a pod.
+    /// The garbage collector checks a pod.
     Collect(usize),
     /// Time passes.
     Tick,
@@ -50,57 +50,57 @@ pub(super) enum Action {
     DeletePod(usize),
     DeleteNode(usize),
     TakePermit,
-    /// A node falls out of sync; whether poller and readiness probe have seen it.
+    /// A node falls out of sync. The flag says whether the poller and the readiness probe have noticed.
     FallBehind(usize, bool),
     Die(usize),
 }
 
-/// What becomes of a world when nothing goes wrong any more.
+/// The final state once no more faults occur.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Outcome {
-    /// As the spec asks.
+    /// The state matches the spec.
     Desired,
-    /// Stopped for this reason, with a quorum in sync.
+    /// Stalled for this reason, with a quorum in sync.
     Stalled(String),
-    /// It rests somewhere else.
+    /// Converges to any other state.
     Wrong(String),
-    /// It never rests.
+    /// Never converges.
     Restless,
 }
 
-/// What is explored.
+/// The bounds of an exploration.
 #[derive(Clone, Debug)]
 pub(super) struct Bounds {
     /// Power of each validator.
     pub powers: [u64; NODES],
-    /// What the spec may be edited to.
+    /// Images that the spec may be changed to.
     pub images: Vec<Image>,
-    /// How much goes wrong.
+    /// How many faults of each kind may occur.
     pub trouble: Trouble,
     /// Nodes that fall behind, die or are deleted.
     pub struck: Vec<usize>,
-    /// Guards that are left out.
+    /// Safeguards that are disabled.
     pub without: Vec<Guard>,
 }
 
-/// What came of it.
+/// The result of an exploration.
 #[derive(Debug)]
 pub(super) struct Summary {
-    /// Different states.
+    /// Distinct states.
     pub states: usize,
     /// States generated, repetitions included.
     pub generated: usize,
     /// Longest sequence of actions.
     pub depth: usize,
-    /// Different calls of shipped functions.
+    /// Distinct calls to production functions.
     pub calls: usize,
     /// True if every state within the bounds was seen.
     pub is_complete: bool,
-    /// Broken promises, with the actions that lead there and the state.
+    /// Violated properties, each with its trace and final state.
     pub violations: Vec<(&'static str, String)>,
-    /// Things that should be reachable and were not met.
+    /// Expected states that were not reached.
     pub unreached: Vec<&'static str>,
-    /// Real time.
+    /// Wall-clock time.
     pub elapsed: Duration,
 }
 
@@ -195,7 +195,7 @@ impl Exploration {
         }
     }
 
-    /// Reads the permit once more, …
+    /// Rereads the permit, …
     fn check(&self, world: &mut World, who: (usize, bool), permit: &Granted, stop: Option<Stop>) {
         if stop == Some(Stop::Before(0)) {
             return world.pause(Paused::Node { node: who.0, ours: who.1, work: NodeWork::Check(*permit) });
@@ -205,7 +205,7 @@ impl Exploration {
         }
     }
 
-    /// … asks every node, …
+    /// … polls every node, …
     fn judge(&self, world: &mut World, who: (usize, bool), permit: &Granted, stop: Option<Stop>) {
         if stop == Some(Stop::Before(1)) {
             return world.pause(Paused::Node { node: who.0, ours: who.1, work: NodeWork::Judge(*permit) });
@@ -218,7 +218,7 @@ impl Exploration {
         }
     }
 
-    /// … and evicts. The API server looks at uid, version and disruption budget.
+    /// … and evicts. The API server checks UID, resource version and disruption budget.
     fn evict(&self, world: &mut World, who: (usize, bool), eviction: Eviction, stop: Option<Stop>, number: usize) {
         let (node, ours) = who;
         if stop == Some(Stop::Before(number)) {
@@ -260,14 +260,14 @@ impl Exploration {
         }
     }
 
-    /// What everybody does who is not disturbed, time aside.
+    /// The actions of fault-free operation, except the passage of time.
     fn regular() -> impl Iterator<Item = Action> {
         let of_each =
             |node| [Action::Advance(node), Action::Poll(node), Action::Collect(node), Action::Node(node, None)];
         (0..NODES).flat_map(of_each).chain([Action::Network(None)])
     }
 
-    /// True if only time can change this.
+    /// True if only the passage of time can change this state.
     fn is_quiet(&self, core: &Core) -> bool {
         if let Some(known) = self.quiet.lock().unwrap().get(core) {
             return *known;
@@ -279,7 +279,7 @@ impl Exploration {
         quiet
     }
 
-    /// What becomes of a world in which everybody does what they have to, in turn, and time passes when nobody has.
+    /// Runs all fault-free actions in turn until the state converges. Time advances only when no other action applies.
     fn settle(&self, core: &Core) -> Outcome {
         let mut world = World { core: *core, ..World::new(Trouble::default()) };
         let mut way = Vec::new();
@@ -364,7 +364,7 @@ impl Exploration {
         (next != before).then_some(next)
     }
 
-    /// Where the work of an operator can be stopped to some effect.
+    /// Adds the points at which pausing an operator can have an effect.
     fn stops(&self, world: &World, actions: &mut Vec<Action>) {
         let Core { network, nodes, pods } = &world.core;
         actions.push(Action::Network(Some(Stop::Reading)));
@@ -391,7 +391,7 @@ impl Model for Exploration {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        // The operator comes to know the network before anything goes wrong.
+        // The operator observes the network before the first fault.
         let mut world = World::new(self.bounds.trouble);
         for action in Self::regular().chain(Self::regular()) {
             world = self.perform(&world, &action).unwrap_or(world);
@@ -431,7 +431,7 @@ impl Model for Exploration {
                 matches!(exploration.settle(&world.core), Outcome::Desired | Outcome::Stalled(_))
             }),
             Property::always(NO_NEEDLESS_STOP, |exploration: &Self, world: &World| {
-                // With a spec that works, and nodes that take no longer than they have.
+                // The spec works, and no node misses its deadline.
                 let may_stop =
                     !world.core.network.spec.works() || world.left.delays < exploration.bounds.trouble.delays;
                 let outcome = exploration.settle(&world.core);
@@ -440,7 +440,7 @@ impl Model for Exploration {
             Property::sometimes("a change reaches every node", |_, world: &World| {
                 world.core.pods.iter().all(|pod| pod.is_some_and(|pod| pod.image != Image::First && pod.votes()))
             }),
-            Property::sometimes("a permit is out and another node falls out of sync", |_, world: &World| {
+            Property::sometimes("a permit is active and another node falls out of sync", |_, world: &World| {
                 let permit = world.core.network.held.permit;
                 permit.is_some_and(|permit| {
                     (0..NODES).any(|node| node != permit.node && world.core.pods[node].is_some_and(|pod| !pod.votes()))
@@ -450,18 +450,18 @@ impl Model for Exploration {
     }
 }
 
-/// Promises.
-pub(super) const QUORUM: &str = "no permit is used without a quorum in sync besides its node";
+/// Names of the checked properties.
+pub(super) const QUORUM: &str = "a permit is used only while the other nodes have a quorum in sync";
 pub(super) const ONE_AT_A_TIME: &str = "no two permits are in use for voting nodes at once";
-pub(super) const PERMITTED: &str = "nothing that may vote is evicted without a permit";
+pub(super) const PERMITTED: &str = "a node that may vote is never evicted without a permit";
 pub(super) const CONVERGES: &str =
-    "when nothing goes wrong any more, all becomes as asked for, or stalls with a reason and a quorum";
-pub(super) const NO_NEEDLESS_STOP: &str = "a roll-out that works is not stopped";
+    "once faults stop, the network converges to its spec, or stalls with a reason and a quorum";
+pub(super) const NO_NEEDLESS_STOP: &str = "a working rollout is not stopped";
 
 const PROMISES: [&str; 5] = [QUORUM, ONE_AT_A_TIME, PERMITTED, CONVERGES, NO_NEEDLESS_STOP];
 
-/// Explores all states within `bounds`, breadth first on `jobs` threads, for at most `limit`, or until a promise is
-/// found broken.
+/// Explores all states within `bounds`, breadth first on `jobs` threads, until `limit` elapses or a property is
+/// violated.
 pub(super) fn check(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     let began = Instant::now();
     let exploration = Exploration::new(bounds);

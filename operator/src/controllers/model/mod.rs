@@ -1,30 +1,34 @@
-//! A model check of the shipped plans: every order in which operators, nodes, the cluster, a clumsy editor and time can do
-//! what they do to a network of four validators, within small bounds.
+//! Model checks the production planners. Within small bounds, it explores every interleaving of operators, nodes, the
+//! cluster, a careless user and time on a network of four validators.
 //!
-//! What decides is the shipped code: `network::plan` and `network::report`, `bizra_node::plan` and `bizra_node::report`,
-//! the last look before an eviction (`bizra_node::act::is_held` and `judge`) and the census under all of them. It is given real
-//! objects ([`shipped`]), made of a small state ([`world`]) of what it reads. The rest is modelled ([`explore`]):
+//! Production code makes all decisions: `network::plan`, `network::report`, `bizra_node::plan`, `bizra_node::report`,
+//! the final check before an eviction (`bizra_node::act::is_held` and `judge`), and the census that they all use. It
+//! receives real objects ([`shipped`]) built from a compact state ([`world`]). The rest is modeled ([`explore`]):
 //!
-//! * The API server: creates that meet `AlreadyExists`, forced applies, evictions bound to a uid and to the disruption
-//!   budget, statuses written with compare-and-swap.
-//! * Operators. A reconciliation may be stopped after its first reads, before any of its writes, and before each look of the
-//!   last check. What it had still to do may be done at any later time, while another operator leads, or never. So a crash
-//!   between two writes, a plan made from an old or a torn observation, and a paused leader are all the same thing.
-//! * Nodes, which start, come in sync, fall behind (at first unseen by poller and readiness probe, or not) and die; kubelets,
-//!   the garbage collector, time.
-//! * An editor, who changes the image, deletes pods and `BizraNode`s, and takes the permit out of the status.
+//! * The API server: creates that fail with `AlreadyExists`, forced applies, evictions subject to a UID precondition
+//!   and the disruption budget, and status writes with compare-and-swap.
+//! * Operators. A reconcile may be paused after its first reads, before any write, and before each part of the final
+//!   check. Its remaining work may run at any later time, while another operator leads, or never. This one mechanism
+//!   covers a crash between two writes, a plan from a stale or inconsistent observation, and a paused leader.
+//! * Nodes, which start, sync, fall behind (possibly unnoticed at first by the poller and the readiness probe) and die;
+//!   also kubelets, the garbage collector and time.
+//! * A user who changes the image, deletes pods and `BizraNode`s, and removes the permit from the status.
 //!
-//! What it found so far: a pod lost between grant and use, and made anew from the former template, kept the permit until its
-//! deadline, and a sound roll-out was taken back; a stopped operator could evict, without a permit, a pod that had not run when
-//! it was found and voted by then; a node whose permit was lost or had expired when its broken image came up held up the roll-out
-//! for ever, without a word to anybody; a status that told of a former pod made an image that never ran pass for one that works.
+//! The check guards against these bugs, among others:
 //!
-//! A node that voted and was taken down with a permit counts as away until it is in sync again, whatever becomes of the permit. What
-//! is not in sync may be evicted meanwhile: it votes for nothing, and no budget protects it.
+//! * A pod that is lost between the grant and use of a permit, and recreated from the previous template, holds the
+//!   permit until its deadline, so that a working rollout is rolled back.
+//! * A paused operator evicts, without a permit, a pod that was not running when observed but is voting by now.
+//! * A node whose permit is lost or expired when its broken image starts blocks the rollout forever, with no report.
+//! * A status that describes a previous pod makes an image that never ran appear to work.
 //!
-//! Assumed: a kubelet's word that a container does not run is true when the pod's version is (a kubelet that cannot reach the API
-//! server, with a container that starts again meanwhile, is outside). The API server reads what it has written. Genesis, claims,
-//! configuration and certificates are there; Network and namespace stay.
+//! A voting node that was evicted with a permit counts as down until it is in sync again, whatever happens to the
+//! permit. Meanwhile, a node that is out of sync may be evicted: it does not vote, and no budget protects it.
+//!
+//! Assumptions: a kubelet's report that a container is not running holds for as long as the pod's resource version is
+//! current (a container that restarts while its kubelet cannot reach the API server is out of scope). The API server
+//! reads its own writes. The genesis, PVCs, configuration and certificates exist, and the Network and its namespace are
+//! not deleted.
 
 mod explore;
 mod shipped;
@@ -37,11 +41,11 @@ use shipped::Guard;
 use world::{Image, Trouble};
 
 const EQUAL: [u64; 4] = [1; 4];
-/// Two validators that never may go, and two that could both be away.
+/// Two validators can never be evicted, and the other two can be down together.
 const UNEQUAL: [u64; 4] = [5, 5, 1, 1];
-/// One validator that never may go, and three of which two could be away.
+/// One validator can never be evicted, and two of the other three can be down together.
 const LOPSIDED: [u64; 4] = [9, 1, 1, 1];
-/// Nothing goes wrong.
+/// No faults.
 const CALM: Trouble = Trouble { edits: 0, deletions: 0, thefts: 0, faults: 0, pauses: 0, delays: 0 };
 
 fn explore(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
@@ -59,7 +63,7 @@ fn explore(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     summary
 }
 
-/// Explores for at most `limit`; no promise may be broken.
+/// Explores for at most `limit` and asserts that no property is violated.
 fn assert_kept(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     let summary = explore(bounds, jobs, limit);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
@@ -75,24 +79,24 @@ fn bounds(powers: [u64; 4], images: &[Image], struck: &[usize], trouble: Trouble
 fn no_order_of_steps_breaks_a_promise() {
     use Image::{Broken, Second, Stuck};
     let all = vec![
-        // An operator is stopped, or two lead, while a node fails in the middle of a roll-out.
+        // An operator is paused, or two lead, while a node fails during a rollout.
         bounds(EQUAL, &[Second], &[0], Trouble { edits: 1, faults: 1, pauses: 1, ..CALM }),
         bounds(UNEQUAL, &[Second], &[3], Trouble { edits: 1, faults: 1, pauses: 1, thefts: 1, ..CALM }),
-        // Somebody deletes a pod or a BizraNode, and takes the permit away.
+        // A user deletes a pod or a BizraNode, and removes the permit.
         bounds(EQUAL, &[Second], &[0], Trouble { edits: 1, deletions: 1, thefts: 1, ..CALM }),
-        // The image is edited to some that do not work, and a node takes too long.
+        // The image is changed to broken ones, and a node misses its deadline.
         bounds(EQUAL, &[Second, Broken], &[], Trouble { edits: 2, delays: 1, ..CALM }),
         bounds(EQUAL, &[Stuck], &[0], Trouble { edits: 1, thefts: 1, pauses: 1, delays: 1, ..CALM }),
     ];
     for bounds in all {
-        // Many times what it takes.
+        // The limit is many times the usual duration.
         let summary = assert_kept(bounds, 1, Duration::from_mins(5));
         assert!(summary.is_complete, "{summary:?}");
     }
 }
 
 #[test]
-#[ignore = "takes as long as it is given; `make model-operator`"]
+#[ignore = "runs until its time limit; use `make model-operator`"]
 fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
     use Image::{Broken, First, Second, Stuck};
     let seconds = std::env::var("SECONDS_EACH").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(120);
@@ -112,7 +116,7 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
     }
 }
 
-/// What is left out is missed.
+/// Asserts that disabling these safeguards violates the property.
 fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: Trouble, without: &[Guard], promise: &str) {
     let bounds = Bounds { without: without.to_vec(), ..bounds(powers, &[Image::Second], struck, trouble) };
     let summary = explore(bounds, 1, Duration::from_mins(5));
@@ -120,13 +124,13 @@ fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: Trouble, without: 
 }
 
 #[test]
-fn a_census_that_takes_silence_for_health_puts_the_quorum_at_risk() {
+fn treating_an_unresponsive_node_as_healthy_endangers_the_quorum() {
     let trouble = Trouble { edits: 1, faults: 1, ..CALM };
     assert_missed(EQUAL, &[2], trouble, &[Guard::SilenceIsUnknown], QUORUM);
 }
 
 #[test]
-fn a_permit_used_without_asking_every_node_again_puts_the_quorum_at_risk() {
+fn using_a_permit_without_polling_all_nodes_again_endangers_the_quorum() {
     let trouble = Trouble { edits: 1, faults: 1, ..CALM };
     assert_missed(EQUAL, &[2], trouble, &[Guard::Asking], QUORUM);
 }
@@ -138,7 +142,7 @@ fn a_pod_that_did_not_vote_may_do_so_by_the_time_it_is_evicted() {
 }
 
 #[test]
-fn without_a_disruption_budget_a_leader_that_was_stopped_uses_its_permit_beside_another_one() {
+fn without_a_disruption_budget_a_paused_leader_uses_a_second_permit() {
     let trouble = Trouble { edits: 1, faults: 1, pauses: 1, delays: 1, ..CALM };
     assert_missed(LOPSIDED, &[3], trouble, &[Guard::Budget], ONE_AT_A_TIME);
 }

@@ -1,5 +1,5 @@
-//! The shipped functions, called with real objects made of the small ones of [`super::world`], and what they answer made
-//! small again. They are pure, so an answer is kept and given again.
+//! Calls the production functions with real objects built from the compact state of [`super::world`], and converts the
+//! results back. The functions are pure, so their results are memoized.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -37,25 +37,25 @@ use crate::{
     runtime::{Manifest, Write},
 };
 
-/// Nodes as the API server has them.
+/// Nodes as stored by the API server.
 pub(super) type Nodes = [Option<NodeObject>; NODES];
-/// Pods as the API server has them, with what their nodes say.
+/// Pods as stored by the API server, with the state of their nodes.
 pub(super) type Pods = [Option<PodObject>; NODES];
 
-/// What protects a quorum, and can be left out to see that the check notices.
+/// A safeguard for the quorum. Each can be disabled to verify that the check detects its absence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guard {
-    /// A node that does not answer is not in sync.
+    /// A node that does not respond counts as out of sync.
     SilenceIsUnknown,
-    /// The permit is read once more before it is used.
+    /// The permit is reread before it is used.
     ReadBack,
-    /// Every node is asked once more before a permit is used.
+    /// Every node is polled again before a permit is used.
     Asking,
     /// The disruption budget.
     Budget,
-    /// A status is only written over the one it was judged from.
+    /// A status write requires the resource version that it was computed from.
     CompareAndSwap,
-    /// What needs no permit is only evicted as it was found.
+    /// An eviction without a permit requires that the pod is unchanged.
     Version,
 }
 
@@ -83,7 +83,7 @@ pub(super) struct NodePlan {
     pub told: Told,
 }
 
-/// The shipped operator.
+/// The production operator logic.
 pub(super) struct Shipped {
     /// Power of each validator on the chain.
     pub powers: [u64; NODES],
@@ -93,14 +93,14 @@ pub(super) struct Shipped {
     nodes: BTreeMap<(usize, Image), BizraNode>,
     pods: BTreeMap<(usize, Image), Pod>,
     revisions: BTreeMap<Image, String>,
-    /// What the disruption budget asks for.
+    /// The disruption budget's `minAvailable`.
     pub least_available: usize,
     network_plans: Memory<(NetworkObject, Nodes, Pods), NetworkPlan>,
     node_plans: Memory<(usize, bool, NodeObject, NetworkObject, Option<PodObject>), NodePlan>,
     verdicts: Memory<(Granted, Nodes, Pods), bool>,
 }
 
-/// Answers by question.
+/// Memoized results, by input.
 struct Memory<K, V>(Mutex<HashMap<K, V>>);
 
 impl<K: Eq + Hash, V: Clone> Memory<K, V> {
@@ -122,7 +122,7 @@ impl<K: Eq + Hash, V: Clone> Memory<K, V> {
     }
 }
 
-/// As poller and API server knew it last.
+/// The pods as last seen by the poller and the API server.
 pub(super) fn polled(pods: &Pods) -> Pods {
     let seen = |pod: PodObject| match pod.life {
         Life::Down => pod,
@@ -132,7 +132,7 @@ pub(super) fn polled(pods: &Pods) -> Pods {
     pods.map(|pod| pod.map(seen))
 }
 
-/// As the nodes answer now.
+/// The pods as a fresh poll would see them.
 pub(super) fn asked(pods: &Pods) -> Pods {
     pods.map(|pod| pod.map(|pod| PodObject { seems_in_sync: pod.life == Life::InSync, ..pod }))
 }
@@ -149,13 +149,13 @@ fn ordinal(name: &str) -> usize {
     (0..NODES).find(|ordinal| names::validator("demo", *ordinal as i32) == name).unwrap()
 }
 
-/// The uid of a node's `BizraNode`: the one that is there, or any former one.
+/// The UID of a node's `BizraNode`: the current one, or any previous one.
 fn node_uid(node: usize, ours: bool) -> String {
     format!("{}-{node}", if ours { "node" } else { "former-node" })
 }
 
 impl Shipped {
-    /// With validators of these powers on the chain (the genesis gave each the same), and without these guards.
+    /// Uses these voting powers on the chain (the genesis powers are equal), and disables these safeguards.
     pub(super) fn new(powers: [u64; NODES], without: &[Guard]) -> Self {
         let reports: Vec<_> = (1..=NODES as u8).map(|seed| fixtures::report(seed, "demo-1", None)).collect();
         let mut shipped = Self {
@@ -177,7 +177,7 @@ impl Shipped {
         shipped
     }
 
-    /// Lets the shipped plans make the objects of an image.
+    /// Builds the objects for an image with the production planners.
     fn prepare(&mut self, image: Image) {
         let network = self.network(&NetworkObject { spec: image, held: Held::default() });
         let observed = self.observed(&[None; NODES], &[None; NODES]);
@@ -215,18 +215,18 @@ impl Shipped {
         !self.without.contains(&guard)
     }
 
-    /// Different questions asked of the shipped functions.
+    /// Number of distinct calls to the production functions.
     pub(super) fn questions(&self) -> usize {
         self.network_plans.len() + self.node_plans.len() + self.verdicts.len()
     }
 
-    /// True if more than two thirds of the power vote in truth, this node aside.
+    /// True if more than two thirds of the power is actually voting, excluding `aside`.
     pub(super) fn quorum_votes(&self, pods: &Pods, aside: Option<usize>) -> bool {
         let voting = (0..NODES).filter(|node| Some(*node) != aside && pods[*node].is_some_and(PodObject::votes));
         voting.map(|node| self.powers[node]).sum::<u64>() * 3 > self.powers.iter().sum::<u64>() * 2
     }
 
-    /// True if the disruption budget lets this pod be evicted: it counts pods that are ready, and protects no other.
+    /// True if the disruption budget allows evicting this pod. The budget counts and protects only ready pods.
     pub(super) fn budget_allows(&self, pods: &Pods, node: usize) -> bool {
         let ready = pods.iter().flatten().filter(|pod| pod.is_ready()).count();
         let is_protected = pods[node].is_some_and(PodObject::is_ready);
@@ -248,7 +248,7 @@ impl Shipped {
                         let image = self.image_of(&revision::of_template(&node.spec.template).unwrap());
                         templates.push((ordinal(manifest.target.name()), image));
                     }
-                    // Services and the like change nothing here.
+                    // Services and similar objects do not affect the model.
                     Write::Apply(manifest) if manifest.target.kind() != "Pod" => {}
                     other => panic!("not modelled: {}", other.describe()),
                 }
@@ -268,7 +268,7 @@ impl Shipped {
         })
     }
 
-    /// `bizra_node::plan` and `bizra_node::report`. `ours`: by the `BizraNode` that is there now.
+    /// `bizra_node::plan` and `bizra_node::report`. `ours` is true if `object` is the current `BizraNode`.
     pub(super) fn plan_node(
         &self,
         node: usize,
@@ -290,7 +290,7 @@ impl Shipped {
                         let made: Pod = fixtures::written(&step.write);
                         create = Some(image(pod::image(&made).unwrap()));
                     }
-                    // The configuration, and what is noted on volume and pod.
+                    // The configuration, and metadata patches to the PVC and the pod.
                     Write::Create(manifest) if manifest.target.kind() == "ConfigMap" => {}
                     Write::Apply(_) | Write::Merge { .. } => {}
                     other => panic!("not modelled: {}", other.describe()),
@@ -339,7 +339,7 @@ impl Shipped {
         })
     }
 
-    /// Whether an eviction demands that its pod is as it was found.
+    /// Whether an eviction requires that its pod is unchanged.
     fn bound(&self, resource_version: Option<&String>) -> bool {
         resource_version.is_some() && self.has(Guard::Version)
     }
@@ -499,7 +499,7 @@ impl Shipped {
     }
 }
 
-/// Seconds from now to the end and to the deadline of a permit of this age, as the shipped code grants it.
+/// Seconds until expiry and until the deadline for a permit of this age, as the production code grants it.
 fn times(age: Age) -> (i64, i64) {
     let wait = i64::from(fixtures::network("demo-1").spec.update_deadline_seconds);
     match age {

@@ -1,13 +1,13 @@
-//! What there is, in small: the Network, its `BizraNode`s and pods, and the work of operators that were stopped in the
-//! middle of it. Only what the plans read is kept, so that states are few; [`super::shipped`] makes real objects of it.
+//! The model's compact state: the Network, its `BizraNode`s and pods, and the unfinished work of paused operators. It
+//! holds only what the planners read, to keep the state space small. [`super::shipped`] builds real objects from it.
 
-/// Validators.
+/// Number of validators.
 pub(super) const NODES: usize = 4;
 
-/// What the Network's spec can ask for.
+/// An image that the Network's spec can request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Image {
-    /// What runs at the start.
+    /// The initial image.
     First,
     /// Another one that works.
     Second,
@@ -25,18 +25,18 @@ impl Image {
     }
 }
 
-/// How far the time of a permit has run. Time passes for all permits alike.
+/// The age of a permit. Time advances equally for all permits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Age {
     /// The pod may be evicted.
     Fresh,
-    /// It may not any more, and the deadline is still to come.
+    /// The pod may no longer be evicted, but the deadline has not passed.
     Expired,
-    /// The deadline is over.
+    /// The deadline has passed.
     Overdue,
 }
 
-/// Which pod of a node is meant. Uids are never used again, so a former pod is as good as any other former one.
+/// Identifies a pod of a node. UIDs are never reused, so all previous pods are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Which {
     Nobody,
@@ -53,7 +53,7 @@ pub(super) struct Granted {
     pub age: Age,
 }
 
-/// A stopped roll-out.
+/// A failed rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Failed {
     pub revision: Image,
@@ -76,13 +76,13 @@ pub(super) struct NetworkObject {
     pub held: Held,
 }
 
-/// What a `BizraNode`'s status says.
+/// The content of a `BizraNode`'s status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Told {
     Nothing,
-    /// About a former spec.
+    /// Describes a previous spec.
     Outdated,
-    /// About the present spec: whether the revision of the pod could be told, and whether the node is ready.
+    /// Describes the current spec: whether the pod's revision is known, and whether the node is ready.
     Current {
         revision: bool,
         ready: bool,
@@ -96,12 +96,12 @@ pub(super) struct NodeObject {
     pub told: Told,
 }
 
-/// What a node does, in truth.
+/// The actual state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Life {
     /// Its container does not run, and its kubelet says so.
     Down,
-    /// It runs and is not in sync; it does not answer the operator.
+    /// It runs, is out of sync and does not respond to the operator.
     Behind,
     /// It is in sync and votes.
     InSync,
@@ -111,12 +111,12 @@ pub(super) enum Life {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct PodObject {
     pub image: Image,
-    /// Its owner is the `BizraNode` that is there now.
+    /// The pod is owned by the current `BizraNode`.
     pub ours: bool,
-    /// It has been deleted or evicted, and its kubelet has not ended it yet.
+    /// The pod was deleted or evicted, and its kubelet has not terminated it yet.
     pub ending: bool,
     pub life: Life,
-    /// What poller and readiness probe found last: that it is in sync.
+    /// The poller and the readiness probe last saw the node in sync.
     pub seems_in_sync: bool,
 }
 
@@ -135,7 +135,7 @@ impl PodObject {
     }
 }
 
-/// Everything that decides what an undisturbed operator does next.
+/// The state that determines the next step of a fault-free operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Core {
     pub network: NetworkObject,
@@ -143,19 +143,19 @@ pub(super) struct Core {
     pub pods: [Option<PodObject>; NODES],
 }
 
-/// What an operator had still to do when it was stopped. It may go on at any time, while another one leads, or never:
-/// then it has crashed.
+/// The remaining work of a paused operator. It may resume at any time, while another operator leads, or never, which
+/// models a crash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Paused {
     /// The Network was read, nothing else.
     NetworkRead { seen: NetworkObject, unchanged: bool },
-    /// Templates to be written, then the status. `unchanged`: nobody has written the Network since it was read.
+    /// Templates remain to be written, then the status. `unchanged`: the Network has not been written since the read.
     NetworkWrites { templates: Vec<(usize, Image)>, held: Held, unchanged: bool },
     /// Work on one node. `ours`: its `BizraNode` has not been deleted since.
     Node { node: usize, ours: bool, work: NodeWork },
 }
 
-/// See [`Paused::Node`].
+/// The remaining work on one node, held by [`Paused::Node`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum NodeWork {
     /// The `BizraNode` and the Network were read, nothing else.
@@ -164,7 +164,7 @@ pub(super) enum NodeWork {
     Create(Image),
     /// The permit is to be read once more.
     Check(Granted),
-    /// The permit was read once more; the nodes are to be asked.
+    /// The permit was reread, and the nodes are to be polled.
     Judge(Granted),
     /// The pod is to be evicted.
     Evict(Eviction),
@@ -175,39 +175,39 @@ pub(super) enum NodeWork {
 pub(super) struct Eviction {
     /// False if the node was found not to vote, so that it needs no permit.
     pub permitted: bool,
-    /// The truth when the nodes were asked: the others hold more than two thirds.
+    /// Whether the other nodes actually held more than two thirds of the power at the time of the poll.
     pub safe: bool,
-    /// The pod is still the one that was found.
+    /// Whether the observed pod is still the current one.
     pub pod: Which,
-    /// The eviction demands that the pod is as it was found, and whether it still is; none if only the uid matters.
+    /// For an eviction that requires an unchanged pod, whether it is unchanged. `None` if only the UID matters.
     pub unchanged: Option<bool>,
 }
 
-/// A promise that was broken.
+/// A violated safety property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Breach {
     /// A permit was used while the power in sync without its node was two thirds or less.
     QuorumAtRisk,
-    /// A permit was used on a node that voted while the node of another one was still down for it.
+    /// A permit was used on a voting node while another node was still down under an earlier permit.
     TwoAtOnce,
-    /// A node that runs, so that it may vote, was evicted without a permit.
+    /// A running node, which may be voting, was evicted without a permit.
     VoterWithoutPermit,
 }
 
-/// How much may still go wrong.
+/// How many faults of each kind may still occur.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Trouble {
     /// Edits of the spec's image.
     pub edits: u8,
-    /// Pods and `BizraNode`s deleted by somebody.
+    /// Deletions of pods and `BizraNode`s by a user.
     pub deletions: u8,
-    /// Permits edited away.
+    /// Removals of the permit from the status.
     pub thefts: u8,
     /// Nodes that fall out of sync or die.
     pub faults: u8,
-    /// Operators stopped in the middle of their work.
+    /// Operators paused during a reconcile.
     pub pauses: u8,
-    /// Times a node takes longer than a permit waits for it.
+    /// Times that a node misses a permit's expiry or deadline.
     pub delays: u8,
 }
 
@@ -239,7 +239,7 @@ impl World {
         self.tidy();
     }
 
-    /// Forgets work that can have no effect any more, and orders the rest.
+    /// Drops paused work that can no longer have an effect, and sorts the rest.
     fn tidy(&mut self) {
         self.paused.retain(|work| match work {
             Paused::NetworkWrites { templates, unchanged, .. } => *unchanged || !templates.is_empty(),
@@ -277,7 +277,7 @@ impl World {
         self.tidy();
     }
 
-    /// Somebody has written the Network: a status judged from a former one is refused.
+    /// Records a write to the Network. Status writes based on an earlier version now fail.
     fn network_changed(&mut self) {
         for work in &mut self.paused {
             if let Paused::NetworkRead { unchanged, .. } | Paused::NetworkWrites { unchanged, .. } = work {
@@ -340,7 +340,7 @@ impl World {
         }
     }
 
-    /// A create of a pod, refused if there is one.
+    /// Creates a pod, unless one exists.
     pub(super) fn create(&mut self, node: usize, image: Image, ours: bool) {
         if self.core.pods[node].is_none() {
             self.core.pods[node] = Some(PodObject::new(image, ours));
@@ -362,7 +362,7 @@ impl World {
         self.tidy();
     }
 
-    /// Changes a pod and what its node does.
+    /// Changes a pod and the state of its node.
     pub(super) fn change_pod(&mut self, node: usize, change: impl FnOnce(&mut PodObject)) {
         let Some(pod) = &mut self.core.pods[node] else { return };
         let before = *pod;
@@ -381,7 +381,7 @@ impl World {
         }
     }
 
-    /// The kubelet ends a pod, or its node gets on.
+    /// The kubelet terminates a pod, or its node makes progress.
     pub(super) fn advance(&mut self, node: usize) {
         match self.core.pods[node] {
             Some(pod) if pod.ending => self.pod_removed(node),
@@ -398,12 +398,12 @@ impl World {
         }
     }
 
-    /// Poller and readiness probe look.
+    /// The poller and the readiness probe check the node.
     pub(super) fn poll(&mut self, node: usize) {
         self.change_pod(node, |pod| pod.seems_in_sync = pod.life == Life::InSync);
     }
 
-    /// The garbage collector looks for pods whose `BizraNode` is gone.
+    /// The garbage collector deletes the pod if its `BizraNode` is gone.
     pub(super) fn collect(&mut self, node: usize) {
         self.change_pod(node, |pod| pod.ending |= !pod.ours);
     }

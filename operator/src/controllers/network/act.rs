@@ -1,4 +1,4 @@
-//! Does what was planned, one write at a time.
+//! Executes the plan, one write at a time.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ use crate::{
     runtime::{Announcement, Manifest, Severity, Write, WriteOutcome},
 };
 
-/// Executes the steps in order. Stops at the first that somebody else was faster with, and at the first that fails; a Service that
-/// the API server refuses, because of its annotations, keeps no validator from being made and no certificate from being renewed, and
-/// no more does a part of a gateway.
+/// Executes the steps in order, and stops at the first write that fails or loses a race. The exception is a rejected
+/// write to a Service (for example, because of its annotations) or to part of a gateway, which must not block validator
+/// creation or certificate renewal.
 pub(super) async fn act(
     context: &Context,
     network: &Network,
@@ -67,7 +67,7 @@ fn announce(context: &Context, network: &Network, event: Option<Reason>) {
     }
 }
 
-/// The Secret is created, never replaced: of two that are made at once, the first is the authority.
+/// Builds the write for a new CA. The Secret is created, never replaced, so the first of two concurrent writes wins.
 pub(crate) fn create_authority(
     network: &Network,
     operator_namespace: &str,

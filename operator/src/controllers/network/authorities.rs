@@ -1,17 +1,18 @@
-//! Which of a network's authorities signs, and which ones nodes are to trust: a pure judgement of what is there.
+//! Decides which of a network's CAs issues certificates and which CAs the nodes trust. Performs no I/O.
 //!
-//! An authority is replaced in steps, each of which is told by facts alone, so that whoever comes next goes on from there:
+//! A CA is rotated in stages. The stage is derived from observed state alone, so any operator can resume a rotation:
 //!
-//! 1. *Alone.* One authority is trusted and signs. When two thirds of its life are over, or `spec.certificates.rotation`
-//!    is raised, a successor is made.
-//! 2. *Introducing.* Both are trusted, the elder signs, until every running node says that it trusts the successor.
-//! 3. *Handing over.* Both are trusted, the successor signs, until every running node says that its certificate is the
-//!    successor's. A certificate of the successor's that is published is what tells this step from the one before: there is
-//!    no way back.
-//! 4. The elder is trusted no more, and its Secret goes.
+//! 1. *Alone.* One CA is trusted and issues certificates. A successor is created after two thirds of its lifetime, or
+//!    when `spec.certificates.rotation` is increased.
+//! 2. *Introducing.* Both CAs are trusted and the old one issues, until every running node reports that it trusts the
+//!    new one.
+//! 3. *Handing over.* Both CAs are trusted and the new one issues, until every running node reports a certificate from
+//!    it. This stage begins, irreversibly, when the first certificate from the new CA is published.
+//! 4. The old CA is no longer trusted, and its Secret is deleted.
 //!
-//! A node that says nothing is waited for, because it may be one that only the operator cannot reach: going on without it
-//! could part it from its peers. That ends when a sixth of the elder's life is left (step 2), or none (step 3).
+//! The rotation waits for an unresponsive node, because it may be unreachable only from the operator, and proceeding
+//! could cut it off from its peers. The wait ends when a sixth of the old CA's lifetime remains (stage 2), or when that
+//! CA expires (stage 3).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,16 +29,16 @@ use crate::{
     resources::{config_map, labels, pod},
 };
 
-/// An authority and the Secret it is kept in.
+/// A CA and the Secret that stores it.
 #[derive(Clone, PartialEq)]
 pub struct Kept {
-    /// The Secret, without what is secret: to delete it.
+    /// The Secret without its data, kept for deletion.
     pub secret: Secret,
-    /// The how manyth of its network it is, from 1.
+    /// The CA's sequence number within its network, starting at 1.
     pub generation: u32,
-    /// `spec.certificates.rotation` when it was made.
+    /// The value of `spec.certificates.rotation` when the CA was created.
     pub rotation: i32,
-    /// The authority.
+    /// The CA.
     pub authority: Authority,
 }
 
@@ -48,7 +49,7 @@ impl std::fmt::Debug for Kept {
 }
 
 impl Kept {
-    /// Reads the authority in a Secret; none if the Secret is about to go.
+    /// Reads the CA from a Secret. Returns `None` if the Secret is being deleted.
     pub fn read(mut secret: Secret) -> Result<Option<Self>, CertificateError> {
         if secret.metadata.deletion_timestamp.is_some() {
             return Ok(None);
@@ -63,36 +64,36 @@ impl Kept {
     }
 }
 
-/// Where a replacement is.
+/// The stage of a CA rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// There is none.
+    /// No rotation is in progress.
     Alone,
-    /// These nodes do not say yet that they trust the successor.
+    /// These nodes have not yet reported that they trust the new CA.
     Introducing(Vec<String>),
-    /// These nodes do not say yet that they have a certificate of the successor's.
+    /// These nodes have not yet reported a certificate from the new CA.
     HandingOver(Vec<String>),
 }
 
-/// What is to be so.
+/// The desired state of the network's CAs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// Who signs; none if there is no authority yet.
+    /// The issuing CA. `None` if there is no CA yet.
     pub issuer: Option<Kept>,
-    /// Whom nodes are to trust, the eldest first.
+    /// The CAs that nodes must trust, oldest first.
     pub trusted: Vec<Kept>,
-    /// Who is not needed any more.
+    /// The CAs that are no longer needed.
     pub retired: Vec<Kept>,
-    /// Generation of the authority that has to be made.
+    /// Generation of the CA to create.
     pub create: Option<u32>,
-    /// Where the replacement is.
+    /// The stage of the rotation.
     pub stage: Stage,
-    /// When the next thing falls due if nothing else happens, in seconds since 1970.
+    /// When the next renewal or rotation is due, in seconds since the Unix epoch.
     pub due_at: Option<u64>,
 }
 
 impl Decision {
-    /// What the operator believes and shows meanwhile: nodes may still have certificates of any authority there is.
+    /// The operator's trusted roots and client CA. Nodes may still have certificates from any existing CA.
     pub fn trust(&self) -> Option<Trust> {
         let certificate = |kept: &Kept| kept.authority.certificate.clone();
         Some(Trust {
@@ -101,7 +102,7 @@ impl Decision {
         })
     }
 
-    /// The text of nodes' authorities and that of operators'.
+    /// The PEM bundles of the node CAs and of the operator CAs.
     pub fn bundles(&self) -> (String, String) {
         let nodes = self.trusted.iter().map(|kept| kept.authority.certificate.as_str()).collect();
         let operators = self.trusted.iter().map(|kept| kept.authority.operator_certificate.as_str()).collect();
@@ -109,19 +110,19 @@ impl Decision {
     }
 }
 
-/// True if the certificate was signed by this authority.
+/// True if this CA signed the certificate.
 pub fn is_signed_by(certificate: &CertificateFacts, authority: &Authority) -> bool {
     inspect(&authority.certificate).is_some_and(|facts| {
         !facts.key_identifier.is_empty() && facts.key_identifier == certificate.authority_key_identifier
     })
 }
 
-/// Decides.
+/// Decides the desired state of the CAs.
 pub fn decide(network: &Network, observed: &Observed) -> Decision {
     let spec = &network.spec.certificates;
     let now = u64::try_from(observed.now.as_second()).unwrap_or(0);
     if observed.unreadable_authority.is_some() {
-        // Whoever it is, it may be trusted: nobody is made, believed or given up in its place.
+        // Nodes may trust the unreadable CA, so do not create, trust or retire any CA.
         let (trusted, retired) = (Vec::new(), Vec::new());
         return Decision { issuer: None, trusted, retired, create: None, stage: Stage::Alone, due_at: None };
     }
@@ -137,7 +138,7 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
     decision.issuer = Some(newest.clone());
     let Some(facts) = inspect(&newest.authority.certificate) else { return decision };
     let Some(elder) = decision.trusted.iter().rev().nth(1).cloned() else {
-        // Until somebody has been given a certificate there is nobody to introduce a successor to.
+        // Do not rotate before the first certificates are published.
         let wanted = spec.rotation > newest.rotation || is_due(&facts, spec.authority_lifetime(), now);
         decision.create = (wanted && published.any).then(|| newest.generation.saturating_add(1));
         let dues = published.leaves.values().map(CertificateFacts::renew_at);
@@ -175,12 +176,12 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
     decision
 }
 
-/// When a sixth of an authority's life is left.
+/// The time at which a sixth of a CA's lifetime remains.
 fn latest_introduction(end: &CertificateFacts) -> u64 {
     end.not_after.saturating_sub(end.not_after.saturating_sub(end.not_before) / 6)
 }
 
-/// What nodes have been given.
+/// The certificates and CA bundles published to nodes.
 struct Published {
     any: bool,
     authorities: String,
@@ -192,7 +193,7 @@ impl Published {
     fn read(observed: &Observed) -> Self {
         let data = observed.certificates.as_ref().and_then(|map| map.data.as_ref());
         let text = |key: &str| data.and_then(|data| data.get(key)).cloned().unwrap_or_default();
-        // Of nodes that are gone the next publication has none.
+        // Ignore the certificates of deleted nodes. The next publication drops them.
         let nodes: BTreeSet<String> =
             observed.nodes.iter().map(|node| config_map::certificate_key(&node.name_any())).collect();
         let leaves = data.into_iter().flatten().filter(|(key, _)| nodes.contains(*key));
@@ -204,14 +205,14 @@ impl Published {
         }
     }
 
-    /// True if nodes are told to trust this authority.
+    /// True if the published bundles include this CA.
     fn names(&self, authority: &Authority) -> bool {
         self.authorities.contains(&authority.certificate) && self.operators.contains(&authority.operator_certificate)
     }
 }
 
-/// Names of the nodes whose process runs by their kubelet's word, with what they said last. The others read the
-/// certificates of then when they start.
+/// The nodes that their kubelets report as running, with their latest statuses. The other nodes load the current
+/// certificates when they start.
 fn running(observed: &Observed) -> Vec<(String, Word)> {
     let runs = |seen: &Sighting| seen.runs && !seen.is_ending;
     let read = observed.pods.iter().filter(|pod| runs(&Sighting::of(pod))).map(kube::ResourceExt::name_any);

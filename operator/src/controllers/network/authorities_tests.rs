@@ -26,7 +26,7 @@ fn seconds(observed: &Observed) -> u64 {
 }
 
 #[test]
-fn the_certificate_of_a_node_that_is_gone_goes_too_and_the_others_stay() {
+fn only_the_certificate_of_a_deleted_node_is_removed() {
     let mut world = World::settled();
     let before = world.data();
     let map = world.observed.certificates.as_mut().unwrap();
@@ -61,7 +61,7 @@ impl World {
         self.plan().authorities.stage
     }
 
-    /// Carries out a plan with the controller's own functions; tells what it was.
+    /// Executes a plan with the controller's own functions, and describes its steps.
     fn step(&mut self) -> Vec<String> {
         let plan = self.plan();
         assert_eq!(plan.stalled, None);
@@ -120,7 +120,7 @@ impl World {
         self.observed.certificates.clone().and_then(|map: ConfigMap| map.data).unwrap()
     }
 
-    /// A node reads what is published, refuses it if it does not fit together, and says what it has.
+    /// A node loads the published certificates, rejects them if they are inconsistent, and reports what it has.
     fn read(&mut self, ordinal: i32) {
         let name = names::validator("demo", ordinal);
         let data = self.data();
@@ -148,7 +148,7 @@ impl World {
         (0..4).for_each(|ordinal| self.read(ordinal));
     }
 
-    /// Whatever each has read so far, everybody believes everybody.
+    /// Asserts that all nodes trust each other, whichever certificates each has loaded.
     fn nodes_trust_each_other(&self) {
         let said: Vec<&NodeStatus> = self
             .observed
@@ -161,7 +161,7 @@ impl World {
             .collect();
         for one in &said {
             for other in &said {
-                assert!(one.trusted_authorities.contains(&other.certificate_authority), "two nodes are parted");
+                assert!(one.trusted_authorities.contains(&other.certificate_authority), "two nodes do not trust each other");
             }
         }
         // And the operator.
@@ -184,11 +184,11 @@ fn names(ordinals: &[i32]) -> Vec<String> {
 }
 
 #[test]
-fn an_authority_is_replaced_in_steps_and_at_no_moment_is_anybody_parted_from_anybody() {
+fn a_ca_is_rotated_in_stages_without_ever_breaking_trust() {
     let mut world = World::settled();
     world.network.spec.certificates.rotation = 1;
     assert_eq!(world.step(), ["authority 2"]);
-    // Both are trusted, and the old one's certificates stay.
+    // Both CAs are trusted, and the old CA's certificates are kept.
     assert_eq!(world.step(), ["certificates of 0, 4 stay"]);
     for ordinal in 0..4 {
         assert_eq!(world.stage(), Stage::Introducing(names(&(ordinal..4).collect::<Vec<_>>())));
@@ -208,32 +208,32 @@ fn an_authority_is_replaced_in_steps_and_at_no_moment_is_anybody_parted_from_any
     assert_eq!(world.observed.authorities[0].generation, 2);
     assert_eq!(world.data()[config_map::AUTHORITY], world.observed.authorities[0].authority.certificate);
 
-    // The same number asks for nothing more; the next one does.
+    // The same rotation number has no further effect. A higher one starts a new rotation.
     world.network.spec.certificates.rotation = 2;
     assert_eq!(world.step(), ["authority 3"]);
 }
 
 #[test]
-fn an_authority_is_replaced_when_two_thirds_of_its_life_are_over() {
+fn a_ca_is_rotated_after_two_thirds_of_its_lifetime() {
     let mut world = World::settled();
     world.later(365 * 10 * 2 / 3 - 90);
     assert_eq!(world.plan().authorities.create, None);
     world.later(91);
     assert_eq!(world.plan().authorities.create, Some(2));
-    // Or when it is to live for a shorter time than it was made for.
+    // Also when the configured lifetime becomes shorter than the CA's.
     let mut world = World::settled();
     world.network.spec.certificates.authority_lifetime_seconds = 86_400 * 365;
     assert_eq!(world.plan().authorities.create, Some(2));
 }
 
 #[test]
-fn a_node_that_says_nothing_is_waited_for_until_a_sixth_of_the_life_is_left() {
+fn rotation_waits_for_an_unresponsive_node_until_a_sixth_of_the_lifetime_remains() {
     let mut world = World::settled();
     world.network.spec.certificates.rotation = 1;
     world.step();
     world.step();
     world.all_read();
-    // It may run where only the operator cannot reach it.
+    // It may be unreachable only from the operator.
     for word in [Word::Unknown("no answer".to_owned()), Word::Unasked, Word::Status(Box::default())] {
         world.observed.words.insert("demo-v3".to_owned(), word);
         assert_eq!(world.stage(), Stage::Introducing(names(&[3])));
@@ -242,13 +242,13 @@ fn a_node_that_says_nothing_is_waited_for_until_a_sixth_of_the_life_is_left() {
     late.later(365 * 10 * 5 / 6 + 1);
     assert_eq!(late.stage(), Stage::HandingOver(names(&[0, 1, 2, 3])));
 
-    // One that does not run reads what there is when it starts.
+    // A node that is not running loads the current certificates when it starts.
     world.observed.pods[3].status.as_mut().unwrap().container_statuses = None;
     assert_eq!(world.step(), ["certificates of 4, 0 stay"]);
 }
 
 #[test]
-fn renewals_and_newcomers_meanwhile_do_not_hand_over_too_early() {
+fn renewals_and_new_nodes_do_not_start_the_handover_early() {
     let mut world = World::settled();
     world.network.spec.certificates.rotation = 1;
     world.step();
@@ -258,7 +258,7 @@ fn renewals_and_newcomers_meanwhile_do_not_hand_over_too_early() {
     assert_eq!(world.step(), ["certificates of 4, 0 stay"]);
     world.read(1);
     assert_eq!(world.stage(), Stage::Introducing(names(&[2, 3])));
-    // Once begun, a silent node does not turn it back.
+    // Once the handover has begun, an unresponsive node does not reverse it.
     world.all_read();
     world.step();
     world.observed.words.insert("demo-v1".to_owned(), Word::Unasked);
@@ -277,7 +277,7 @@ fn before_the_first_certificates_there_is_nothing_to_replace() {
 }
 
 #[test]
-fn what_falls_due_next_is_the_first_of_all_renewals() {
+fn the_next_due_time_is_the_earliest_renewal() {
     let mut world = World::settled();
     let due = world.plan().authorities.due_at.unwrap();
     let renewal = seconds(&world.observed) + 60 * 86_400;
@@ -289,7 +289,7 @@ fn what_falls_due_next_is_the_first_of_all_renewals() {
 }
 
 #[test]
-fn a_secret_that_holds_no_authority_is_not_read_as_one() {
+fn a_secret_without_a_valid_ca_is_rejected() {
     let good = Authority::generate("default", "demo", 1, std::time::Duration::from_hours(1), 1_800_000_000).unwrap();
     let read = |change: fn(&mut BTreeMap<String, Vec<u8>>)| {
         let mut data = good.to_data();

@@ -1,4 +1,4 @@
-//! A changed image runs on the full nodes of one pool first. Pure.
+//! Holds back a new image from validators until it has run on the full nodes of the canary pool. Performs no I/O.
 
 use k8s_openapi::{
     api::core::v1::Pod,
@@ -23,17 +23,18 @@ use crate::{
     runtime::{named, shorten},
 };
 
-/// Of what a node said when it ended, which may be the end of its log.
+/// Maximum length of a quoted termination message, which may be the tail of the node's log.
 const WORDS_MAX_BYTES: usize = 200;
 
-/// True of a node that gets images before validators do.
+/// True if the node receives new images before the validators do.
 pub fn is_canary(network: &Network, node: &BizraNode) -> bool {
     let canary = network.spec.canary.as_ref();
     canary.is_some_and(|canary| pod::label(&node.metadata, labels::POOL) == Some(&canary.pool))
         && !quorum::has_power(node)
 }
 
-/// True of a canary whose pod has the image that the network's own validators, which are among `nodes`, are to get, while none has it.
+/// True if the node is a canary whose pod has the network's desired image, while none of the network's own validators
+/// (found in `nodes`) has it.
 pub fn is_on_trial<'a>(
     network: &Network,
     (node, pod): (&BizraNode, &Pod),
@@ -49,7 +50,7 @@ pub fn is_on_trial<'a>(
     runs(&wanted) && !validators.any(|other| runs(&other.spec.template.image))
 }
 
-/// Why validators do not get this image yet; none if they may, or if the network has no canary.
+/// Why validators must not get this image yet. `None` if they may, or if the network has no canary.
 pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> Option<Progress> {
     let canary = network.spec.canary.as_ref()?;
     let (pool, reference) = (&canary.pool, image_reference(image));
@@ -87,13 +88,14 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
     })
 }
 
-/// Why a node shows nothing yet, or that the image does not work.
+/// Why a canary has not passed: there is no result yet, or the image has failed.
 enum Trouble {
     Passing(String),
     Failure(String),
 }
 
-/// Since when a node has run this image, in sync and without a restart. One that was not in sync at `overdue` has failed if its pod is older.
+/// Returns the time since which the node has run this image in sync and without a restart. A node that is out of sync
+/// has failed if its pod was created before `overdue`.
 fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, Trouble> {
     let passing = |what: &str| Err(Trouble::Passing(what.to_owned()));
     let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::controllers::fixtures::{default_image, network, network_observed, node, now, pod_of};
 
-/// A network whose pool `readers` has one full node with this image, in sync since it began 100 s ago.
+/// A network whose pool `readers` has one full node with this image, in sync since it started 100 s ago.
 fn world() -> (Network, Observed) {
     let mut network = network("demo-1");
     network.spec.canary = serde_json::from_value(json!({"pool": "readers", "soakSeconds": 90})).unwrap();
@@ -22,7 +22,7 @@ fn world() -> (Network, Observed) {
     world
 }
 
-/// What the kubelet says of the node's container.
+/// Sets the kubelet's status of the node's container.
 fn container(world: &mut (Network, Observed), status: &Value) {
     let mut all = json!({"name": "node", "ready": true, "restartCount": 0, "image": "", "imageID": ""});
     all.as_object_mut().unwrap().extend(status.as_object().unwrap().clone());
@@ -58,7 +58,7 @@ fn validators_get_an_image_that_has_run_for_long_enough() {
 }
 
 #[test]
-fn one_that_restarts_fails_also_in_its_last_second_and_however_long_it_has_run_since() {
+fn a_restart_fails_the_canary_whenever_it_happened() {
     let mut world = world();
     let ended = json!({"exitCode": 70, "message": "state differs from the certified one"});
     let since = now() - SignedDuration::from_secs(95);
@@ -70,25 +70,25 @@ fn one_that_restarts_fails_also_in_its_last_second_and_however_long_it_has_run_s
 }
 
 #[test]
-fn one_that_never_is_in_sync_has_the_time_of_a_restarted_node_and_then_fails() {
+fn a_canary_that_never_syncs_fails_after_the_update_deadline() {
     let mut world = world();
     unready(&mut world);
     assert_eq!(said(&world).0, "waiting");
     world.0.spec.update_deadline_seconds = 99;
     assert!(said(&world).1.contains("CanaryFailed"), "{:?}", said(&world));
-    // Nor does one help whose container never began.
+    // The same applies if its container never started.
     container(&mut world, &json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}}));
     assert_eq!(said(&world).0, "stalled");
 }
 
 #[test]
-fn what_shows_nothing_of_the_image_is_told() {
+fn a_canary_that_cannot_test_the_image_is_reported() {
     let mut world = world();
     world.1.pods[0].spec.as_mut().unwrap().containers[0].image = Some("localhost/bizra:old".to_owned());
     assert!(said(&world).1.contains("is being updated to the image"));
     world.1.nodes[0].spec.template.image.tag = Some("old".to_owned());
     assert!(said(&world).1.contains("remove spec.image from that pool"));
-    // A node that votes is a validator, whoever has made it.
+    // A voting node is a validator, regardless of what created it.
     world.1.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
     assert!(said(&world).1.contains("CanaryMissing"));
 }

@@ -1,8 +1,9 @@
-//! The genesis ceremony (G1, G2), as a pure judgement of what is there.
+//! Determines the state of the genesis ceremony (G1, G2). Performs no I/O.
 //!
-//! A genesis that exists is the genesis. If there is none, but a volume has pinned one, that one has to come back; a new
-//! one would be another chain. Only if no volume knows a genesis, and every validator has proven its key, is one
-//! composed: from one list of all pods, each with the uid of the claim its key is on.
+//! An existing genesis is authoritative. If it is missing but a volume is pinned to one, that genesis must be restored,
+//! because a new one would start a different chain. A genesis is composed only if no volume is pinned and every
+//! validator has proven its key. The keys come from a single list of all pods, each with the UID of the PVC that holds
+//! its key.
 
 use std::collections::BTreeSet;
 
@@ -27,25 +28,25 @@ use crate::{
 /// Voting power of each genesis validator.
 const POWER: &str = "1";
 
-/// Where the ceremony is.
+/// The state of the ceremony.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ceremony {
-    /// There is a genesis, and it is this network's.
+    /// A genesis exists and belongs to this network.
     Done {
         /// The genesis.
         genesis: Genesis,
         /// Its hash, lower-case hex.
         hash: String,
     },
-    /// Every validator has proven its key; this is to be the genesis.
+    /// Every validator has proven its key, and this genesis is to be created.
     Compose(Genesis),
-    /// These validators have not reported a key yet; if it is none of them, the owners have none.
+    /// These validators have not reported a key yet. If the list is empty, the owners' seed is missing.
     Waiting(Vec<String>),
-    /// Somebody has to change something.
+    /// A person must intervene.
     Stalled(Reason),
 }
 
-/// Names of a network's genesis validators, in order: those of its genesis if there is one.
+/// Names of a network's genesis validators, in order. They come from the genesis if there is one.
 pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec<String> {
     match config_map.map(|config_map| genesis_of(network, config_map)) {
         Some(Ok((genesis, _))) => genesis.validators.into_iter().map(|validator| validator.name).collect(),
@@ -53,7 +54,8 @@ pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec
     }
 }
 
-/// Power of one of the network's own validators: by its node's status, or else by the genesis; before there is one, all have the same.
+/// The power of one of the network's own validators, from its node's status or else from the genesis. Before the
+/// genesis exists, all powers are equal.
 pub(super) fn power(ceremony: &Ceremony, name: &str, node: Option<&BizraNode>) -> u64 {
     let told = node.and_then(|node| node.status.as_ref()?.power.as_ref()?.parse().ok());
     told.unwrap_or_else(|| match ceremony {
@@ -77,7 +79,7 @@ pub fn parse(file: &str) -> Result<Genesis, CeremonyError> {
     CHECKED.result(&[file.as_bytes()], || Genesis::parse(file.as_bytes()))
 }
 
-/// The genesis in a `ConfigMap` and its hash, if it is this network's and can have as many validators as the spec asks for.
+/// The genesis in a `ConfigMap` and its hash, if it belongs to this network and is compatible with `spec.validators`.
 pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis, String), Reason> {
     let (genesis, hash) = chain_of(network, config_map)?;
     let count = genesis.validators.len();
@@ -92,7 +94,7 @@ pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis,
     Ok((genesis, hash))
 }
 
-/// The genesis in a `ConfigMap` and its hash, if it is that of this network's chain.
+/// The genesis in a `ConfigMap` and its hash, if it belongs to this network's chain.
 pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis, String), Reason> {
     let name = config_map.name_any();
     let Some(file) = config_map.data.as_ref().and_then(|data| data.get(genesis::FILE)) else {
@@ -128,7 +130,7 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     Ok((genesis, hash))
 }
 
-/// Judges where the ceremony is.
+/// Determines the state of the ceremony.
 pub fn assess(
     network: &Network,
     config_map: Option<&ConfigMap>,
@@ -164,7 +166,7 @@ pub fn assess(
     }
 }
 
-/// A genesis was pinned, and its file is gone: it cannot be made again from its hash.
+/// Reports a pinned genesis whose file is missing. The file cannot be rebuilt from its hash.
 fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
     let hashes: BTreeSet<&str> = pinned.iter().map(|(_, hash)| hash.as_str()).collect();
     let hashes: Vec<&str> = hashes.into_iter().collect();
@@ -187,7 +189,7 @@ fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
     }
 }
 
-/// What one validator reports.
+/// Reads one validator's key report.
 fn read(name: String, chain_id: &str, pods: &[Pod], claims: &[PersistentVolumeClaim]) -> (String, KeyReading) {
     let claim_name = names::claim(&name);
     let volume_id = named(claims, &claim_name).and_then(kube::ResourceExt::uid);
@@ -199,7 +201,7 @@ fn read(name: String, chain_id: &str, pods: &[Pod], claims: &[PersistentVolumeCl
     (name, reading)
 }
 
-/// Every genesis hash a volume is known to have pinned, with who says so.
+/// Every genesis hash that a volume is known to be pinned to, with the node or PVC that reports it.
 fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeClaim]) -> Vec<(String, String)> {
     let reported = readings.iter().filter_map(|(name, reading)| match reading {
         KeyReading::Reported(report) => Some((format!("node {name}"), report.genesis_hash.clone()?)),

@@ -32,7 +32,8 @@ fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
     };
     let keys: Vec<&String> = genesis.validators.iter().map(|validator| &validator.public_key).collect();
     assert!(keys.iter().copied().eq(reports.iter().map(|report| &report.public_key)));
-    // Each is owned by an account of its own with the stake of its power; those that may come later have theirs on the balance.
+    // Each validator has its own owner account and the stake for its power. Spare validators have their stake as a
+    // balance.
     let owner = |ordinal| seed().owner(&names::validator("demo", ordinal)).address().to_string();
     for (ordinal, validator) in (0..).zip(&genesis.validators) {
         assert_eq!((validator.owner.clone(), validator.stake.as_deref()), (Some(owner(ordinal)), Some("1000")));
@@ -104,7 +105,7 @@ fn a_pinned_genesis_is_never_replaced() {
     let map = genesis_map(&reports());
     let judged = assess(&network("demo-1"), Some(&map), &pods(&pinned), &claims(), Some(&seed()), NOW);
     assert_eq!(stall_word(judged), "DataFromAnotherChain");
-    // A retained claim says so even before its pod runs.
+    // A retained PVC shows the pinned genesis even before its pod runs.
     let mut labelled = claims();
     labelled[0].metadata.annotations.get_or_insert_default().insert(labels::GENESIS_HASH.to_owned(), hash);
     let judged = assess(&network("demo-1"), None, &[], &labelled, Some(&seed()), NOW);
@@ -125,7 +126,7 @@ fn data_of_another_chain_is_refused() {
 }
 
 #[test]
-fn the_number_of_validators_is_fixed_only_if_nobody_owns_them() {
+fn the_number_of_validators_is_fixed_only_if_they_have_no_owners() {
     let mut more = network("demo-1");
     more.spec.validators = 5;
     let judged = assess(&more, Some(&genesis_map(&reports())), &[], &[], None, NOW);

@@ -1,8 +1,9 @@
-//! What there is under a Network's name that outlives it, and which of it goes with the policy `Delete`. Pure.
+//! Decides which of a Network's retained resources the `Delete` policy removes. Performs no I/O.
 //!
-//! A name is used again: beside what a Network has made there may be volumes, a genesis and a seed of an earlier chain, the only copies
-//! of its keys. So only what is certainly of this Network's own chain goes. That is told by the chain's id and, because an id can be
-//! used again as well, by its genesis: the one that is there, or else the one this Network's status has known.
+//! Network names can be reused, so there may be volumes, a genesis and a seed from an earlier chain, holding the only
+//! copies of its keys. Only resources that certainly belong to this Network's chain are deleted. They are identified by
+//! chain ID and, because IDs can be reused too, by genesis: the existing one, or else the one recorded in the Network's
+//! status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,19 +18,19 @@ use crate::{
     runtime::Write,
 };
 
-/// Most objects that one command names: an event that is too long is cut off.
+/// Maximum number of objects in one suggested command. Long Events are truncated.
 const NAMED_MAX: usize = 8;
 
-/// See the module.
+/// A Network's retained resources, split into those to delete and those to keep.
 #[derive(Debug, Default)]
 pub(super) struct Estate {
-    /// Deletes what is this Network's own, the genesis last: by it the rest is judged again after a crash.
+    /// Deletions of this Network's own resources. The genesis is last, because it identifies the rest after a crash.
     pub deletions: Vec<Write>,
-    /// What else there is, whose that may be, and how to delete it.
+    /// Describes the other resources, the chain that they may belong to, and how to delete them.
     pub kept: Option<Reason>,
 }
 
-/// Judges whose everything is.
+/// Determines which resources belong to this Network's chain.
 pub(super) fn judge(network: &Network, observed: &Observed) -> Estate {
     let chain = network.spec.chain_id.as_str();
     let (genesis, owners) = (observed.genesis.as_ref(), observed.owners.as_ref());
@@ -42,18 +43,19 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> Estate {
     let is_of_other_genesis =
         |claim: &PersistentVolumeClaim| pinned(claim).is_some_and(|pinned| Some(pinned) != hash.as_deref());
 
-    // With another chain of the same id about, what does not say which genesis it belongs to may be that one's.
+    // If another chain has the same ID, a resource that is not pinned to a genesis may belong to that chain.
     let is_ambiguous = claims.clone().any(|claim| id(&claim.metadata) == Some(chain) && is_of_other_genesis(claim))
         || genesis.is_some_and(|other| !is_own_genesis && id(&other.metadata).is_none_or(|id| id == chain));
     let is_own_claim = |claim: &PersistentVolumeClaim| {
         let node = pod::label(&claim.metadata, labels::NODE);
         id(&claim.metadata) == Some(chain)
-            // A copy that somebody has made of a claim has its labels, too.
+            // Check the name too, because a copy of a PVC has the same labels.
             && node.is_some_and(|node| names::claim(node) == claim.name_any())
             && !is_of_other_genesis(claim)
             && !(is_ambiguous && pinned(claim).is_none())
     };
-    // An earlier chain may come back from a backup, and without its seed: that is in another namespace.
+    // Keep an older seed: an earlier chain may be restored from a backup that lacks it, since it is in another
+    // namespace.
     let is_older = |metadata: &ObjectMeta| metadata.creation_timestamp < network.metadata.creation_timestamp;
     let continues = is_own_genesis && genesis.is_some_and(|genesis| is_older(&genesis.metadata));
 
@@ -70,7 +72,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> Estate {
     Estate { kept: sorter.kept(), deletions: sorter.deletions }
 }
 
-/// Why a network of this chain cannot use a volume: it holds another one, or nobody knows which.
+/// Why a network of this chain cannot use a volume: it holds a different or unknown chain.
 pub fn of_another_chain(claim: &PersistentVolumeClaim, chain: &str) -> Option<Reason> {
     let name = claim.name_any();
     let message = match id(&claim.metadata) {
@@ -86,12 +88,12 @@ pub fn of_another_chain(claim: &PersistentVolumeClaim, chain: &str) -> Option<Re
     Some(Reason::new("DataFromAnotherChain", message))
 }
 
-/// Id of the chain an object belongs to, if it says so.
+/// The chain ID in an object's labels, if any.
 fn id(metadata: &ObjectMeta) -> Option<&str> {
     pod::label(metadata, labels::CHAIN_ID)
 }
 
-/// Hash of the genesis that a volume's data belong to, if that is noted.
+/// The genesis hash that a volume is pinned to, if recorded.
 fn pinned(claim: &PersistentVolumeClaim) -> Option<&str> {
     pod::annotation(&claim.metadata, labels::GENESIS_HASH)
 }
@@ -102,10 +104,10 @@ struct Sorter<'a> {
     others: Vec<Other>,
 }
 
-/// Something that is not certainly this Network's own.
+/// A resource that may not belong to this Network.
 struct Other {
     namespace: String,
-    /// With its kind, as `kubectl` takes it.
+    /// The name in `kubectl`'s `kind/name` form.
     name: String,
     content: String,
 }

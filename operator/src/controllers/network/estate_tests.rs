@@ -41,7 +41,7 @@ fn relabelled(mut claim: PersistentVolumeClaim, key: &str, value: Option<&str>) 
     claim
 }
 
-/// A network with all it has: four volumes, the owners' seed and the genesis.
+/// A network with all its retained resources: four volumes, the owners' seed and the genesis.
 fn whole() -> Observed {
     let genesis = genesis_of_four();
     let claims = (0..4).map(|ordinal| pinned_claim(ordinal, &hash_of(&genesis))).collect();
@@ -49,7 +49,7 @@ fn whole() -> Observed {
 }
 
 #[test]
-fn all_of_its_own_chain_goes_and_after_a_crash_at_any_point_exactly_the_rest() {
+fn all_data_of_its_own_chain_is_deleted_and_a_crash_resumes_with_the_rest() {
     let seed = owners().name_any();
     let all = ["demo-v0-data", "demo-v1-data", "demo-v2-data", "demo-v3-data", &seed, "demo-genesis"];
     for done in 0..=all.len() {
@@ -65,7 +65,7 @@ fn all_of_its_own_chain_goes_and_after_a_crash_at_any_point_exactly_the_rest() {
 }
 
 #[test]
-fn data_of_another_chain_stays_and_how_to_delete_it_is_told() {
+fn data_of_another_chain_is_kept_and_the_delete_command_is_reported() {
     let mut observed = whole();
     observed.owners = None;
     let own = relabelled(claim_of(4), labels::CHAIN_ID, Some("demo-2"));
@@ -80,11 +80,11 @@ fn data_of_another_chain_stays_and_how_to_delete_it_is_told() {
 }
 
 #[test]
-fn another_chain_of_the_same_id_is_told_by_its_genesis() {
+fn another_chain_with_the_same_id_is_distinguished_by_its_genesis() {
     let mut mistaken = network("demo-1");
     mistaken.spec.genesis.accounts = vec![GenesisAccountSpec { address: "ab".repeat(32), balance: "1".to_owned() }];
     let mut observed = whole();
-    // One whose node had not noted the genesis yet.
+    // A PVC whose node had not recorded the genesis yet.
     observed.claims[3] = claim_of(3);
     assert_eq!(targets(&judge(&mistaken, &observed)), Vec::<String>::new());
 
@@ -98,7 +98,7 @@ fn another_chain_of_the_same_id_is_told_by_its_genesis() {
 }
 
 #[test]
-fn a_volume_of_a_chain_that_nobody_noted_and_a_copy_that_somebody_made_stay() {
+fn a_volume_of_an_unknown_chain_and_a_copied_volume_are_kept() {
     let mut copy = claim_of(1);
     copy.metadata.name = Some("demo-v1-backup".to_owned());
     let claims = vec![relabelled(claim_of(0), labels::CHAIN_ID, None), copy, claim_of(2)];
@@ -108,7 +108,7 @@ fn a_volume_of_a_chain_that_nobody_noted_and_a_copy_that_somebody_made_stay() {
 }
 
 #[test]
-fn a_seed_that_was_there_before_goes_only_with_the_genesis_it_was_made_for() {
+fn a_preexisting_seed_is_deleted_only_with_its_own_genesis() {
     let at = |days: i64| -> Option<Time> { Some(Time(now() + SignedDuration::from_hours(24 * days))) };
     let seed_goes = |genesis: Option<i64>| {
         let mut ends = network("demo-1");
@@ -129,7 +129,7 @@ fn a_seed_that_was_there_before_goes_only_with_the_genesis_it_was_made_for() {
 }
 
 #[test]
-fn a_command_names_no_more_than_an_event_holds() {
+fn the_suggested_command_fits_in_an_event() {
     let claims = (0..31).map(claim_of).collect();
     let estate = judge(&network("demo-2"), &Observed { claims, ..network_observed() });
     assert!(kept(&estate).ends_with("persistentvolumeclaim/demo-v7-data (and 23 more)"), "{}", kept(&estate));

@@ -1,7 +1,8 @@
-//! Which validators of its own a network is to have now, on the way to the number its spec asks for. Pure.
+//! Decides which validators a network should have now, while it scales toward `spec.validators`. Performs no I/O.
 //!
-//! Those of the genesis are there from the beginning. Any other joins, and any one leaves, by the saga of its `Validator`, and one after
-//! the other: the next only when every validator is as it should be. A node goes when its `Validator` is gone and it has no power left.
+//! Genesis validators exist from the start. Other validators join, and all leave, through the saga of their
+//! `Validator`, one at a time: the next change starts only when every validator is ready. A node is deleted once its
+//! `Validator` is gone and it has no power left.
 
 use kube::ResourceExt as _;
 
@@ -21,22 +22,22 @@ use crate::{
     resources::names,
 };
 
-/// See the module.
+/// The desired nodes and Validators of a network, and the next scaling step.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Membership {
-    /// Names of the `BizraNode`s there are to be, by ordinal.
+    /// Names of the desired `BizraNode`s, by ordinal.
     pub nodes: Vec<String>,
-    /// Names of the `Validator`s there are to be, by ordinal.
+    /// Names of the desired `Validator`s, by ordinal.
     pub validators: Vec<String>,
     /// The `Validator` that is to leave the chain now.
     pub leaves: Option<String>,
-    /// The `BizraNode` that is not needed any more.
+    /// The `BizraNode` to delete.
     pub goes: Option<String>,
-    /// Why a change takes its time.
+    /// Why scaling is not complete yet.
     pub waiting: Option<Reason>,
 }
 
-/// Decides. `census` is of the same observation; there is one if there is a chain.
+/// Decides the membership. `census` comes from the same observation, and is present if the chain exists.
 pub fn decide(network: &Network, observed: &Observed, ceremony: &Ceremony, census: Option<&Census>) -> Membership {
     let wanted = wanted_names(network);
     let view = View { network, observed, census };
@@ -45,7 +46,7 @@ pub fn decide(network: &Network, observed: &Observed, ceremony: &Ceremony, censu
             let in_genesis = |name: &str| genesis.validators.iter().any(|validator| validator.name == name);
             view.of_chain(wanted, &in_genesis, census)
         }
-        // Nothing has been agreed on yet.
+        // There is no genesis yet, so the number can change freely.
         (Ceremony::Waiting(_) | Ceremony::Compose(_), _) => {
             let goes = view.surplus(&wanted).last().cloned();
             Membership { nodes: wanted, goes, ..Membership::default() }
@@ -75,7 +76,7 @@ impl View<'_> {
         self.observed.claims.iter().any(|claim| claim.name_any() == names::claim(name))
     }
 
-    /// Names of what is there and not wanted, by ordinal.
+    /// Names of the existing nodes and Validators that are not desired, by ordinal.
     fn surplus(&self, wanted: &[String]) -> Vec<String> {
         let network = self.network.name_any();
         let nodes = self.observed.nodes.iter().map(kube::ResourceExt::name_any);
@@ -97,7 +98,7 @@ impl View<'_> {
         powers.filter(|(node, _)| *node == name || names::is_replacement(name, node)).map(|(_, power)| power).sum()
     }
 
-    /// What keeps this validator from being done with, if something does.
+    /// Why this validator is not ready, if it is not.
     fn trouble(&self, name: &str) -> Option<Reason> {
         let Some(validator) = self.validator(name) else {
             return Some(Reason::new("ValidatorPending", format!("Validator {name} is being created")));
@@ -114,8 +115,8 @@ impl View<'_> {
 
     fn of_chain(&self, wanted: Vec<String>, in_genesis: &dyn Fn(&str) -> bool, census: &Census) -> Membership {
         let surplus = self.surplus(&wanted);
-        // Whose volume is there may be a validator already, of a Network that was deleted and is made again: without it there may be no
-        // quorum, and it cannot wait for one.
+        // A node with a volume may already be a validator of a Network that was deleted and recreated. The quorum may
+        // depend on it, so it must start without waiting for one.
         let is_due = |name: &String| {
             in_genesis(name) || self.has_node(name) || self.validator(name).is_some() || self.has_volume(name)
         };
@@ -134,7 +135,7 @@ impl View<'_> {
         if let Some(name) = under_way {
             membership.waiting = self.trouble(name);
         } else if let Some(name) = next_to_leave {
-            // Who is not in yet is nobody the others need.
+            // The quorum does not depend on a validator that has not joined yet.
             let node = self.validator(name).map_or(name.as_str(), replacement::present);
             let verdict = if self.power(name) == 0 { Verdict::Safe } else { census.may_leave(node) };
             match verdict {
@@ -154,7 +155,7 @@ impl View<'_> {
             membership.waiting = Some(trouble.unwrap_or_else(joins));
         }
 
-        // Until it is gone, the node of a validator that leaves is looked after like any other.
+        // The node of a departing validator is managed normally until its Validator is gone.
         for name in surplus.into_iter().rev() {
             if self.validator(&name).is_some() {
                 nodes.push(name);

@@ -81,7 +81,7 @@ fn word(membership: &Membership) -> Option<&str> {
 }
 
 #[test]
-fn the_genesis_validators_are_there_at_once() {
+fn the_genesis_validators_are_created_at_once() {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let fresh = Observed { genesis: Some(endowed(&reports)), ..network_observed() };
     let membership = of(4, &fresh);
@@ -91,7 +91,7 @@ fn the_genesis_validators_are_there_at_once() {
 }
 
 #[test]
-fn more_join_one_after_the_other() {
+fn additional_validators_join_one_at_a_time() {
     let joins = |observed: &Observed| {
         let membership = of(7, observed);
         assert_eq!(membership.leaves, None);
@@ -99,18 +99,18 @@ fn more_join_one_after_the_other() {
     };
     let waits = Some("ScalingUp".to_owned());
     assert_eq!(joins(&world(4, 4)), (5, 5, waits.clone()));
-    // The fifth is on its way, and then in.
+    // The fifth is joining, and then active.
     assert_eq!(joins(&world(5, 4)), (5, 5, waits.clone()));
     assert_eq!(joins(&world(5, 5)), (6, 6, waits));
     assert_eq!(joins(&world(7, 7)), (7, 7, None));
-    // One of the others is not as it should be.
+    // One of the others is not ready.
     let mut troubled = world(4, 4);
     troubled.validators[1] = validator(1, false);
     assert_eq!(joins(&troubled).0, 4);
 }
 
 #[test]
-fn who_has_a_volume_is_started_at_once_because_it_may_be_needed_for_a_quorum() {
+fn a_node_with_a_volume_starts_at_once_because_the_quorum_may_need_it() {
     let mut again = world(4, 0);
     again.claims.extend((4..7).map(claim_of));
     assert_eq!(of(7, &again).nodes.len(), 7);
@@ -118,37 +118,37 @@ fn who_has_a_volume_is_started_at_once_because_it_may_be_needed_for_a_quorum() {
 }
 
 #[test]
-fn the_highest_leaves_first_and_its_node_goes_last() {
+fn the_highest_ordinal_leaves_first_and_its_node_is_deleted_last() {
     let mut observed = world(7, 7);
     let first = of(4, &observed);
     assert_eq!((first.leaves.as_deref(), word(&first)), (Some("demo-v6"), Some("ScalingDown")));
-    assert_eq!(first.nodes.len(), 7, "until it is gone it is looked after");
+    assert_eq!(first.nodes.len(), 7, "the node is managed until its Validator is gone");
 
     observed.validators[6] = deleting(observed.validators[6].clone());
     let leaving = of(4, &observed);
     assert_eq!((leaving.leaves, leaving.goes, leaving.nodes.len()), (None, None, 7));
 
-    // Its Validator is gone, and it votes all the same: somebody took the finalizer, or it was abandoned.
+    // Its Validator is gone but it still votes: the finalizer was removed, or the Validator was abandoned.
     observed.validators.pop();
     let abandoned = of(4, &observed);
     assert_eq!((abandoned.goes, abandoned.nodes.len()), (None, 7));
     come_in_sync(&mut observed, 6, 0, 6);
     let left = of(4, &observed);
     assert_eq!((left.goes.as_deref(), left.leaves.as_deref(), left.nodes.len()), (Some("demo-v6"), Some("demo-v5"), 6));
-    // Nothing of the writes to come is forgotten.
+    // The remaining writes are still planned.
     let writes = plan(&network_of(4), &observed, &default_image()).unwrap();
     assert!(writes.needs_live_reads(&network_of(4)));
 }
 
 #[test]
-fn nobody_leaves_whom_the_others_need() {
+fn a_validator_needed_for_the_quorum_does_not_leave() {
     let mut observed = world(7, 7);
     for ordinal in [0, 1] {
         observed.words.insert(name(ordinal), Word::Unknown("silent".to_owned()));
     }
     let membership = of(6, &observed);
     assert_eq!((membership.leaves.as_ref(), word(&membership)), (None, Some("WaitingForQuorum")));
-    // It is one of those that are not there.
+    // The departing validator is itself one of those that are down.
     let mut observed = world(7, 7);
     for ordinal in [0, 6] {
         observed.words.insert(name(ordinal), Word::Unknown("silent".to_owned()));
@@ -157,7 +157,7 @@ fn nobody_leaves_whom_the_others_need() {
 }
 
 #[test]
-fn what_people_make_themselves_is_never_touched() {
+fn user_created_objects_are_never_touched() {
     let mut observed = world(4, 4);
     let mut theirs: BizraNode = node(5);
     theirs.metadata.owner_references = None;
@@ -174,7 +174,7 @@ fn what_people_make_themselves_is_never_touched() {
 }
 
 #[test]
-fn before_the_genesis_the_number_is_only_a_number() {
+fn before_the_genesis_the_number_of_validators_changes_freely() {
     let mut observed = Observed { nodes: (0..5).map(node).collect(), ..network_observed() };
     let membership = of(4, &observed);
     assert_eq!((membership.nodes.len(), membership.goes.as_deref()), (4, Some("demo-v4")));

@@ -1,4 +1,5 @@
-//! `Network`: what all nodes share, the genesis validators, the ceremony that makes a chain of them, certificates.
+//! The `Network` controller. It manages the resources that all nodes share, the genesis validators, the genesis
+//! ceremony and certificates.
 
 pub(super) mod act;
 pub mod authorities;
@@ -32,16 +33,16 @@ use crate::{
     runtime::{Announcement, Severity},
 };
 
-/// How soon a network is looked at again while a permit is out or an authority is being replaced.
+/// Requeue delay while a permit is active or a CA is being rotated.
 const UNDER_WAY: Duration = Duration::from_secs(2);
 
-/// How soon another operator's network is looked at again.
+/// Requeue delay for a network that another operator manages.
 const SWEEP: Duration = Duration::from_mins(5);
 
-/// How soon a network is looked at again that is not as it should be.
+/// Requeue delay for a network that has not reached its desired state.
 const SOON: Duration = Duration::from_secs(15);
 
-/// One reconciliation.
+/// Reconciles one `Network`.
 pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = network.uid().unwrap_or_default();
     let mut looked = look(&context, Source::Cache, &network).await?;
@@ -53,7 +54,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         context.forget(&uid);
         return Ok(Action::await_change());
     };
-    // Whoever has its authorities has been given it.
+    // An operator that has the network's CA Secrets has been handed the network.
     if !context.looks_after(Some(&network))
         && observed.authorities.is_empty()
         && observed.unreadable_authority.is_none()
@@ -61,7 +62,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         context.announcer.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
         return Ok(Action::requeue(SWEEP));
     }
-    // Before anybody is asked.
+    // This must precede the first poll of any node.
     if let Some((genesis, hash)) = own_genesis(&network, &observed, &plan)
         && let Some(digest) = decode_hex(&hash)
     {
@@ -94,7 +95,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     Ok(Action::requeue(due.map_or(wait, |due| wait.min(due))))
 }
 
-/// What to say of a network that this operator leaves alone.
+/// The Event for a network that another operator manages.
 fn elsewhere(network: &Network, own: &str) -> Announcement {
     let other = network.status.as_ref().and_then(|status| status.operator.as_deref()).unwrap_or_default();
     let name = network.name_any();
@@ -105,8 +106,8 @@ fn elsewhere(network: &Network, own: &str) -> Announcement {
     Announcement { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }
 }
 
-/// The genesis that the chain begins with, and its hash: also the one that is about to be made, because nodes may run a moment later. While
-/// something else is in the network's way, it is still the one that was its own before.
+/// The chain's genesis and its hash. This includes a genesis that is about to be created, because nodes may start a
+/// moment later. While the network is stalled for another reason, its previously recorded genesis still applies.
 fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Plan) -> Option<(Genesis, String)> {
     if let Ceremony::Compose(genesis) = &plan.ceremony {
         let made = genesis::config_map(&network.name_any(), &network.namespace().unwrap_or_default(), genesis);
@@ -117,7 +118,7 @@ fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Pla
     (matches!(plan.ceremony, Ceremony::Done { .. }) || noted == Some(&hash)).then_some((genesis, hash))
 }
 
-/// The network, what there is of it and what is to be done; none if it is gone or another one.
+/// Reads the network and its resources, and makes a plan. Returns `None` if the network was deleted or recreated.
 async fn look(
     context: &Context,
     source: Source,

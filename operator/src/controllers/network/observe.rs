@@ -1,4 +1,4 @@
-//! What there is of a network.
+//! Reads a network's Kubernetes resources and the latest polled statuses of its nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,33 +37,33 @@ use crate::{
     runtime::named,
 };
 
-/// All a plan is made from.
+/// All inputs to the plan.
 #[derive(Clone)]
 pub struct Observed {
     /// Time of the observation.
     pub now: Timestamp,
-    /// Namespace of this operator: the only one that may reach the nodes' admin ports.
+    /// This operator's namespace, the only one allowed to reach the nodes' admin ports.
     pub operator_namespace: String,
-    /// What the cluster wants of every pod.
+    /// Platform requirements that apply to every pod.
     pub platform: Platform,
-    /// Every `BizraNode` that names this network, and every other one of a wanted name.
+    /// Every `BizraNode` that references this network, and any other that has a desired name.
     pub nodes: Vec<BizraNode>,
-    /// Validators of the network, and every other one of a wanted name.
+    /// The network's Validators, and any other that has a desired name.
     pub validators: Vec<Validator>,
-    /// Pods of the network that a plan reads, from one list: the ceremony reads them all at once.
+    /// The pods that the plan needs, from a single list, because the ceremony requires a consistent view.
     pub pods: Vec<Pod>,
-    /// The others, by name: of [bystanders](quorum::is_bystander) whose certificate is there. A network may have a hundred, and is
-    /// looked at whenever something happens to one.
+    /// Summaries of the other pods, by name: [bystanders](quorum::is_bystander) that have a certificate. A network may
+    /// have a hundred, and is reconciled whenever one changes.
     pub bystanders: BTreeMap<String, Sighting>,
-    /// What the nodes in these pods said last, by node name.
+    /// The latest statuses of the nodes in these pods, by node name.
     pub words: BTreeMap<String, Word>,
-    /// The validator set that the nodes' words are weighed by, if there is one.
+    /// The validator set by which the nodes' reports are weighted, if known.
     pub validator_set: Option<Mark>,
-    /// Volume claims of the network.
+    /// The network's PVCs.
     pub claims: Vec<PersistentVolumeClaim>,
     /// The genesis.
     pub genesis: Option<ConfigMap>,
-    /// The Secret with the seed of the owners, if it was asked for: while there is no genesis, and when the Network ends.
+    /// The Secret with the owners' seed. It is read only while there is no genesis or the Network is being deleted.
     pub owners: Option<Secret>,
     /// The certificates.
     pub certificates: Option<ConfigMap>,
@@ -73,19 +73,20 @@ pub struct Observed {
     pub api_service: Option<Service>,
     /// The disruption budget.
     pub budget: Option<PodDisruptionBudget>,
-    /// The policy that closes off the nodes.
+    /// The policy that isolates the nodes.
     pub policy: Option<NetworkPolicy>,
     /// The policy that lets clients reach full nodes.
     pub clients_policy: Option<NetworkPolicy>,
-    /// What there is of the gateway, or why nobody can tell.
+    /// The gateway's resources, or the read error.
     pub gateway: Result<gateway::Parts, String>,
-    /// What there is of the projections, or why nobody can tell.
+    /// The projections' resources, or the read error.
     pub projections: Result<projection::Parts, String>,
-    /// Pods of the projections, if one of them does not do its work, or if there is neither a genesis nor a node yet.
+    /// The projections' pods. Read only if a projection is unavailable, or if there is neither a genesis nor a node
+    /// yet.
     pub projection_pods: Vec<Pod>,
-    /// The certificate authorities: one, or two while one replaces the other.
+    /// The CAs: one, or two during a rotation.
     pub authorities: Vec<Kept>,
-    /// The Secret that should hold an authority and does not, and what it lacks.
+    /// The name and error of a CA Secret that cannot be read.
     pub unreadable_authority: Option<String>,
 }
 
@@ -96,7 +97,7 @@ impl Observed {
     }
 }
 
-/// Names of the nodes whose pods are read, whatever they do: those that validate or are to, and the one that is being changed.
+/// Names of the nodes whose pods are always read: current and future validators, and the holder of the permit.
 fn central(network: &Network, genesis: Option<&ConfigMap>, validators: &[Validator]) -> BTreeSet<String> {
     let permit = network.status.as_ref().and_then(|status| status.permit.as_ref());
     let of_validators = validators.iter().flat_map(replacement::nodes).map(str::to_owned);
@@ -108,30 +109,30 @@ fn central(network: &Network, genesis: Option<&ConfigMap>, validators: &[Validat
         .collect()
 }
 
-/// The network as it is now; none if it is gone or another one.
+/// Rereads the network. Returns `None` if it was deleted or recreated.
 pub async fn network(context: &Context, source: Source, network: &Network) -> Result<Option<Network>, ReconcileError> {
     let namespace = network.namespace().unwrap_or_default();
     let live: Option<Network> = reading::one(context, source, &namespace, &network.name_any(), "the Network").await?;
     Ok(live.filter(|live| live.uid() == network.uid()))
 }
 
-/// Reads everything.
+/// Reads all inputs to the plan.
 pub async fn observe(context: &Context, source: Source, network: &Network) -> Result<Observed, ReconcileError> {
     let namespace = network.namespace().unwrap_or_default();
     let name = network.name_any();
 
-    // No BizraNode is written without a live look, and a Validator is only ever created.
+    // Cached reads are safe: every BizraNode write follows a live read, and Validators are only ever created.
     let (place, own) = ((namespace.as_str(), name.as_str()), wanted_names(network));
     let nodes: Vec<BizraNode> = reading::of_network_or_named(context, source, place, &own, "the BizraNodes").await?;
     let validators: Vec<Validator> =
         reading::of_network_or_named(context, source, place, &own, "the Validators").await?;
 
-    // Claims first: a pod of the list then names a claim that was there before it was read.
+    // Read PVCs first, so that they are no newer than the pods that refer to them.
     let claims = reading::of_network(context, source, &namespace, &name, "the PVCs").await?;
     let word = |name: &str, uid: &str| context.probes.latest(&(namespace.clone(), name.to_owned()), uid);
     let (mut bystanders, mut words) = (BTreeMap::new(), BTreeMap::new());
     if source == Source::Cache {
-        // These two only say whose pod may be left unread. What the plan takes of them is read after the pods.
+        // These two only determine which pods can be skipped. The copies that the plan uses are read after the pods.
         let told = |name: String| context.caches.config_maps.last_told(&(namespace.clone(), name));
         let (genesis, certificates) = (told(names::genesis(&name)), told(names::certificates(&name)));
         let central = central(network, genesis.as_deref(), &validators);
@@ -160,17 +161,17 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let one = (context, source, namespace.as_str());
     let genesis = single(one, &names::genesis(&name), "the genesis").await?;
     let has_clients_policy = network.spec.service.backends == ServiceBackends::FullNodes;
-    // Nothing of gateway and projections is the only copy, so that caches do.
+    // Gateways and projections hold no irreplaceable data, so cached reads suffice.
     let cached = (context, Source::Cache, namespace.as_str());
     let projections = projections(cached, network).await;
-    // Only its first nodes can meet what a former network has left on their hosts.
+    // Only a network's first nodes can be affected by what a previous network left on their hosts.
     let is_bare = genesis.is_none() && !nodes.iter().any(|node| ownership(&node.metadata, network) == Ownership::Ours);
     let projection_pods = match &projections {
         Ok(parts) if is_bare || parts.deployments.iter().any(|live| available(live) == 0) => {
             let selector: Vec<String> =
                 projection::selector(&name).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
             let pods = reading::list(&context.client, &namespace, &selector.join(","), "the projections' pods").await;
-            // Without them less is said of what is wrong with a network that runs, and nothing else is.
+            // For a running network these pods only add detail to a condition, so a read error can be ignored.
             if is_bare { pods? } else { pods.unwrap_or_default() }
         }
         _ => Vec::new(),
@@ -203,8 +204,8 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     })
 }
 
-/// The network's authorities, and what is wrong with a Secret that should hold one. No watch tells of Secrets, and a network that grows is
-/// looked at all the time: an authority that is alone is remembered for a moment. None is made or deleted without a live look.
+/// Reads the network's CAs, and the error of any unreadable CA Secret. Secrets are not watched and a growing network is
+/// reconciled constantly, so a single CA is cached briefly. A CA is created or deleted only after a live read.
 async fn authorities(
     context: &Context,
     source: Source,
@@ -227,14 +228,14 @@ async fn authorities(
             Err(error) => unreadable = Some(format!("Secret {own}/{name} cannot be read: {error}")),
         }
     }
-    // What follows a live look may change them.
+    // Do not cache the result of a live read: the writes that follow may change the CAs.
     if let (Source::Cache, [sole], None) = (source, authorities.as_slice(), &unreadable) {
         context.note_sole_authority(network, Some(sole.clone()));
     }
     Ok((authorities, unreadable))
 }
 
-/// Reads what may be there. Only what is to be there is asked for again where a cache knows of none.
+/// Reads an optional object. A cache miss is confirmed with a live read only if the object should exist.
 async fn wanted<K: caches::Kept>(
     (context, source, namespace): (&Context, Source, &str),
     name: &str,
@@ -268,7 +269,7 @@ async fn projections(one: (&Context, Source, &str), network: &Network) -> Result
     let name = network.name_any();
     let wanted = network.spec.projections.iter().map(|projection| names::projection(&name, &projection.name));
     let wanted: Vec<String> = wanted.collect();
-    // Those that the spec does not name any more are found by their names.
+    // Projections that were removed from the spec are found by name.
     let is_left = |other: &str| names::is_projection(&name, other) && !wanted.iter().any(|wanted| wanted == other);
     let mut deployments: Vec<Deployment> =
         reading::some_of_network(context, source, (namespace, &name), "the projections", is_left).await?;

@@ -1,6 +1,7 @@
-//! Accounts that own the network's own validators. Their keys are derived from one seed, which the operator makes before the first
-//! genesis and keeps in a Secret of its own namespace, as it keeps the authorities: no tenant's namespace has to let it read Secrets.
-//! The Secret outlives the Network as the chain does; who continues the chain finds it under the same name.
+//! Manages the accounts that own the network's own validators. Their keys derive from one seed, which the operator
+//! generates before the genesis. Like the CAs, the seed is stored in a Secret in the operator's namespace, so tenant
+//! namespaces need not grant access to Secrets. The Secret outlives the Network, as the chain does, and a Network that
+//! continues the chain finds it under the same name.
 
 use bizra_proto::{
     ceremony::{Genesis, GenesisAccount, GenesisValidator},
@@ -30,7 +31,7 @@ pub async fn read(context: &Context, network: &Network) -> Result<Option<Secret>
     Ok(found.into_iter().find(|secret| secret.name_any() == name))
 }
 
-/// The seed in a Secret, or what is wrong with it.
+/// Reads the seed from a Secret, or explains why it is invalid.
 pub fn seed(secret: &Secret) -> Result<OwnerSeed, Reason> {
     OwnerSeed::read(secret).map_err(|error| {
         let (namespace, name) = (secret.namespace().unwrap_or_default(), secret.name_any());
@@ -44,7 +45,7 @@ pub fn name_of(network: &Network) -> String {
     names::owners(&network.namespace().unwrap_or_default(), &network.name_any(), &network.spec.chain_id)
 }
 
-/// The Secret with a new seed. It is created, never replaced: of two that are made at once, the first holds.
+/// Builds the write for a new seed. The Secret is created, never replaced, so the first of two concurrent writes wins.
 pub(in crate::controllers) fn create(network: &Network, operator_namespace: &str) -> Result<Write, ReconcileError> {
     let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
     let seed = OwnerSeed::generate().map_err(|error| ReconcileError::Build(error.to_string()))?;
@@ -69,7 +70,7 @@ pub(in crate::controllers) fn create(network: &Network, operator_namespace: &str
     Ok(Write::Create(Manifest::of(&secret)?))
 }
 
-/// Gives each validator of a genesis its owner with the stake of its power, and makes the accounts of those that may come later.
+/// Assigns each genesis validator an owner and the stake for its power. Returns funded accounts for spare validators.
 pub(in crate::controllers) fn endow(
     validators: &mut [GenesisValidator],
     network: &Network,
@@ -90,12 +91,12 @@ pub(in crate::controllers) fn endow(
     spare.map(account).collect()
 }
 
-/// True if the chain knows owners of its first validators: only then they can leave, and others can be made like them.
+/// True if every genesis validator has an owner. Only then can the Network add and remove validators.
 pub(super) fn are_known(genesis: &Genesis) -> bool {
     genesis.validators.iter().all(|validator| validator.owner.is_some())
 }
 
-/// How many accounts a genesis made of this spec has besides those the spec names.
+/// Number of accounts in a genesis created from this spec, beyond those that the spec lists.
 pub(super) fn spare_accounts(genesis: &Genesis, spec: &GenesisSpec) -> usize {
     if are_known(genesis) { usize::try_from(spec.spare_validators).unwrap_or(0) } else { 0 }
 }

@@ -1,8 +1,9 @@
-//! Where the voting power is. Pure.
+//! Detects hosts and zones that hold too much voting power. Performs no I/O.
 //!
-//! A host or a zone that goes takes all its validators along. If they hold a third of the power, no block is finalised until
-//! some are back. Hosts are what the pods were bound to; zones are told by the pods' labels, which Kubernetes sets from
-//! version 1.35 on. Where it does not, only hosts are judged: to read hosts, the operator would need rights in the whole cluster.
+//! When a host or zone fails, all its validators fail. If they hold a third of the power, no block is finalized until
+//! some recover. Hosts come from the pods' bindings. Zones come from pod labels, which Kubernetes sets from version
+//! 1.35. Without those labels only hosts are checked, because reading Kubernetes Nodes would need cluster-wide RBAC
+//! permissions.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +15,17 @@ use crate::{
     resources::pod,
 };
 
-/// Most validators that a message names for a place.
+/// Maximum number of validators that a message lists per host or zone.
 const NAMES_MAX: usize = 4;
 
-/// Validators that go together.
+/// Validators that share a failure domain.
 #[derive(Default)]
 struct Place<'a> {
     power: u128,
     validators: Vec<&'a str>,
 }
 
-/// Which hosts and zones run validators with a third of the power or more; none if none does.
+/// Reports the hosts and zones that hold at least a third of the power, if any.
 pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     let by_name: BTreeMap<String, &Pod> = pods.iter().map(|pod| (pod.name_any(), pod)).collect();
     let host_of = |pod: &'_ Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
@@ -44,7 +45,7 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     Some(Reason::new(word, message))
 }
 
-/// What to say of each place that holds a third, in the order of their names.
+/// Describes each host or zone that holds at least a third of the power, sorted by name.
 fn too_strong(
     census: &Census,
     pods: &BTreeMap<String, &Pod>,

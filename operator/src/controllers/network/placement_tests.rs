@@ -31,14 +31,14 @@ fn judged(places: &[(&str, &str)]) -> Option<Reason> {
 }
 
 #[test]
-fn four_hosts_in_four_zones_are_fine_and_what_is_not_known_is_not_held_against_them() {
+fn four_hosts_in_four_zones_are_safe_and_unknown_placement_is_ignored() {
     assert_eq!(judged(&[("a", "x"), ("b", "y"), ("c", "z"), ("d", "w")]), None);
     assert_eq!(judged(&[("a", ""), ("b", ""), ("c", ""), ("d", "")]), None);
     assert_eq!(judged(&[("", ""), ("", ""), ("", ""), ("", "")]), None);
 }
 
 #[test]
-fn a_host_with_two_of_four_is_told_by_name() {
+fn a_host_with_two_of_four_validators_is_reported_by_name() {
     let told = judged(&[("a", "x"), ("b", "y"), ("c", "z"), ("a", "x")]).unwrap();
     assert_eq!(told.word, "HostHoldsThird");
     assert!(told.message.contains("host a with power 2 of 4 (demo-v0, demo-v3)"), "{}", told.message);
@@ -46,7 +46,7 @@ fn a_host_with_two_of_four_is_told_by_name() {
 }
 
 #[test]
-fn a_zone_can_hold_a_third_although_every_host_is_another() {
+fn a_zone_can_hold_a_third_although_all_hosts_differ() {
     let told = judged(&[("a", "x"), ("b", "x"), ("c", "y"), ("d", "z")]).unwrap();
     assert_eq!(told.word, "ZoneHoldsThird");
     assert!(!told.message.contains("host a"), "{}", told.message);
@@ -54,7 +54,7 @@ fn a_zone_can_hold_a_third_although_every_host_is_another() {
 }
 
 #[test]
-fn the_condition_is_only_there_while_it_is_so() {
+fn the_condition_exists_only_while_power_is_concentrated() {
     use crate::{
         api::condition,
         controllers::{

@@ -1,4 +1,4 @@
-//! What to do next for a network. Pure and total.
+//! Plans the writes for a network. Pure and total.
 
 use std::{collections::BTreeMap, fmt::Debug};
 
@@ -36,57 +36,57 @@ use crate::{
     runtime::{Manifest, Write, named, needs_apply},
 };
 
-/// One thing to do.
+/// One step of a plan.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// A write to the API server, and what to tell people when it is done.
+    /// A write to the API server, and the Event to emit when it succeeds.
     Write(Box<Write>, Option<Reason>),
-    /// Make the certificate authority of this generation and keep it in its Secret, unless there is one.
+    /// Create the CA of this generation and its Secret, unless the Secret exists.
     CreateAuthority {
-        /// The how manyth it is.
+        /// The CA's sequence number.
         generation: u32,
     },
-    /// Make the seed of the owners and keep it in its Secret, unless there is one.
+    /// Generate the owners' seed and create its Secret, unless the Secret exists.
     CreateOwners,
-    /// Sign these requests as was decided, and publish certificates and authorities.
+    /// Sign these requests with the issuing CA, and publish the certificates and CA bundles.
     IssueCertificates {
         /// Requests by node name.
         requests: BTreeMap<String, String>,
-        /// Nodes whose present certificates stay.
+        /// Nodes that keep their current certificates.
         keep: Vec<String>,
     },
 }
 
-/// What to do, and what was found on the way.
+/// The next step, and the findings to report in the status.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// In order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// What somebody has to change.
+    /// A blocker that needs a person to intervene.
     pub stalled: Option<Reason>,
-    /// What will pass.
+    /// A temporary blocker.
     pub waiting: Option<Reason>,
-    /// Where the ceremony is.
+    /// The state of the ceremony.
     pub ceremony: Ceremony,
-    /// Which validators there are to be now.
+    /// The validators that should exist now.
     pub membership: Membership,
-    /// The rolling change; none if nothing was decided.
+    /// The rollout decision, if one was made.
     pub roll: Option<Roll>,
-    /// Why nothing is changed, if somebody has ordered that.
+    /// Set if reconciliation is paused.
     pub paused: Option<Reason>,
-    /// Why there are no pods, or soon will be none, if somebody has ordered that.
+    /// Set if the network is hibernating or hibernated.
     pub hibernated: Option<Reason>,
-    /// Who signs and who is trusted.
+    /// The issuing and trusted CAs.
     pub authorities: Decision,
-    /// Validators that are jailed, or were and may still matter.
+    /// Current jailings, and past ones that are still relevant.
     pub jailings: Vec<Jailing>,
-    /// Which hosts or zones the chain cannot do without, if there are such.
+    /// The hosts or zones whose loss would halt the chain, if any.
     pub concentration: Option<Reason>,
 }
 
 impl Plan {
-    /// True if something in it cannot be taken back: a genesis, what a node is to be, a permit and what becomes of it, a
-    /// deletion; or if people would be told to act.
+    /// True if the plan has an irreversible step (a genesis, a node's spec, a change to a permit, or a deletion), or
+    /// would ask a person to intervene.
     pub fn needs_live_reads(&self, network: &Network) -> bool {
         let cannot_be_taken_back = |step: &Step| match step {
             Step::Write(write, _) => write.removes() || write.target().kind() == "BizraNode",
@@ -103,7 +103,7 @@ impl Plan {
     }
 }
 
-/// Makes the plan.
+/// Computes the plan.
 pub fn plan(network: &Network, observed: &Observed, default_image: &ImageSpec) -> Result<Plan, ReconcileError> {
     let now_milliseconds = u64::try_from(observed.now.as_millisecond()).unwrap_or(0);
     let seed = observed.owners.as_ref().map(owners::seed).transpose();
@@ -146,7 +146,7 @@ pub fn plan(network: &Network, observed: &Observed, default_image: &ImageSpec) -
     Ok(planner.plan)
 }
 
-/// Who votes; none without a chain.
+/// Takes the census of voting nodes. `None` before the chain exists.
 fn census(network: &Network, observed: &Observed, ceremony: &Ceremony) -> Option<Census> {
     let Ceremony::Done { genesis, .. } = ceremony else { return None };
     let name = network.name_any();
@@ -154,7 +154,7 @@ fn census(network: &Network, observed: &Observed, ceremony: &Ceremony) -> Option
     Some(Census::take(Some(genesis), &nodes, &observed.pods, &observed.words, Freshness::Polled))
 }
 
-/// How many gateways serve, and how many there are to be; none if there is no gateway.
+/// The available and desired numbers of gateway replicas. `None` if there is no gateway.
 pub(super) fn serving(observed: &Observed, network: &str) -> Option<(i32, i32)> {
     let live = observed.gateway.as_ref().ok()?;
     let gateway: &Deployment = named(&live.deployments, &names::gateway(network))?;
@@ -174,7 +174,7 @@ impl Planner<'_> {
         self.plan.steps.push(Step::Write(Box::new(write), event));
     }
 
-    /// The pods are ended by the controllers of their nodes.
+    /// Reports hibernation. The node controllers delete the pods.
     fn hibernate(&mut self) {
         if self.network.spec.activity == Activity::Hibernated {
             self.plan.hibernated = Some(match self.observed.pods_left() {
@@ -187,7 +187,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Everything was judged as ever, to be reported; nothing of it is done. What the status holds of a rolling change stays.
+    /// If reconciliation is paused, discards the planned writes. The findings are still reported, and the status keeps
+    /// the state of the rollout.
     fn pause(&mut self) {
         if self.network.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
@@ -213,8 +214,8 @@ impl Planner<'_> {
         self.write(Write::merge(self.network, json!({"metadata": {"finalizers": finalizers}})), event);
     }
 
-    /// Deletes the network's own data if that is the policy. It only deletes, so it works in a terminating namespace, and it waits
-    /// for nobody: Kubernetes keeps a claim until no pod uses it.
+    /// Deletes the network's own data if the policy is `Delete`. It only deletes, so it works in a terminating
+    /// namespace. It does not wait, because Kubernetes keeps a PVC until no pod uses it.
     fn clean_up(&mut self) {
         if !self.has_finalizer() {
             return;
@@ -222,7 +223,7 @@ impl Planner<'_> {
         let mut kept = None;
         if self.network.spec.deletion_policy == DeletionPolicy::Delete {
             let observed = self.observed;
-            // Nodes first, lest one makes a new volume.
+            // Delete the nodes first, so that none creates a new volume.
             let nodes = observed.nodes.iter().filter(|node| node.spec.network_ref.name == self.name);
             let nodes: Vec<&BizraNode> = nodes.filter(|node| node.metadata.deletion_timestamp.is_none()).collect();
             for node in nodes {
@@ -242,14 +243,14 @@ impl Planner<'_> {
 
     fn run(&mut self, default_image: &ImageSpec, census: Option<&Census>) -> Result<(), ReconcileError> {
         let wants_finalizer = self.network.spec.deletion_policy == DeletionPolicy::Delete;
-        // One that is stalled makes nothing: if nothing is its own yet, which may never change, its deletion has nothing to do.
+        // A stalled network creates nothing. If it owns nothing yet, which may never change, it needs no finalizer.
         let is_bare = || {
             let is_stalled = matches!(self.plan.ceremony, Ceremony::Stalled(_));
             is_stalled && estate::judge(self.network, self.observed).deletions.is_empty()
         };
         if wants_finalizer != self.has_finalizer() && !(wants_finalizer && is_bare()) {
             self.set_finalizer(wants_finalizer, None);
-            // The patch changes the Network, so everything else waits for a fresh look.
+            // The patch changes the Network, so everything else waits for the next reconcile.
             return Ok(());
         }
         if let Ceremony::Stalled(reason) = &self.plan.ceremony {
@@ -269,7 +270,7 @@ impl Planner<'_> {
         let entrance = self.entrance();
         self.services(entrance)?;
         self.budget()?;
-        // Before the first node, which is then never without it.
+        // Create the policies before the first node, so that no node ever runs without them.
         let (name, namespace, operator) = (&self.name, &self.namespace, &self.observed.operator_namespace);
         let nodes = network_policy::network_policy(self.network, name, namespace, operator, entrance);
         let clients = network_policy::clients_policy(self.network, name, namespace, entrance);
@@ -288,7 +289,7 @@ impl Planner<'_> {
         if self.plan.stalled.is_none() {
             self.ceremony()?;
             self.certificates();
-            // Last: a stopped roll-out keeps nothing else from being done.
+            // Checked last, so that a stopped rollout blocks no other step.
             if let Some(Roll { progress: Progress::Stalled(reason), .. }) = &self.plan.roll {
                 self.plan.stalled = Some(reason.clone());
             }
@@ -308,7 +309,7 @@ impl Planner<'_> {
         self.network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny
     }
 
-    /// False, with the reason noted, if an object of this name is not ours.
+    /// Returns false and records the reason if an object with this name exists and is not ours.
     fn may_have(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.network)) {
             None | Some(Ownership::Ours) => true,
@@ -326,7 +327,8 @@ impl Planner<'_> {
         }
     }
 
-    /// What clients meet: the nodes until the first gateway serves, and gateways from then on, also when none does for a while.
+    /// The target of the client Service: the nodes until the first gateway is available, and the gateways from then on,
+    /// even while none is available.
     fn entrance(&self) -> Entrance {
         let selector = self.observed.api_service.as_ref().and_then(|service| service.spec.as_ref()?.selector.as_ref());
         let has_met = selector == Some(&Role::Gateway.selector(&self.name));
@@ -338,7 +340,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Last of all: without it clients wait, and the chain goes on.
+    /// Plans the gateway. It comes last, because only clients depend on it, not the chain.
     fn gateway(&mut self) -> Result<(), ReconcileError> {
         let observed = self.observed;
         let Ok(live) = &observed.gateway else { return Ok(()) };
@@ -347,7 +349,7 @@ impl Planner<'_> {
             && self.network.spec.gateway.is_none()
             && ownership(&running.metadata, self.network) == Ownership::Ours
         {
-            // Whoever is still connected is answered until the last of its pods has ended, and that takes all the rest.
+            // Connected clients are served until the last gateway pod terminates, which needs all the other resources.
             return self.align(std::slice::from_ref(running), &[]);
         }
         let running = running.and_then(|running| running.spec.replicas);
@@ -363,7 +365,7 @@ impl Planner<'_> {
         self.align(&live.autoscalers, &wanted.autoscalers)
     }
 
-    /// As the gateway: without them the chain goes on.
+    /// Plans the projections. As with the gateway, the chain does not depend on them.
     fn projections(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let observed = self.observed;
         let Ok(live) = &observed.projections else { return Ok(()) };
@@ -375,7 +377,7 @@ impl Planner<'_> {
         self.align(&live.deployments, &wanted.deployments)
     }
 
-    /// Makes what is wanted of a kind, and removes what is ours and not wanted any more.
+    /// Applies the desired objects of a kind, and deletes our objects that are no longer desired.
     fn align<K>(&mut self, live: &[K], wanted: &[K]) -> Result<(), ReconcileError>
     where
         K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Debug,
@@ -417,8 +419,8 @@ impl Planner<'_> {
     }
 
     fn budget(&mut self) -> Result<(), ReconcileError> {
-        // Its pods are those of our validators, and of whoever came to vote later. One of ours that does not vote yet is one of them; whoever
-        // took a validator's place is counted for itself.
+        // The budget covers our validators, including those that do not vote yet, and nodes that became validators
+        // later. A replacement counts in place of the validator that it replaced.
         let find = |name: &String| named(&self.observed.nodes, name);
         let is_there = |name: &&String| !find(name).is_some_and(quorum::is_replaced);
         let power = |name: &String| ceremony::power(&self.plan.ceremony, name, find(name));
@@ -442,7 +444,7 @@ impl Planner<'_> {
 
     fn policy(&mut self, live: Option<&NetworkPolicy>, desired: Option<NetworkPolicy>) -> Result<(), ReconcileError> {
         let Some(desired) = desired.filter(|_| self.is_closed_off()) else {
-            // Somebody else's policy of this name may stay.
+            // Leave a policy with this name alone unless it is ours.
             if let Some(live) = live.filter(|live| {
                 ownership(&live.metadata, self.network) == Ownership::Ours && live.metadata.deletion_timestamp.is_none()
             }) {
@@ -453,7 +455,7 @@ impl Planner<'_> {
         if !self.may_have(live.map(|live| &live.metadata), "NetworkPolicy", &desired.name_any()) {
             return Ok(());
         }
-        // Not only what is asked for: anything besides would let something through.
+        // Compare the whole spec, because any extra rule would allow more traffic.
         let same = live.is_some_and(|live| live.spec == desired.spec);
         let write = if same { needs_apply(live, &desired)? } else { needs_apply(None, &desired)? };
         if let Some(write) = write {
@@ -464,7 +466,7 @@ impl Planner<'_> {
 
     fn nodes(&mut self, default_image: &ImageSpec, census: Option<&Census>) -> Result<(), ReconcileError> {
         let observed = self.observed;
-        // The image of the operator that made a network stays its image: a new operator restarts nobody.
+        // A network keeps the default image that it was created with, so an operator upgrade restarts no pods.
         let ours = observed.nodes.iter().filter(|node| ownership(&node.metadata, self.network) == Ownership::Ours);
         let default_image = node_builder::settled_image(ours.clone()).unwrap_or_else(|| default_image.clone());
         let template = node_builder::in_known_words(node_builder::template(self.network, &default_image), ours);
@@ -503,7 +505,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Whatever else people write into one of our Validators stays: it is how they give it more stake, or another node.
+    /// Creates and deletes Validators, but never updates them: users edit them to add stake or to choose another node.
     fn validators(&mut self) -> Result<(), ReconcileError> {
         let Ceremony::Done { genesis, .. } = &self.plan.ceremony else { return Ok(()) };
         let (parameters, observed) = (genesis.parameters, self.observed);
@@ -541,7 +543,7 @@ impl Planner<'_> {
     }
 
     fn certificates(&mut self) {
-        // One publication for all at the end of the ceremony, not one for each report.
+        // Publish all certificates at once when the ceremony ends, not once per key report.
         if matches!(self.plan.ceremony, Ceremony::Waiting(_)) {
             return;
         }
@@ -569,7 +571,7 @@ impl Planner<'_> {
             let name = node.name_any();
             let current = part(&config_map::certificate_key(&name)).and_then(certificates::inspect);
             let current = current.filter(|facts| authorities::is_signed_by(facts, &issuer.authority));
-            // A pod that has its certificate is not read, and the status of its node may not have the request yet.
+            // A pod that has its certificate is not read, and its node's status may not contain the request yet.
             let is_due = |request: &String| certificates::needs_issue(current.as_ref(), request, lifetime, now);
             if let Some(request) = self.request_of(node).filter(is_due) {
                 requests.insert(name, request);
@@ -577,7 +579,7 @@ impl Planner<'_> {
                 keep.push(name);
             }
         }
-        // Of a node that is gone; a pool scaled up and down would otherwise fill the object with them.
+        // Drop the certificates of deleted nodes. Otherwise scaling a pool up and down would fill the object.
         let mut certified = data.into_iter().flat_map(BTreeMap::keys).filter_map(|key| key.strip_suffix(".crt"));
         let of_nobody = certified.any(|name| {
             !matches!(name, "ca" | "operator-ca")
@@ -589,7 +591,7 @@ impl Planner<'_> {
         self.retire();
     }
 
-    /// Deletes authorities that nobody is told to trust any more.
+    /// Deletes the CAs that are no longer in the trust bundles.
     fn retire(&mut self) {
         let publishes = |step: &Step| matches!(step, Step::IssueCertificates { .. });
         if planted::is(Bug::AuthorityKept) && !self.plan.steps.iter().any(publishes) {
@@ -604,7 +606,7 @@ impl Planner<'_> {
         }
     }
 
-    /// A node's signing request: what its pod reports now, or else what its status has kept.
+    /// A node's certificate signing request, from its pod's key report or else from its status.
     fn request_of(&self, node: &BizraNode) -> Option<String> {
         let name = node.name_any();
         let claim = named(&self.observed.claims, &names::claim(&name));

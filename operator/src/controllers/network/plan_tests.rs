@@ -52,7 +52,7 @@ fn a_new_network_gets_everything_but_a_genesis() {
     assert_eq!(plan.stalled, None);
 }
 
-/// The world after the first `count` writes of a plan: what a successor of a crashed operator finds.
+/// The state after the first `count` writes of a plan, as the successor of a crashed operator finds it.
 fn world_after(count: usize) -> Observed {
     let mut observed = network_observed();
     for step in plan_of(&network("demo-1"), &network_observed()).steps.iter().take(count) {
@@ -140,7 +140,7 @@ fn certificates_are_renewed_and_reissued_under_a_new_authority() {
 }
 
 #[test]
-fn a_name_that_is_taken_stalls_and_a_former_owner_is_waited_for() {
+fn a_name_conflict_stalls_and_a_previous_owner_is_awaited() {
     let mut observed = world_after(10);
     observed.nodes[1].metadata.owner_references = None;
     let plan = plan_of(&network("demo-1"), &observed);
@@ -153,7 +153,7 @@ fn a_name_that_is_taken_stalls_and_a_former_owner_is_waited_for() {
 }
 
 #[test]
-fn no_node_is_made_where_a_pod_still_reads_the_genesis_of_the_former_network() {
+fn no_node_is_created_while_a_pod_mounts_the_previous_networks_genesis() {
     let mut observed = network_observed();
     let status = |state: Value| {
         let container = json!({"name": "projection", "image": "i", "imageID": "i", "ready": false, "restartCount": 0, "state": state});
@@ -187,7 +187,7 @@ fn a_new_operator_image_does_not_change_running_nodes() {
 }
 
 #[test]
-fn a_network_that_names_no_image_any_more_goes_back_to_the_one_it_was_made_with() {
+fn removing_the_image_reverts_to_the_networks_original_default() {
     let mut observed = world_after(10);
     for node in &mut observed.nodes {
         node.spec.template.image.tag = Some("named".to_owned());
@@ -214,24 +214,24 @@ fn only_the_policy_delete_deletes_data() {
     assert!(planned.contains(&"delete PersistentVolumeClaim default/demo-v0-data".to_owned()));
     assert!(planned.contains(&"delete ConfigMap default/demo-genesis".to_owned()));
     assert_eq!(planned.last().map(String::as_str), Some("patch Network default/demo"));
-    // With the policy changed back, only the finalizer goes.
+    // After the policy is changed back, only the finalizer is removed.
     ends.spec.deletion_policy = DeletionPolicy::Retain;
     assert_eq!(targets(&plan_of(&ends, &observed)), ["patch Network default/demo"]);
 }
 
 #[test]
-fn a_mistaken_network_takes_nothing_of_the_chain_whose_name_it_was_given() {
+fn a_misconfigured_network_deletes_nothing_of_the_chain_whose_name_it_reuses() {
     let mut mistaken = network("demo-2");
     mistaken.spec.deletion_policy = DeletionPolicy::Delete;
     let mut observed = network_observed();
     observed.claims = (0..4).map(claim_of).collect();
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
-    // It is stalled and has made nothing, so there is nothing to be done at its end, by whichever operator.
+    // It is stalled and has created nothing, so no operator has anything to clean up.
     assert_eq!(targets(&plan_of(&mistaken, &observed)), Vec::<String>::new());
     mistaken.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
     assert_eq!(targets(&plan_of(&deleting(mistaken.clone()), &observed)), ["patch Network default/demo"]);
 
-    // What it had begun before that goes with it.
+    // Resources that it created earlier are deleted with it.
     let mut own = claim_of(4);
     own.metadata.labels.get_or_insert_default().insert(labels::CHAIN_ID.to_owned(), "demo-2".to_owned());
     observed.claims.push(own);
@@ -254,7 +254,7 @@ fn an_applied_node_is_the_desired_one() {
 }
 
 #[test]
-fn a_paused_network_is_judged_and_nothing_is_changed_but_a_deletion_is_carried_out() {
+fn a_paused_network_is_evaluated_but_not_changed_except_for_its_deletion() {
     let mut paused = network("demo-1");
     paused.spec.reconciliation = Reconciliation::Paused;
     let plan_ = plan_of(&paused, &network_observed());
@@ -266,11 +266,11 @@ fn a_paused_network_is_judged_and_nothing_is_changed_but_a_deletion_is_carried_o
 }
 
 #[test]
-fn a_policy_that_lets_more_through_is_written_again_and_one_that_is_not_wanted_goes() {
+fn a_loosened_policy_is_restored_and_an_unwanted_one_is_deleted() {
     let mut observed = world_after(10);
     let added = json!({"ports": [{"protocol": "TCP", "port": 7400}]});
     let spec = observed.policy.as_mut().and_then(|policy| policy.spec.as_mut()).unwrap();
-    // Beside what the operator asks for, so that nothing it asks for is missing.
+    // The rule is added to the operator's rules, so none of those is missing.
     spec.ingress.as_mut().unwrap()[0].from.as_mut().unwrap()[0].namespace_selector = Some(LabelSelector::default());
     assert_eq!(targets(&plan_of(&network("demo-1"), &observed)), ["apply NetworkPolicy default/demo-nodes"]);
     let mut observed = world_after(10);
@@ -281,7 +281,7 @@ fn a_policy_that_lets_more_through_is_written_again_and_one_that_is_not_wanted_g
     let mut open = network("demo-1");
     open.spec.network_policy.mode = NetworkPolicyMode::Disabled;
     assert_eq!(targets(&plan_of(&open, &world_after(10))), ["delete NetworkPolicy default/demo-nodes"]);
-    // One of that name that is somebody else's stays.
+    // A foreign policy with that name is kept.
     let mut observed = world_after(10);
     observed.policy.as_mut().unwrap().metadata.owner_references = None;
     assert_eq!(targets(&plan_of(&open, &observed)), Vec::<String>::new());
@@ -303,7 +303,7 @@ fn clients_are_moved_from_validators_to_full_nodes_and_back() {
 }
 
 #[test]
-fn a_peer_that_cannot_be_let_in_stalls_the_network_and_keeps_nothing_else_from_being_done() {
+fn an_invalid_policy_peer_stalls_the_network_but_blocks_no_other_step() {
     let mut network = network("demo-1");
     network.spec.network_policy.clients = Some(vec![NetworkPolicyPeer::default()]);
     let plan = plan_of(&network, &network_observed());
@@ -312,18 +312,18 @@ fn a_peer_that_cannot_be_let_in_stalls_the_network_and_keeps_nothing_else_from_b
 }
 
 #[test]
-fn an_authority_that_cannot_be_read_is_told_of_and_nothing_is_made_in_its_place() {
+fn an_unreadable_ca_is_reported_and_not_replaced() {
     let mut observed = after_the_reports();
     observed.authorities.clear();
     observed.unreadable_authority = Some("Secret bizra-system/a cannot be read: it is empty".to_owned());
     let plan = plan_of(&network("demo-1"), &observed);
     assert_eq!(plan.stalled.as_ref().map(|reason| reason.word.as_str()), Some("AuthorityUnreadable"));
     assert_eq!(targets(&plan), Vec::<String>::new());
-    assert!(plan.authorities.trust().is_none(), "what the operator believes stays as it is");
+    assert!(plan.authorities.trust().is_none(), "the operator's trusted CAs do not change");
 }
 
 #[test]
-fn whoever_came_to_vote_later_counts_in_the_budget() {
+fn a_node_that_became_a_validator_later_counts_in_the_budget() {
     let settled = world_after(10);
     let mut fifth = settled.nodes[0].clone();
     (fifth.metadata.name, fifth.metadata.owner_references) = (Some("fifth".to_owned()), None);
@@ -347,7 +347,7 @@ fn whoever_came_to_vote_later_counts_in_the_budget() {
 }
 
 #[test]
-fn a_certificate_stays_although_the_request_of_its_node_is_not_at_hand() {
+fn a_certificate_is_kept_when_its_nodes_request_is_unavailable() {
     let (network, mut observed) = (network("demo-1"), after_the_reports());
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
     let late = observed.pods.split_off(3);

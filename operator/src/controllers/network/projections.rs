@@ -1,4 +1,4 @@
-//! Whether the stores of a network's read models are at the end of its chain, and what keeps one from it.
+//! Reports whether a network's projections are at the head of the chain, and why any is behind.
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt as _;
@@ -11,7 +11,7 @@ use crate::{
     runtime::named,
 };
 
-/// The condition. The chain goes on without read models, so that the network is ready all the same.
+/// Computes the `ProjectionsReady` condition. The chain does not depend on projections, so it does not affect `Ready`.
 pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     let parts = match &observed.projections {
         Ok(parts) => parts,
@@ -53,13 +53,13 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     (Truth::False, Reason::new("Behind", message))
 }
 
-/// True if the condition may be another one soon. Nobody is told of these pods.
+/// True if the condition may change soon. No watch covers the projections' pods.
 pub(super) fn are_late(network: &Network, observed: &Observed) -> bool {
     !network.spec.projections.is_empty() && judge(network, observed).0 != Truth::True
 }
 
-/// The pod of a projection that still reads a genesis that is no more. As long as it is there, the kubelet of its host gives that genesis,
-/// which is immutable, to every pod that asks for one of this name.
+/// A projection pod that still mounts a deleted genesis. While it exists, its kubelet serves that immutable `ConfigMap`
+/// to every pod that mounts one with the same name.
 pub(super) fn with_former_genesis(observed: &Observed) -> Option<&Pod> {
     let has_none = observed.projections.as_ref().is_ok_and(|parts| parts.deployments.is_empty());
     if observed.genesis.is_some() || !has_none {
@@ -75,7 +75,7 @@ pub(super) fn with_former_genesis(observed: &Observed) -> Option<&Pod> {
     })
 }
 
-/// What the pod of a projection, or the kubelet for it, says of why it does not run.
+/// Why a projection's pod is not running, according to its termination message or its kubelet.
 fn trouble(observed: &Observed, projection: &str) -> Option<String> {
     let is_its = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
     let containers = observed.projection_pods.iter().filter(is_its).filter_map(|pod| pod.status.as_ref());
@@ -84,7 +84,7 @@ fn trouble(observed: &Observed, projection: &str) -> Option<String> {
 
 fn complaint(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
-    // While it runs again, what ended it before may be over.
+    // The container is running again, so the previous failure may be resolved.
     if state.running.is_some() {
         return None;
     }
@@ -110,7 +110,7 @@ mod tests {
         network
     }
 
-    /// What is said while one projection has that many ready pods, and a pod in this state.
+    /// The condition for one projection with this many available pods and a container in this state.
     fn word(available: i32, container: Option<&Value>) -> String {
         let mut observed = fixtures::network_observed();
         let deployment = json!({
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_says_what_keeps_a_store_behind() {
+    fn the_condition_explains_why_a_projection_is_behind() {
         assert!(word(1, None).starts_with("InSync"));
         assert!(word(0, Some(&json!({"state": {"running": {}}}))).starts_with("NoFullNode"));
         let wrong = "PostgreSQL says: password authentication failed";

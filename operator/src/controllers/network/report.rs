@@ -1,4 +1,5 @@
-//! What to say of a network: a pure function of spec, observation and outcome, written last and only if it changed.
+//! Computes a network's status as a pure function of spec, observation and outcome. The status is written last, and
+//! only if it changed.
 
 use std::collections::BTreeSet;
 
@@ -29,9 +30,9 @@ use crate::{
     runtime::{Announcement, named, shorten},
 };
 
-/// Most offenders a status names.
+/// Maximum number of entries in `status.offenders`.
 const OFFENDERS_MAX: usize = 10;
-/// Longest part of a validator's own message that its network repeats, in bytes.
+/// Maximum length of a validator's message when quoted in the Network's condition.
 const TROUBLE_MAX_BYTES: usize = 512;
 /// A validator votes if its signature is in a certificate at most this many blocks old.
 const VOTING_WINDOW_BLOCKS: i64 = 64;
@@ -71,12 +72,12 @@ pub async fn report(
     }
 }
 
-/// The part of a status that is written at once when it changes.
+/// The part of a status whose changes are written immediately.
 fn without_numbers(status: &NetworkStatus) -> NetworkStatus {
     NetworkStatus { height: None, lag: None, validator_set: None, ..status.clone() }
 }
 
-/// The validator set that an operator has noted.
+/// The validator set recorded in the status.
 pub(super) fn mark(status: &NetworkStatus) -> Option<Mark> {
     let noted = status.validator_set.as_ref()?;
     let block = noted.block.as_deref().and_then(decode_hex).map(Digest);
@@ -99,7 +100,7 @@ impl Validator<'_> {
         self.node.and_then(|node| node.status.as_ref())
     }
 
-    /// Ready by its own word, and with its key in the genesis.
+    /// True if the node is ready and its key is in the genesis.
     fn is_ready(&self) -> bool {
         self.status().is_some_and(|status| {
             is_true(&status.conditions, condition::READY) && !is_true(&status.conditions, condition::KEY_NOT_IN_GENESIS)
@@ -107,7 +108,7 @@ impl Validator<'_> {
     }
 }
 
-/// The status.
+/// Computes the status.
 pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Option<&ReconcileError>) -> NetworkStatus {
     let old = network.status.clone().unwrap_or_default();
     let generation = network.metadata.generation.unwrap_or(0);
@@ -189,7 +190,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         version: (!versions.is_empty()).then(|| shorten(&versions, 256)),
         genesis_hash: match &plan.ceremony {
             Ceremony::Done { hash, .. } => Some(hash.clone()),
-            // Whose the volumes are is told by it, should the file be lost.
+            // Keep the hash: it identifies the network's volumes if the genesis file is lost.
             Ceremony::Stalled(_) => old.genesis_hash,
             Ceremony::Waiting(_) | Ceremony::Compose(_) => None,
         },
@@ -217,7 +218,7 @@ fn endpoints(network: &Network, observed: &Observed) -> Option<Endpoints> {
 }
 
 fn validators<'a>(observed: &'a Observed, plan: &'a Plan) -> Vec<Validator<'a>> {
-    // Whoever took a validator's place stands for it.
+    // A replacement stands in for the validator that it replaced.
     let node = |name: &str| {
         let own = named(&observed.nodes, name)?;
         let successor = || {
@@ -233,8 +234,8 @@ fn validators<'a>(observed: &'a Observed, plan: &'a Plan) -> Vec<Validator<'a>> 
     plan.membership.nodes.iter().map(validator).collect()
 }
 
-/// By two numbers of the same moment. What others say may be a minute younger, and the chain many blocks further by then; how far
-/// behind a node may be is asked elsewhere.
+/// Compares two heights from the same status. Other nodes' statuses may be a minute newer, and many blocks ahead. Lag
+/// is checked separately.
 fn votes(status: Option<&BizraNodeStatus>) -> bool {
     let numbers = status.and_then(|status| Some((status.last_voted_height?, status.height?)));
     let Some((voted, height)) = numbers else { return false };
@@ -273,8 +274,8 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
     }
 }
 
-/// What keeps the first validator of which that is so from coming up by itself: a quota that its pod does not fit in, a host that is missing,
-/// an image that cannot be pulled.
+/// Describes the first validator that cannot start without intervention, for example because of a quota, a lack of
+/// hosts, or an image that cannot be pulled.
 fn standing_still(validators: &[Validator<'_>]) -> String {
     let is_of_kubernetes =
         |reason: &str| reason == "Unschedulable" || reason.contains("Image") || reason.ends_with("Error");
@@ -288,14 +289,14 @@ fn standing_still(validators: &[Validator<'_>]) -> String {
     trouble.unwrap_or_default()
 }
 
-/// Whether clients are served. The chain goes on without a gateway, so that the network is ready all the same.
+/// Computes the `GatewayReady` condition. The chain does not depend on the gateway, so it does not affect `Ready`.
 fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
     if let Err(error) = &observed.gateway {
         return (Truth::Unknown, Reason::new("GatewayUnreadable", error.clone()));
     }
     match serving(observed, network) {
         Some((serving, wanted)) if serving > 0 => {
-            // How many exactly changes with every restart.
+            // Omit the exact count, which changes with every restart.
             let some =
                 if serving < wanted { "some gateway replicas are available" } else { "all gateway replicas are available" };
             (Truth::True, Reason::new("Serving", some))
@@ -311,7 +312,7 @@ fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
     }
 }
 
-/// The order that keeps the network as it is, once nothing is left to do for it.
+/// The pause or hibernation in effect, once it needs no further steps.
 fn order_obeyed(plan: &Plan) -> Option<&Reason> {
     let asleep = plan.hibernated.as_ref().filter(|reason| reason.word == "Hibernated" && plan.steps.is_empty());
     plan.paused.as_ref().or(asleep)
@@ -333,7 +334,7 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
     conditions.set(condition::QUORUM_SAFE, truth, &reason);
 }
 
-/// The lag itself is in the status; here it would make a write of every block.
+/// The message omits the lag, which has its own status field. Including it would cause a write for every block.
 fn set_synced(conditions: &mut Conditions<'_>, lag: Option<i64>) {
     let (truth, reason) = match lag {
         None => (Truth::Unknown, Reason::new("Unreachable", "no validator has reported its height")),

@@ -65,7 +65,7 @@ fn with_one_of_four_gone_the_quorum_is_safe_and_with_two_it_is_not() {
 }
 
 #[test]
-fn who_votes_is_told_by_numbers_of_the_same_moment() {
+fn voting_is_determined_from_heights_in_the_same_status() {
     let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
     // Its heights were written a minute later than those of the others.
     let later = nodes[0].status.as_mut().unwrap();
@@ -74,7 +74,7 @@ fn who_votes_is_told_by_numbers_of_the_same_moment() {
     nodes[1].status.as_mut().unwrap().last_voted_height = Some(10);
     let status = status_of(nodes);
     assert_eq!((status.validators.ready, status.validators.voting), (4, 3));
-    assert_eq!(status.height, Some(100), "one of four could tell anything");
+    assert_eq!(status.height, Some(100), "a single validator could report any height");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_validator_whose_key_is_not_in_the_genesis_does_not_count() {
 }
 
 #[test]
-fn whoever_took_a_validators_place_stands_for_it() {
+fn a_replacement_stands_in_for_its_validator() {
     let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
     let mut successor = nodes[0].clone();
     successor.metadata.name = Some("demo-v0-r1".to_owned());
@@ -118,7 +118,7 @@ fn a_network_without_genesis_says_what_it_waits_for() {
 }
 
 #[test]
-fn clients_are_told_where_the_network_is() {
+fn the_status_lists_the_client_endpoints() {
     let mut network = network("demo-1");
     let mut observed = network_observed();
     let mut told = |service: serde_json::Value, network: &Network| {
@@ -135,7 +135,7 @@ fn clients_are_told_where_the_network_is() {
 }
 
 #[test]
-fn a_network_tells_what_keeps_its_validators_from_being_made() {
+fn a_network_reports_what_blocks_its_validators_from_starting() {
     let network = network("demo-1");
     let mut observed = network_observed();
     observed.nodes = (0..4).map(node).collect();
@@ -159,7 +159,7 @@ fn a_network_tells_what_keeps_its_validators_from_being_made() {
 }
 
 #[test]
-fn a_jailing_is_told_with_what_to_do_until_it_is_acknowledged() {
+fn a_jailing_is_reported_with_its_remedy_until_it_is_acknowledged() {
     let reports: Vec<KeyReport> = (1..=4).map(|seed| key_report(seed, "demo-1", None)).collect();
     let mut observed = network_observed();
     observed.genesis = Some(genesis_map(&reports));

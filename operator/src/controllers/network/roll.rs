@@ -1,8 +1,9 @@
-//! Rolling changes: which template each validator is to have, and which one node may be down for it. Pure.
+//! Decides rollouts: which template each validator gets, and which single node holds the permit to be down. Performs no
+//! I/O.
 //!
-//! A validator is given the new template only with a permit, so that a pod which is re-made for another reason meanwhile
-//! gets what it had. A permit is only acted on in the reconciliation after the one that granted it: by then it is in the
-//! status, written with the version of the Network it was judged from.
+//! A validator gets the new template only with a permit, so a pod that is recreated for another reason keeps its
+//! previous template. A permit is acted on only in the reconcile after the one that granted it. By then it is in the
+//! status, written with the resource version of the Network that it was computed from.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -30,40 +31,40 @@ use crate::{
     runtime::{named, shorten},
 };
 
-/// A permit that is not used within this time is taken back. A drain of the node's host may be in the way.
+/// A permit expires if it is not used within this time. A drain of the node's host may be blocking it.
 pub(in crate::controllers) const PERMIT_SECONDS: i64 = 60;
-/// A pod that was made within this time is about to run.
+/// A pod that was created within this time counts as starting.
 const START_SECONDS: i64 = 120;
 /// Longest message of a failed revision, in bytes.
 const MESSAGE_MAX_BYTES: usize = 512;
 
-/// Where a rolling change is.
+/// The state of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// Every node is as the spec asks.
+    /// Every node matches the spec.
     Current,
-    /// A node is being changed.
+    /// A node is being updated.
     Rolling(Reason),
-    /// A node has to be changed and may not be now.
+    /// A node needs an update that is not allowed yet.
     Waiting(Reason),
     /// Somebody has to decide or to change something.
     Stalled(Reason),
 }
 
-/// What was decided about a rolling change.
+/// The rollout decision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Roll {
     /// Revision the spec asks for.
     pub target: String,
     /// The latest revision that was in sync on a validator.
     pub good: Option<String>,
-    /// The permit the status is to hold.
+    /// The permit to record in the status.
     pub permit: Option<Permit>,
-    /// The failure the status is to hold.
+    /// The failure to record in the status.
     pub failed: Option<FailedRevision>,
-    /// Where it is.
+    /// The state of the rollout.
     pub progress: Progress,
-    /// The template of each validator, if it is not the one of the spec.
+    /// Templates of the validators that do not get the spec's template yet.
     held_back: BTreeMap<String, NodeTemplate>,
     wanted: NodeTemplate,
 }
@@ -75,13 +76,13 @@ impl Roll {
     }
 }
 
-/// A node as the roll sees it.
+/// A node as the rollout sees it.
 struct Member<'a> {
     name: String,
     node: &'a BizraNode,
     pod: Option<&'a Pod>,
     is_ours: bool,
-    /// Revision of the template it was given.
+    /// Revision of its assigned template.
     assigned: String,
     standing: Standing,
 }
@@ -96,7 +97,7 @@ impl Member<'_> {
         self.pod.and_then(pod::image).is_some_and(|own| own == image_reference(image))
     }
 
-    /// Whether the pod is what the `BizraNode` asks for; none if that is not known yet or there is no pod.
+    /// Whether the pod matches the `BizraNode`. `None` if that is not known yet or there is no pod.
     fn pod_is_current(&self) -> Option<bool> {
         let status = self.node.status.as_ref()?;
         let desired = status.revision.as_deref()?;
@@ -107,12 +108,12 @@ impl Member<'_> {
         Some(pod::annotation(&pod.metadata, labels::REVISION) == Some(desired))
     }
 
-    /// Runs what it was given, and takes part.
+    /// True if the node runs its assigned revision and is in sync.
     fn is_in_place(&self) -> bool {
         let takes_part = match self.standing {
             Standing::InSync => true,
-            // A full node has nothing to vote with, and a fenced one in sync does all that it may. Of a pod that does not run
-            // yet, the status may be the former one's.
+            // A full node or a fenced node only needs to be in sync. If the pod is not running yet, the status may
+            // describe the previous pod.
             Standing::NotVoting => {
                 self.pod.is_some_and(quorum::container_runs)
                     && self.ready().is_some_and(|ready| {
@@ -124,11 +125,11 @@ impl Member<'_> {
         takes_part && self.pod_is_current() == Some(true)
     }
 
-    /// Its pod was made a moment ago, or is about to be.
+    /// True if the pod was created recently, or is about to be created.
     fn is_starting(&self, now: Timestamp) -> bool {
         let Some(pod) = self.pod else {
             return self.ready().is_some_and(|ready| {
-                // One that cannot be made has another reason.
+                // A pod that cannot be created has a different reason.
                 matches!(ready.reason.as_str(), "Hibernating" | "Hibernated" | "PodMissing")
             });
         };
@@ -136,14 +137,14 @@ impl Member<'_> {
         made.is_some_and(|made| now < later(made.0, START_SECONDS))
     }
 
-    /// The repair that its controller has decided on, and needs a permit for.
+    /// The repair that the node's controller has recorded and needs a permit for.
     fn awaited_repair(&self) -> Option<&Repair> {
         let repair = self.node.status.as_ref()?.repair.as_ref()?;
         let pod = self.pod.filter(|pod| pod.metadata.deletion_timestamp.is_none())?;
         (Some(&repair.pod_uid) == pod.uid().as_ref() && !quorum::is_full_node(self.node)).then_some(repair)
     }
 
-    /// True from the moment its database is given up until it is in sync again.
+    /// True from the time that the node's database is discarded until it is in sync again.
     fn is_resyncing(&self) -> bool {
         let repair = self.node.status.as_ref().and_then(|status| status.repair.as_ref());
         let repair = repair.filter(|repair| repair.action != RepairAction::Restart);
@@ -162,8 +163,9 @@ impl Member<'_> {
     }
 }
 
-/// Decides. `names` are those of the validators there are to be. `census` is of the same observation; without a chain (`census` none)
-/// nobody votes and everybody is changed at once. During a `standstill` nodes are repaired, and nobody is changed.
+/// Decides the rollout. `names` are the desired validators, and `census` comes from the same observation. Without a
+/// chain (`census` is `None`) no node votes, so all are updated at once. During a `standstill`, nodes are repaired but
+/// not updated.
 pub fn decide(
     network: &Network,
     observed: &Observed,
@@ -196,11 +198,11 @@ pub fn decide(
     }
     roll.failed = standing_failure(&old, &roll.target, &members);
     if let Some(failed) = &mut roll.failed {
-        // If its last holder was given another template meanwhile, nobody can go back to it.
+        // A rollback is impossible once no node has the previous template.
         failed.rolled_back_to = failed.rolled_back_to.take().filter(|good| known.contains_key(good));
     }
     if network.spec.activity == Activity::Hibernated {
-        // Nothing runs that could show whether the new template works.
+        // No node is running that could test the new template.
         hold_back(&mut roll, names, &members, &known, None);
         if !roll.held_back.is_empty() {
             let message = format!("revision {} will be rolled out when the network resumes", roll.target);
@@ -213,7 +215,7 @@ pub fn decide(
         let deadline = i64::from(network.spec.update_deadline_seconds);
         roll.permit = permit_repair(census, &members, observed.now, deadline);
     }
-    // If nobody votes because all are being started with what worked before, after a hibernation, that is awaited.
+    // After hibernation no node votes while all start on the last good revision. Wait for them.
     let starts = roll.good.is_some()
         && !census.anybody_votes()
         && members.iter().filter(|member| member.is_ours).all(|member| member.is_starting(observed.now));
@@ -224,9 +226,9 @@ pub fn decide(
         });
         choose(&mut roll, network, observed, census, &members, standstill.or(waits.as_ref()));
     }
-    // What was granted just now is acted on when it is in the status.
+    // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
-    // If nobody votes, nothing can be broken: a first image with a typing error is corrected everywhere at once.
+    // If no node votes, there is no quorum to protect: a mistyped first image is corrected on all nodes at once.
     if (census.anybody_votes() || starts || roll.failed.is_some()) && !planted::is(Bug::PermitIgnored) {
         hold_back(&mut roll, names, &members, &known, permit.as_ref());
     }
@@ -241,7 +243,7 @@ fn members<'a>(
     observed: &'a Observed,
     census: Option<&Census>,
 ) -> Result<Vec<Member<'a>>, serde_json::Error> {
-    // Who was replaced is not there to be changed.
+    // A replaced node takes no part in rollouts.
     let of_network = observed
         .nodes
         .iter()
@@ -266,7 +268,7 @@ fn members<'a>(
         .collect()
 }
 
-/// The failure that still stands: of the revision the spec asks for, unless the node has come back with it after all.
+/// The recorded failure, if it is for the desired revision and the node has not since synced on that revision.
 fn standing_failure(old: &NetworkStatus, target: &str, members: &[Member<'_>]) -> Option<FailedRevision> {
     let failed = old.failed_revision.clone().filter(|failed| failed.revision == target)?;
     let is_back =
@@ -274,7 +276,7 @@ fn standing_failure(old: &NetworkStatus, target: &str, members: &[Member<'_>]) -
     (!members.iter().any(is_back)).then_some(failed)
 }
 
-/// Keeps, returns or fails the permit that is out.
+/// Keeps, releases or fails the active permit.
 fn settle_permit(
     roll: &mut Roll,
     old: &NetworkStatus,
@@ -295,7 +297,7 @@ fn settle_permit(
     }
     let is_another = member.pod_uid() != permit.pod_uid;
     if is_another && member.pod_is_current() == Some(false) {
-        // Its pod was lost, and made anew from what there was before: that one needs a permit of its own.
+        // The pod was lost and recreated from the previous template. The new pod needs its own permit.
         return;
     }
     let is_made = member.assigned == permit.revision && member.pod_is_current() == Some(true);
@@ -314,7 +316,7 @@ fn settle_permit(
         roll.permit = Some(permit);
         return;
     }
-    // A roll-back that does not help either leaves the first failure standing.
+    // If the rollback fails too, keep the original failure.
     if permit.revision == roll.target {
         let proven = roll.good.as_deref() == Some(&permit.revision);
         let rolled_back_to = roll.good.clone().filter(|good| !proven && member.is_ours && known.contains_key(good));
@@ -327,13 +329,13 @@ fn settle_permit(
     }
 }
 
-/// Keeps the permit of a repair until the node is in sync again in another pod, has helped itself, or has had its time.
+/// Keeps a repair permit until the node is in sync in a new pod, recovers on its own, or runs out of time.
 fn settle_repair(member: &Member<'_>, permit: Permit, now: Timestamp) -> Option<Permit> {
     let is_used =
         member.pod_uid() != permit.pod_uid || member.pod.is_some_and(|pod| pod.metadata.deletion_timestamp.is_some());
     let still_wanted = || member.awaited_repair().is_some_and(|repair| purpose_of(repair.action) == permit.purpose);
     let stays = if is_used {
-        // One that awaits the next repair was not helped by this one.
+        // If the node awaits another repair, this one has failed.
         !member.is_in_place() && member.awaited_repair().is_none() && now < permit.deadline_at.0
     } else {
         still_wanted() && now < permit.expires_at.0
@@ -341,12 +343,13 @@ fn settle_repair(member: &Member<'_>, permit: Permit, now: Timestamp) -> Option<
     stays.then_some(permit)
 }
 
-/// The next repair that may be carried out. A node is repaired before others are changed: it may be what they wait for.
+/// Grants a permit for the next allowed repair. Repairs precede updates, because an update may be waiting for that
+/// node.
 fn permit_repair(census: &Census, members: &[Member<'_>], now: Timestamp, deadline: i64) -> Option<Permit> {
     let may = |member: &&Member<'_>, repair: &Repair| match repair.action {
         RepairAction::Restart => census.may_go(&member.name) == Verdict::Safe,
         RepairAction::Resync | RepairAction::NewVolume | RepairAction::NewKeys => {
-            // G4: one at a time, and what it had is held by others.
+            // G4: one node at a time, and only if other nodes hold its blocks.
             let height = member.node.status.as_ref().and_then(|status| status.height).unwrap_or(0);
             let others = members.iter().filter(|other| other.name != member.name);
             !others.into_iter().any(Member::is_resyncing)
@@ -368,7 +371,7 @@ fn permit_repair(census: &Census, members: &[Member<'_>], now: Timestamp, deadli
     })
 }
 
-/// The revision one of our validators is to end with.
+/// The revision that one of our validators should end up on.
 fn wanted_revision(roll: &Roll, member: &Member<'_>) -> String {
     match &roll.failed {
         None => roll.target.clone(),
@@ -377,7 +380,7 @@ fn wanted_revision(roll: &Roll, member: &Member<'_>) -> String {
     }
 }
 
-/// Picks the next node and asks whether it may go.
+/// Picks the next node to update and grants it a permit if that is safe.
 fn choose(
     roll: &mut Roll,
     network: &Network,
@@ -387,8 +390,8 @@ fn choose(
     standstill: Option<&Reason>,
 ) {
     let now = observed.now;
-    // A revision that never worked is tried on one node. Whatever became of its permit, it gets another, so that the deadline
-    // runs, and until then nobody else gets that revision.
+    // An unproven revision is tested on one node. If that node's permit is lost, it gets another, so that the deadline
+    // applies. No other node gets the revision in the meantime.
     let unproven = roll.failed.is_none() && roll.good.as_ref().is_some_and(|good| *good != roll.target);
     let on_trial =
         |member: &Member<'_>| unproven && member.is_ours && member.assigned == roll.target && !member.is_in_place();
@@ -396,7 +399,7 @@ fn choose(
         .iter()
         .filter_map(|member| {
             let wanted = if member.is_ours { wanted_revision(roll, member) } else { member.assigned.clone() };
-            // What does not vote is replaced by its own controller, without a permit.
+            // A non-voting node's own controller replaces its pod, without a permit.
             let outdated = member.pod_is_current() == Some(false) && member.standing != Standing::NotVoting;
             (member.assigned != wanted || outdated || on_trial(member)).then_some((member, wanted))
         })
@@ -410,12 +413,12 @@ fn choose(
     if members.iter().any(on_trial) {
         candidates.retain(|(member, _)| on_trial(member));
     }
-    // Those that do not work first; the order of the names otherwise.
+    // Unhealthy nodes first, otherwise by name.
     candidates.sort_by_key(|(member, _)| (member.standing, Reverse(member.is_ours)));
     let allowed = network.spec.allow_quorum_loss_for.as_deref();
     let mut obstacle = None;
     for (member, wanted) in candidates {
-        // The way back is always open.
+        // The canary never blocks a rollback.
         let image = if member.is_ours { &roll.wanted.image } else { &member.node.spec.template.image };
         let goes_back = member.is_ours && wanted != roll.target;
         let objection =
@@ -446,7 +449,7 @@ fn choose(
             });
             return;
         };
-        // The one that needs a decision is told, else the first.
+        // Report a blocker that needs intervention, or else the first one.
         if obstacle.is_none() || matches!(refusal, Progress::Stalled(_)) {
             obstacle = Some(refusal);
         }
@@ -457,12 +460,12 @@ fn choose(
 }
 
 fn later(now: Timestamp, seconds: i64) -> Timestamp {
-    // Whole seconds, as the API server keeps them: the permit has to be recognised when it is read back.
+    // Use whole seconds, as the API server does, so that the permit compares equal when it is read back.
     let seconds = SignedDuration::from_secs(now.as_second().saturating_add(seconds));
     Timestamp::from_duration(seconds).unwrap_or(Timestamp::MAX)
 }
 
-/// Keeps every validator that has no permit at what it was given.
+/// Keeps every validator without a permit on its assigned template.
 fn hold_back(
     roll: &mut Roll,
     names: &[String],
@@ -476,12 +479,12 @@ fn hold_back(
             _ => &member.assigned,
         };
         if *revision != roll.target {
-            // Somebody has edited it and nobody else has the former template: it stays until its turn.
+            // If the node was edited and no other node has its assigned template, the edit stays until its turn.
             let template = known.get(revision).unwrap_or(&member.node.spec.template);
             roll.held_back.insert(member.name.clone(), template.clone());
         }
     }
-    // A validator whose BizraNode was deleted comes back with what is known to work.
+    // A validator whose BizraNode was deleted is recreated on the last good revision.
     let good = roll.good.as_ref().filter(|good| **good != roll.target).and_then(|good| known.get(good));
     if let Some(good) = good {
         for name in names.iter().filter(|name| members.iter().all(|member| member.name != **name)) {
@@ -502,7 +505,7 @@ fn failure_reason(failed: &FailedRevision) -> Reason {
     Reason::new(word, message)
 }
 
-/// What to tell people when this status replaces that one.
+/// The Events to emit when the status changes from `old` to `new`.
 pub fn news(old: &NetworkStatus, new: &NetworkStatus) -> Vec<Reason> {
     let mut news = Vec::new();
     if let Some(permit) = new.permit.as_ref().filter(|permit| old.permit.as_ref() != Some(permit)) {

@@ -13,14 +13,14 @@ use crate::{
     resources::node as node_builder,
 };
 
-/// A network in small: what the API server holds, moved on by hand.
+/// A simulated network: the API server's objects, advanced manually by the test.
 struct World {
     network: Network,
     observed: Observed,
 }
 
 impl World {
-    /// Four validators in sync, made from the present spec.
+    /// Four synced validators that match the current spec.
     fn new() -> Self {
         let mut observed = network_observed();
         let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
@@ -39,7 +39,7 @@ impl World {
         world
     }
 
-    /// The node's status says that its pod is what it should be, and the node that it is in sync.
+    /// Marks the node's pod as current and the node as in sync.
     fn settle(&mut self, ordinal: usize) {
         let revision = pod::annotation(&self.observed.pods[ordinal].metadata, labels::REVISION).unwrap().to_owned();
         self.report(ordinal, &revision);
@@ -67,7 +67,7 @@ impl World {
         self.network.spec.template.image.tag = Some(tag.to_owned());
     }
 
-    /// Decides once, keeps the decision in the status and gives the `BizraNode`s their templates.
+    /// Decides once, records the decision in the status and assigns the templates to the `BizraNode`s.
     fn decide(&mut self) -> Roll {
         let genesis: bizra_proto::ceremony::Genesis = {
             let data = self.observed.genesis.as_ref().unwrap().data.as_ref().unwrap();
@@ -104,7 +104,7 @@ impl World {
         self.observed.nodes.iter().map(|node| node.spec.template.image.tag.clone().unwrap()).collect()
     }
 
-    /// The pod of this node is made anew from its `BizraNode`.
+    /// Recreates this node's pod from its `BizraNode`.
     fn restart(&mut self, ordinal: usize, uid: &str) {
         let pod = &mut self.observed.pods[ordinal];
         pod.metadata.uid = Some(uid.to_owned());
@@ -119,7 +119,7 @@ impl World {
 }
 
 #[test]
-fn a_change_is_acted_on_only_after_its_permit_is_in_the_status_and_goes_on_when_the_node_is_back() {
+fn an_update_starts_once_its_permit_is_recorded_and_continues_when_the_node_is_back() {
     let mut world = World::new();
     world.image("next");
     let roll = world.decide();
@@ -138,7 +138,7 @@ fn a_change_is_acted_on_only_after_its_permit_is_in_the_status_and_goes_on_when_
 }
 
 #[test]
-fn no_validator_gets_an_image_before_the_canary_has_shown_it_and_other_changes_go_on() {
+fn validators_get_an_image_only_after_the_canary_and_other_changes_proceed() {
     let mut world = World::new();
     world.network.spec.canary = serde_json::from_value(json!({"pool": "readers"})).unwrap();
     world.image("next");
@@ -147,14 +147,14 @@ fn no_validator_gets_an_image_before_the_canary_has_shown_it_and_other_changes_g
         assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.word == "CanaryMissing"), "{roll:?}");
         assert_eq!((roll.permit, world.tags()), (None, vec!["dev".to_owned(); 4]));
     }
-    // Other changes have nothing to show there.
+    // Other changes do not need the canary.
     world.image("dev");
     world.network.spec.template.pod.labels.insert("team".to_owned(), "ledger".to_owned());
     assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v0"));
 }
 
 #[test]
-fn nobody_is_changed_while_another_one_is_out_of_sync() {
+fn no_node_is_updated_while_another_is_out_of_sync() {
     let mut world = World::new();
     world.image("next");
     world.silence(2);
@@ -162,13 +162,13 @@ fn nobody_is_changed_while_another_one_is_out_of_sync() {
     let roll = world.decide();
     assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.word == "WaitingForQuorum"), "{roll:?}");
     assert_eq!((roll.permit, world.tags()), (None, vec!["dev".to_owned(); 4]));
-    // The one that is out itself may be changed: the others hold the quorum.
+    // The out-of-sync node itself may be updated, because the others hold the quorum.
     world.settle(2);
     assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v3"));
 }
 
 #[test]
-fn a_revision_that_never_was_in_sync_is_taken_back_and_reaches_no_second_node() {
+fn a_revision_that_never_synced_is_rolled_back_and_reaches_no_second_node() {
     let mut world = World::new();
     let good = world.network.status.as_ref().unwrap().good_revision.clone();
     world.image("broken");
@@ -197,7 +197,7 @@ fn a_revision_that_never_was_in_sync_is_taken_back_and_reaches_no_second_node() 
 }
 
 #[test]
-fn a_revision_that_works_elsewhere_is_stopped_but_not_taken_back() {
+fn a_revision_that_works_elsewhere_is_stopped_but_not_rolled_back() {
     let mut world = World::new();
     world.image("next");
     world.decide();
@@ -212,14 +212,14 @@ fn a_revision_that_works_elsewhere_is_stopped_but_not_taken_back() {
     assert_eq!((failed.node.as_str(), failed.rolled_back_to), ("demo-v1", None));
     world.decide();
     assert_eq!(world.tags(), ["next", "next", "dev", "dev"]);
-    // It has only been slow: the roll goes on.
+    // The node was only slow, so the rollout continues.
     world.settle(1);
     let roll = world.decide();
     assert_eq!((roll.failed, roll.permit.map(|permit| permit.node).as_deref()), (None, Some("demo-v2")));
 }
 
 #[test]
-fn a_permit_that_is_not_used_in_time_is_taken_back_and_is_no_failure() {
+fn an_unused_permit_expires_without_failing_the_rollout() {
     let mut world = World::new();
     world.image("next");
     let first = world.decide().permit.unwrap();
@@ -230,7 +230,7 @@ fn a_permit_that_is_not_used_in_time_is_taken_back_and_is_no_failure() {
 }
 
 #[test]
-fn a_pod_that_was_lost_and_made_anew_from_what_was_before_gets_a_permit_of_its_own() {
+fn a_lost_pod_recreated_from_the_previous_template_gets_a_new_permit() {
     let mut world = World::new();
     world.image("next");
     world.decide();
@@ -243,7 +243,7 @@ fn a_pod_that_was_lost_and_made_anew_from_what_was_before_gets_a_permit_of_its_o
 }
 
 #[test]
-fn a_revision_on_trial_is_taken_back_in_time_even_if_its_permit_was_lost() {
+fn an_unproven_revision_is_rolled_back_in_time_even_if_its_permit_was_lost() {
     let mut world = World::new();
     world.image("broken");
     world.decide();
@@ -259,7 +259,7 @@ fn a_revision_on_trial_is_taken_back_in_time_even_if_its_permit_was_lost() {
 }
 
 #[test]
-fn a_former_pod_that_was_ready_proves_nothing_of_the_one_that_is_to_start() {
+fn the_previous_pods_readiness_does_not_count_for_the_new_pod() {
     let mut world = World::new();
     let good = world.network.status.as_ref().unwrap().good_revision.clone();
     world.image("broken");
@@ -275,7 +275,7 @@ fn a_former_pod_that_was_ready_proves_nothing_of_the_one_that_is_to_start() {
 }
 
 #[test]
-fn a_quorum_is_given_up_only_for_the_revision_that_is_named() {
+fn quorum_loss_is_allowed_only_for_the_named_revision() {
     let mut world = World::new();
     // Without the first, no quorum ever remains; without another one it does.
     for ordinal in 0..4 {
@@ -295,7 +295,7 @@ fn a_quorum_is_given_up_only_for_the_revision_that_is_named() {
 }
 
 #[test]
-fn to_give_up_the_quorum_for_one_is_not_to_go_on_while_others_are_out_of_sync() {
+fn allowing_quorum_loss_does_not_skip_waiting_for_other_nodes_to_sync() {
     let mut world = World::new();
     world.image("next");
     world.silence(2);
@@ -306,7 +306,7 @@ fn to_give_up_the_quorum_for_one_is_not_to_go_on_while_others_are_out_of_sync() 
 }
 
 #[test]
-fn if_nobody_votes_everybody_is_changed_at_once() {
+fn all_nodes_are_updated_at_once_if_none_votes() {
     let mut world = World::new();
     for pod in &mut world.observed.pods {
         pod.status = None;
@@ -334,7 +334,7 @@ fn a_hibernated_network_keeps_its_templates_and_gives_no_permit() {
 }
 
 #[test]
-fn whoever_is_started_after_a_hibernation_votes_before_anybody_is_changed() {
+fn after_hibernation_the_rollout_waits_until_the_validators_vote() {
     let mut world = World::new();
     let (pods, words) = (std::mem::take(&mut world.observed.pods), std::mem::take(&mut world.observed.words));
     for node in &mut world.observed.nodes {
@@ -353,7 +353,7 @@ fn whoever_is_started_after_a_hibernation_votes_before_anybody_is_changed() {
         |roll: &Roll| matches!(&roll.progress, Progress::Waiting(reason) if reason.word == "ValidatorsStarting");
     let roll = world.decide();
     assert!(waits(&roll) && roll.permit.is_none(), "{roll:?}");
-    // One after the other is made anew, and none runs yet.
+    // The pods are recreated one at a time, and none is running yet.
     for mut pod in pods.clone() {
         pod.status = None;
         pod.metadata.creation_timestamp = Some(Time(now()));
@@ -363,7 +363,7 @@ fn whoever_is_started_after_a_hibernation_votes_before_anybody_is_changed() {
         assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
     }
     let starting = world.observed.pods.clone();
-    // If they do not come, the change may be what helps.
+    // If they fail to start, the update may be the fix.
     world.later(START_SECONDS);
     world.decide();
     world.decide();
@@ -381,7 +381,7 @@ fn whoever_is_started_after_a_hibernation_votes_before_anybody_is_changed() {
     assert_eq!(world.tags(), ["next", "dev", "dev", "dev"]);
 }
 
-/// The node's controller has decided to repair it; its container does not run if its database is damaged.
+/// Records a repair for the node. If its database is corrupt, its container is not running.
 fn await_repair(world: &mut World, ordinal: usize, action: &str) {
     let cause = if action == "Resync" { "DatabaseCorrupt" } else { "Stuck" };
     let uid = world.observed.pods[ordinal].metadata.uid.clone();
@@ -405,11 +405,11 @@ fn heights(world: &mut World, height: u64) {
 }
 
 #[test]
-fn a_database_is_given_up_only_while_the_others_have_what_it_had_and_one_at_a_time() {
+fn nodes_resync_one_at_a_time_and_only_while_the_others_hold_their_blocks() {
     let mut world = World::new();
     await_repair(&mut world, 1, "Resync");
     heights(&mut world, 6);
-    assert_eq!(world.decide().permit, None, "nobody else is known to have its last block");
+    assert_eq!(world.decide().permit, None, "no other node is known to have its last block");
     heights(&mut world, 7);
     world.silence(3);
     assert_eq!(world.decide().permit, None, "no quorum is in sync without it");
@@ -421,7 +421,7 @@ fn a_database_is_given_up_only_while_the_others_have_what_it_had_and_one_at_a_ti
         ("demo-v1", PermitPurpose::Resync, "pod-1")
     );
 
-    // It is out until the node is in sync again, and meanwhile nothing else is.
+    // The permit stays active until the node is in sync again, and no other is granted.
     let replaced = permit.pod_uid.clone();
     world.observed.pods[1].metadata.uid = Some("pod-1b".to_owned());
     world.observed.pods[1].metadata.annotations.get_or_insert_default().insert(labels::REPAIR.to_owned(), replaced);
@@ -430,7 +430,7 @@ fn a_database_is_given_up_only_while_the_others_have_what_it_had_and_one_at_a_ti
         assert_eq!(world.decide().permit.as_ref(), Some(&permit));
         world.later(PERMIT_SECONDS);
     }
-    // Nor after its time, if it is not: one at a time.
+    // Nor is one granted after the deadline while the node is out of sync: resyncs run one at a time.
     world.later(10_000);
     assert_eq!(world.decide().permit, None);
     world.observed.pods[1].status = world.observed.pods[0].status.clone();
@@ -440,13 +440,13 @@ fn a_database_is_given_up_only_while_the_others_have_what_it_had_and_one_at_a_ti
 }
 
 #[test]
-fn keys_are_given_up_one_node_at_a_time_and_only_while_a_quorum_does_without() {
+fn keys_are_replaced_one_node_at_a_time_and_only_while_the_others_have_a_quorum() {
     for action in ["NewVolume", "NewKeys"] {
         let mut world = World::new();
         await_repair(&mut world, 1, action);
         heights(&mut world, 7);
         world.silence(3);
-        // All volumes were restored from a backup, say, and every node refuses: nothing is given up.
+        // If every node refuses to sign, as after restoring all volumes from a backup, no keys are replaced.
         assert_eq!(world.decide().permit, None, "{action}");
         world.settle(3);
         heights(&mut world, 7);
@@ -457,7 +457,7 @@ fn keys_are_given_up_one_node_at_a_time_and_only_while_a_quorum_does_without() {
 }
 
 #[test]
-fn a_node_in_whose_place_another_validates_is_given_the_new_template_without_a_permit_and_holds_up_nobody() {
+fn a_replaced_node_gets_the_new_template_without_a_permit_and_blocks_no_other() {
     let mut world = World::new();
     let replaced = json!({"type": "Replaced", "status": "True", "reason": "HostLost", "message": "", "lastTransitionTime": now().to_string()});
     world.observed.nodes[0].status.as_mut().unwrap().conditions.push(serde_json::from_value(replaced).unwrap());
@@ -481,7 +481,7 @@ fn a_repair_is_given_its_permit_before_a_change_and_returns_it_when_the_node_is_
 }
 
 #[test]
-fn a_repair_that_is_not_wanted_any_more_returns_its_permit() {
+fn a_repair_that_is_no_longer_needed_releases_its_permit() {
     let mut world = World::new();
     await_repair(&mut world, 2, "Restart");
     assert!(world.decide().permit.is_some());
@@ -509,12 +509,12 @@ fn a_fenced_node_that_is_changed_is_back_when_it_is_in_sync_and_fenced_again() {
     assert_eq!(world.decide().permit.map(|permit| permit.node).as_deref(), Some("demo-v3"));
     fence(&mut world, "Fenced");
     let roll = world.decide();
-    assert_eq!((roll.permit, roll.failed), (None, None), "nobody else may go while one of four is fenced");
+    assert_eq!((roll.permit, roll.failed), (None, None), "no other node may be evicted while one of four is fenced");
     assert!(matches!(roll.progress, Progress::Waiting(reason) if reason.word == "WaitingForQuorum"));
 }
 
 #[test]
-fn a_permit_for_a_node_without_a_pod_is_not_for_one_that_was_made_from_the_former_template_meanwhile() {
+fn a_permit_for_a_node_without_a_pod_does_not_cover_a_pod_created_from_the_previous_template() {
     let mut world = World::new();
     let pod = world.observed.pods.remove(1);
     world.silence(1);
@@ -531,7 +531,7 @@ fn a_permit_for_a_node_without_a_pod_is_not_for_one_that_was_made_from_the_forme
 }
 
 #[test]
-fn a_repair_that_did_not_help_makes_way_for_the_next_one() {
+fn a_failed_repair_releases_its_permit_for_the_next_one() {
     let mut world = World::new();
     await_repair(&mut world, 2, "Restart");
     assert_eq!(world.decide().permit.unwrap().pod_uid, "pod-2");
@@ -557,7 +557,7 @@ fn jail(world: &mut World, ordinal: usize) -> String {
 }
 
 #[test]
-fn after_a_jailing_nobody_is_changed_until_somebody_has_acknowledged_it() {
+fn after_a_jailing_no_node_is_updated_until_it_is_acknowledged() {
     let mut world = World::new();
     world.image("next");
     assert!(world.decide().permit.is_some());
@@ -567,9 +567,9 @@ fn after_a_jailing_nobody_is_changed_until_somebody_has_acknowledged_it() {
     assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.word == "JailedValidator"), "{roll:?}");
     world.later(3_600);
     world.observed.validators.clear();
-    assert_eq!(world.decide().permit, None, "its Validator is gone, and nobody has looked");
+    assert_eq!(world.decide().permit, None, "its Validator is gone, but the jailing is unacknowledged");
     assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
-    // What is broken is repaired all the same.
+    // Repairs still proceed.
     await_repair(&mut world, 2, "Restart");
     assert_eq!(world.decide().permit.map(|permit| permit.purpose), Some(PermitPurpose::Restart));
     world.settle(2);
@@ -580,7 +580,7 @@ fn after_a_jailing_nobody_is_changed_until_somebody_has_acknowledged_it() {
 }
 
 #[test]
-fn who_is_being_changed_when_a_validator_is_jailed_comes_back_and_nobody_comes_after_it() {
+fn an_update_in_progress_completes_after_a_jailing_and_no_other_starts() {
     let mut world = World::new();
     world.image("next");
     world.decide();
@@ -594,7 +594,8 @@ fn who_is_being_changed_when_a_validator_is_jailed_comes_back_and_nobody_comes_a
     assert_eq!((roll.permit, world.tags()), (None, ["next", "dev", "dev", "dev"].map(str::to_owned).to_vec()));
 }
 
-/// A fifth node, made by somebody: how it stands, and what is decided with its pod, which is of an older revision, and without.
+/// Adds a user-created fifth node with an outdated pod. Returns whether it is a bystander, and whether the decision is
+/// the same with and without its pod.
 fn with_and_without_its_pod(said: &Word, power: Option<&str>, runs: bool, is_repaired: bool) -> (bool, bool) {
     let decided = |reads_pod: bool| {
         let mut world = World::new();
@@ -629,7 +630,7 @@ fn with_and_without_its_pod(said: &Word, power: Option<&str>, runs: bool, is_rep
 }
 
 #[test]
-fn whether_the_pod_of_a_bystander_is_read_decides_nothing() {
+fn reading_a_bystanders_pod_does_not_affect_the_decision() {
     let says = |signing_state: SigningState, power, total_power| {
         Word::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),

@@ -1,5 +1,5 @@
-//! Removes certificate authorities of networks that are gone. Their Secrets are in the operator's namespace, where no
-//! owner reference reaches.
+//! Deletes the CAs of deleted networks. Their Secrets are in the operator's namespace, and owner references cannot
+//! cross namespaces.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt, api::ListParams};
@@ -11,8 +11,9 @@ use crate::{
     runtime::Write,
 };
 
-/// Deletes every authority whose Network is certainly gone: not there, or there with another uid. Those of namespaces that this
-/// operator does not watch are another's. One that cannot be deleted keeps no other; the first such failure is returned.
+/// Deletes every CA whose Network is certainly gone: missing, or present with a different UID. CAs for unwatched
+/// namespaces belong to another operator. A failed deletion does not block the others, and the first such error is
+/// returned.
 pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> {
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &context.settings.operator_namespace);
     let selector = format!("{}={},{}", labels::MANAGED_BY, labels::MANAGER, labels::NETWORK_UID);
@@ -23,7 +24,7 @@ pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> 
     let mut result = Ok(());
     for secret in list.items {
         let label = |key| pod::label(&secret.metadata, key);
-        // One that does not say whose it is may be anybody's.
+        // A Secret without these labels could belong to any network.
         let (Some(namespace), Some(name), Some(uid)) =
             (label(labels::NETWORK_NAMESPACE), label(labels::NETWORK), label(labels::NETWORK_UID))
         else {
@@ -36,7 +37,7 @@ pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> 
         match networks.get_opt(name).await {
             Ok(network) if network.as_ref().and_then(ResourceExt::uid).as_deref() == Some(uid) => {}
             Ok(_) => result = result.and(context.write(&Write::delete(&secret)).await.map(drop)),
-            // Not certain, so it stays.
+            // The Network may still exist, so keep the Secret.
             Err(error) => tracing::warn!(secret = %secret.name_any(), %error, "cannot check whether the CA's Network exists; keeping its Secret"),
         }
     }

@@ -1,4 +1,4 @@
-//! Does what was planned, one write at a time.
+//! Executes the plan, one write at a time.
 
 use kube::Resource as _;
 
@@ -9,7 +9,7 @@ use crate::{
     runtime::{Announcement, WriteError, WriteOutcome},
 };
 
-/// Executes the steps in order. Stops at the first that somebody else was faster with.
+/// Executes the steps in order, and stops at the first write that loses a race.
 pub(super) async fn act(context: &Context, pool: &NodePool, steps: &[Step]) -> Result<(), WriteError> {
     for step in steps {
         match context.write(&step.write).await? {

@@ -1,5 +1,6 @@
-//! `NodePool`: full nodes that are alike. They hold no vote, so nothing of them needs a permit; how many may be out of sync
-//! at once while they are changed is the pool's own bound. Whoever has become a validator is not removed with a pool that shrinks.
+//! The `NodePool` controller. It manages a set of identical full nodes. They do not vote, so they need no permits, and
+//! the pool's own limit bounds how many may be out of sync during an update. Scaling down never removes a node that has
+//! become a validator.
 
 mod act;
 pub mod observe;
@@ -17,10 +18,10 @@ use crate::{
     planted::{self, Bug},
 };
 
-/// How soon a pool is looked at again that is not as it should be.
+/// Requeue delay for a pool that has not reached its desired state.
 const SOON: Duration = Duration::from_secs(15);
 
-/// One reconciliation.
+/// Reconciles one `NodePool`.
 pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = pool.uid().unwrap_or_default();
     let mut looked = look(&context, Source::Cache, &pool).await?;
@@ -32,7 +33,7 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
         return Ok(Action::await_change());
     };
     if pool.metadata.deletion_timestamp.is_some() {
-        // The garbage collector takes the nodes; their volumes have no owner and stay.
+        // The garbage collector deletes the nodes. Their volumes have no owner and are kept.
         return Ok(Action::await_change());
     }
     if planted::is(Bug::StatusFirst) {
@@ -51,7 +52,8 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
-/// The pool, what there is of it and what is to be done; none if it is gone or another one, or another operator's.
+/// Reads the pool and its resources, and makes a plan. Returns `None` if the pool was deleted or recreated, or if
+/// another operator manages it.
 async fn look(
     context: &Context,
     source: Source,

@@ -1,4 +1,4 @@
-//! What there is of a pool, and what its nodes say of themselves.
+//! Reads a pool's Kubernetes resources and the latest polled statuses of its nodes.
 
 use std::collections::BTreeMap;
 
@@ -17,32 +17,32 @@ use crate::{
     resources::{labels, names, pod},
 };
 
-/// All a plan is made from.
+/// All inputs to the plan.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// Time of the observation.
     pub now: Timestamp,
-    /// The pool's Network, if it is there.
+    /// The pool's Network, if it exists.
     pub network: Option<Network>,
-    /// Every `BizraNode` the pool controls, every other one of a wanted name, and those the Network controls: their image is
+    /// Every `BizraNode` that the pool controls or that has a desired name, and the Network's own nodes, whose image is
     /// the default.
     pub nodes: Vec<BizraNode>,
     /// Pods of the pool.
     pub pods: Vec<Pod>,
     /// Its disruption budget.
     pub budget: Option<PodDisruptionBudget>,
-    /// What the nodes in these pods said last, by node name.
+    /// The latest statuses of the nodes in these pods, by node name.
     pub words: BTreeMap<String, Word>,
 }
 
-/// The pool as it is now; none if it is gone or another one.
+/// Rereads the pool. Returns `None` if it was deleted or recreated.
 pub async fn pool(context: &Context, source: Source, pool: &NodePool) -> Result<Option<NodePool>, ReconcileError> {
     let namespace = pool.namespace().unwrap_or_default();
     let live: Option<NodePool> = reading::one(context, source, &namespace, &pool.name_any(), "the NodePool").await?;
     Ok(live.filter(|live| live.uid() == pool.uid()))
 }
 
-/// Reads everything.
+/// Reads all inputs to the plan.
 pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Result<Observed, ReconcileError> {
     let (namespace, name) = (pool.namespace().unwrap_or_default(), pool.name_any());
     let of = &pool.spec.network_ref.name;

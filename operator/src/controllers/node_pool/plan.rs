@@ -1,8 +1,8 @@
-//! What to do next for a pool. Pure and total.
+//! Plans the writes for a pool. Pure and total.
 //!
-//! A node gets a new template only when it is its turn. Of the nodes that work, no more than `maxUnavailable` are on their
-//! way to it at a time, so a revision that does not work reaches no more of them, and stays there until the spec changes. A
-//! node that does not run anyway, by its kubelet's word, loses nothing and is changed at once.
+//! Nodes get a new template in turn. At most `maxUnavailable` working nodes are updating at a time, so a broken
+//! revision reaches no more than that, and stays on them until the spec changes. A node that its kubelet reports as not
+//! running has nothing to lose and is updated immediately.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -33,40 +33,40 @@ use crate::{
     runtime::{Write, named, needs_apply},
 };
 
-/// A write, and what to tell people when it is done.
+/// A write, and the Event to emit when it succeeds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
     /// The write.
     pub write: Write,
-    /// Reason and note of an event.
+    /// Reason and message of the Event.
     pub event: Option<Reason>,
 }
 
-/// What to do, and what was found on the way.
+/// The next step, and the findings to report in the status.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// In order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// What somebody has to change.
+    /// A blocker that needs a person to intervene.
     pub stalled: Option<Reason>,
-    /// What will pass.
+    /// A temporary blocker.
     pub waiting: Option<Reason>,
-    /// Why nothing is changed, if somebody has ordered that.
+    /// Set if reconciliation is paused.
     pub paused: Option<Reason>,
-    /// Why there are no pods, or soon will be none, if somebody has ordered that of the Network.
+    /// Set if the Network is hibernating or hibernated.
     pub hibernated: Option<Reason>,
-    /// Revision of the template the spec asks for, if the Network is there.
+    /// Revision of the desired template, if the Network exists.
     pub revision: Option<String>,
 }
 
 impl Plan {
-    /// True if something would be made, changed or removed, or if people would be told to act.
+    /// True if the plan would create, update or delete anything, or would ask a person to intervene.
     pub fn needs_live_reads(&self) -> bool {
         !self.steps.is_empty() || self.stalled.is_some()
     }
 }
 
-/// Makes the plan.
+/// Computes the plan.
 pub fn plan(pool: &NodePool, observed: &Observed, default_image: &ImageSpec) -> Result<Plan, ReconcileError> {
     let mut planner = Planner {
         pool,
@@ -88,12 +88,12 @@ struct Member<'a> {
     ordinal: Option<i32>,
     node: &'a BizraNode,
     pod: Option<&'a Pod>,
-    /// Revision of the template it was given.
+    /// Revision of its assigned template.
     assigned: String,
 }
 
 impl Member<'_> {
-    /// In sync with what it was given, by its own word.
+    /// True if the node reports that it is in sync on its assigned revision.
     fn is_in_place(&self) -> bool {
         self.node.status.as_ref().is_some_and(|status| {
             Some(status.observed_generation) == self.node.metadata.generation
@@ -106,7 +106,7 @@ impl Member<'_> {
         self.pod.is_some_and(quorum::container_runs)
     }
 
-    /// Why it is not in sync, in a word that does not change with every look.
+    /// Why the node is not in sync, in a form that does not change on every reconcile.
     fn trouble(&self) -> String {
         let told = self.node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         match find(told, condition::READY) {
@@ -116,8 +116,8 @@ impl Member<'_> {
         }
     }
 
-    /// For how long it has not been in sync with what it was given. That begins when its controller has seen it: what was
-    /// said of an earlier template may be as old as it likes.
+    /// How long the node has been out of sync on its assigned revision. This counts from when its controller observed
+    /// that revision, because conditions for an earlier template can be arbitrarily old.
     fn late_for(&self, now: Timestamp) -> SignedDuration {
         let told = self.node.status.as_ref().filter(|status| !status.conditions.is_empty());
         let since = match told {
@@ -142,7 +142,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// The first is told.
+    /// Only the first reason is reported.
     fn stall(&mut self, word: &str, message: String) {
         self.plan.stalled.get_or_insert_with(|| Reason::new(word, message));
     }
@@ -189,7 +189,7 @@ impl<'a> Planner<'a> {
         self.budget(&names)
     }
 
-    /// How many of these nodes a drain may take away.
+    /// Plans the disruption budget, which limits how many of these nodes a drain may evict.
     fn budget(&mut self, names: &[String]) -> Result<(), ReconcileError> {
         let votes = |name: &&String| {
             let node = named(&self.observed.nodes, name);
@@ -206,7 +206,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// True if the name is free, or what has it is the pool's.
+    /// True if the name is free or belongs to one of the pool's objects.
     fn may_have(&mut self, metadata: Option<&ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.pool)) {
             None | Some(Ownership::Ours) => true,
@@ -222,7 +222,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Everything was judged as ever, to be reported; nothing of it is done.
+    /// If reconciliation is paused, discards the planned writes. The findings are still reported.
     fn pause(&mut self) {
         if self.pool.spec.reconciliation == Reconciliation::Paused {
             let message = format!(
@@ -234,7 +234,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The image that nodes were made with stays the default of those that name none: a new operator restarts nobody.
+    /// Nodes without an explicit image keep the default that they were created with, so an operator upgrade restarts no
+    /// pods.
     fn default_image(&self, network: &Network, default: &ImageSpec) -> ImageSpec {
         let nodes = self.observed.nodes.iter();
         let of_network = nodes.clone().filter(|node| ownership(&node.metadata, network) == Ownership::Ours);
@@ -243,15 +244,15 @@ impl<'a> Planner<'a> {
         settled.unwrap_or_else(|| default.clone())
     }
 
-    /// The template the spec asks for, with a complete image: what the pool leaves out is the Network's.
+    /// The desired template. Image fields that the pool leaves unset come from the Network.
     fn template(&self, network: &Network, default_image: &ImageSpec) -> NodeTemplate {
         let of_network = self.image_of(network, default_image);
         let template = &self.pool.spec.template;
         NodeTemplate { image: node_builder::complete_image(&template.image, &of_network), ..template.clone() }
     }
 
-    /// The image that the pool takes from its Network. With a canary in another pool it is that of the validators until one of them has
-    /// the new one.
+    /// The image that the pool inherits from its Network. If another pool is the canary, this is the validators' image
+    /// until one of them has the new image.
     fn image_of(&self, network: &Network, default_image: &ImageSpec) -> ImageSpec {
         let wanted = node_builder::complete_image(&network.spec.template.image, default_image);
         if network.spec.canary.as_ref().is_none_or(|canary| canary.pool == self.name) {
@@ -290,7 +291,7 @@ impl<'a> Planner<'a> {
             return turns;
         }
         if self.plan.hibernated.is_some() {
-            // Nothing runs that could show whether the new template works.
+            // No node is running that could test the new template.
             self.wait("Hibernated", format!("revision {target} will be rolled out when the network resumes"));
             return turns;
         }
@@ -308,7 +309,7 @@ impl<'a> Planner<'a> {
         let bound = usize::try_from(self.pool.spec.max_unavailable).unwrap_or(1).max(1);
         let mut away = members.iter().filter(|member| !member.is_in_place()).count();
         let mut on_trial = late.len();
-        // Those that do not work first, then the highest ordinal.
+        // Unhealthy nodes first, then the highest ordinal.
         outdated.sort_by_key(|member| (member.is_in_place(), Reverse(member.ordinal)));
         for member in outdated {
             match (member.is_in_place(), member.runs()) {
@@ -332,7 +333,7 @@ impl<'a> Planner<'a> {
         turns
     }
 
-    /// Makes or changes the node of this name.
+    /// Creates or updates the node with this name.
     fn node(&mut self, name: &str, template: NodeTemplate, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let live = named(&self.observed.nodes, name);
         if !self.may_have(live.map(|live| &live.metadata), "BizraNode", name) {
@@ -350,8 +351,8 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Removes what is too much, the highest ordinal first. Whoever may vote is not removed: being a validator is the chain's
-    /// affair, and a pool that shrinks must not cost the chain power.
+    /// Deletes surplus nodes, highest ordinal first. A node that may vote is kept: the chain decides who validates, and
+    /// scaling down a pool must not remove voting power.
     fn remove(&mut self, members: &[Member<'_>], wanted: &[String]) {
         let mut extra: Vec<&Member<'_>> = members.iter().filter(|member| !wanted.contains(&member.name)).collect();
         extra.sort_by_key(|member| Reverse(member.ordinal));
@@ -386,7 +387,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// What a node has until its turn; its volume grows without one.
+/// The template that a node keeps until its turn. Storage changes apply immediately.
 fn held_back_template(node: &BizraNode, wanted: &NodeTemplate) -> NodeTemplate {
     NodeTemplate { storage: wanted.storage.clone(), ..node.spec.template.clone() }
 }

@@ -9,7 +9,7 @@ use crate::{
     probe::Word,
 };
 
-/// What is to be done with nodes; the disruption budget has a test of its own.
+/// The planned writes to nodes. The disruption budget is tested separately.
 fn plan_of(pool: &NodePool, observed: &Observed) -> Plan {
     let mut plan = plan(pool, observed, &default_image()).unwrap();
     plan.steps.retain(|step| step.write.target().kind() == "BizraNode");
@@ -20,7 +20,7 @@ fn targets(plan: &Plan) -> Vec<String> {
     plan.steps.iter().map(|step| step.write.describe().replace(" BizraNode default/", " ")).collect()
 }
 
-/// Does to the world what the first `count` steps would do to the API server.
+/// Applies the first `count` steps to the simulated API server state.
 fn carry_out(observed: &mut Observed, plan: &Plan, count: usize) {
     for step in plan.steps.iter().take(count) {
         match &step.write {
@@ -52,7 +52,7 @@ fn node_of<'a>(observed: &'a mut Observed, name: &str) -> &'a mut BizraNode {
     observed.nodes.iter_mut().find(|node| node.name_any() == name).unwrap()
 }
 
-/// The node's pod does not run, by its kubelet's word.
+/// The kubelet reports that the node's pod is not running.
 fn stop(observed: &mut Observed, name: &str) {
     observed.pods.retain(|pod| pod.name_any() != name);
     let node = node_of(observed, name);
@@ -98,7 +98,7 @@ fn a_pool_that_shrinks_loses_its_highest_ordinals_and_no_volume() {
 }
 
 #[test]
-fn whoever_may_vote_is_not_removed() {
+fn a_node_that_may_vote_is_not_removed() {
     let pool = pool(&json!({"replicas": 1}));
     let with_power = |power: Option<&str>| {
         let mut observed = pool_observed(&pool, 0..3);
@@ -108,7 +108,7 @@ fn whoever_may_vote_is_not_removed() {
     let mut validator = with_power(Some("1"));
     let plan = plan_of(&pool, &validator);
     assert_eq!((targets(&plan), word(plan.stalled.as_ref())), (vec![], "NodeVotes"), "and none below it");
-    // One that is down for the moment is a validator all the same.
+    // A validator that is temporarily down is still a validator.
     stop(&mut validator, "readers-2");
     assert_eq!(word(plan_of(&pool, &validator).stalled.as_ref()), "NodeVotes");
     // It has left the set since.
@@ -123,7 +123,7 @@ fn whoever_may_vote_is_not_removed() {
     let mut silent = with_power(None);
     let plan = plan_of(&pool, &silent);
     assert_eq!((targets(&plan), word(plan.waiting.as_ref())), (vec![], "MayBeVoting"));
-    // Without a process there is no vote, and there never was one.
+    // A node that never ran has no voting power.
     stop(&mut silent, "readers-2");
     assert_eq!(plan_of(&pool, &silent).steps.len(), 2);
 }
@@ -190,7 +190,7 @@ fn a_revision_that_does_not_work_reaches_one_node_and_a_corrected_one_replaces_i
     let stopped = plan_of(&broken, &observed).stalled.unwrap();
     assert!(stopped.message.contains("readers-2") && stopped.message.contains("ErrImagePull"), "{}", stopped.message);
 
-    // Corrected: the node that does not run anyway goes first, and nobody else until it is back.
+    // After the fix, the stopped node is updated first, and no other until it is back.
     let corrected = pool(&json!({"replicas": 3, "image": {"tag": "next"}}));
     let plan = plan_of(&corrected, &observed);
     assert_eq!((targets(&plan), plan.stalled.as_ref()), (vec!["apply readers-2".to_owned()], None));
@@ -204,7 +204,7 @@ fn nodes_that_never_ran_are_corrected_all_at_once() {
     }
     let corrected = pool(&json!({"replicas": 4, "image": {"tag": "next"}}));
     assert_eq!(plan_of(&corrected, &observed).steps.len(), 4);
-    // Running and silent is another matter.
+    // Running but unresponsive nodes are still updated in turn.
     let mut silent = pool_observed(&pool(&json!({"replicas": 4})), 0..4);
     for node in &mut silent.nodes {
         node.status.as_mut().unwrap().conditions[0].status = "Unknown".to_owned();
@@ -246,7 +246,7 @@ fn a_changed_image_comes_to_the_canary_at_once_and_to_other_pools_after_a_valida
 }
 
 #[test]
-fn an_image_left_out_is_the_networks_and_a_new_operator_changes_none() {
+fn an_unset_image_is_inherited_from_the_network_and_survives_an_operator_upgrade() {
     let pool = pool(&json!({"replicas": 1}));
     let mut observed = pool_observed(&pool, 0..0);
     observed.network.as_mut().unwrap().spec.template.image = node_builder::parse_image("localhost/bizra:7");
@@ -264,7 +264,7 @@ fn an_image_left_out_is_the_networks_and_a_new_operator_changes_none() {
 }
 
 #[test]
-fn a_name_that_is_taken_stalls_the_pool_and_keeps_nothing_else_from_being_done() {
+fn a_name_conflict_stalls_the_pool_but_blocks_no_other_step() {
     let pool = pool(&json!({"replicas": 3}));
     let mut observed = pool_observed(&pool, 0..0);
     let mut taken = node(0);
@@ -278,7 +278,7 @@ fn a_name_that_is_taken_stalls_the_pool_and_keeps_nothing_else_from_being_done()
 }
 
 #[test]
-fn an_edited_node_is_set_right_and_orders_for_one_node_are_left_alone() {
+fn an_edited_node_is_reverted_but_its_overrides_are_preserved() {
     let pool = pool(&json!({"replicas": 2}));
     let mut observed = pool_observed(&pool, 0..2);
     node_of(&mut observed, "readers-1").spec.signing = crate::api::Signing::Fenced;
@@ -318,7 +318,7 @@ fn while_the_network_hibernates_no_other_template_is_given() {
 }
 
 #[test]
-fn a_node_nothing_was_heard_of_is_overdue_from_its_creation() {
+fn a_node_without_a_status_is_overdue_from_its_creation() {
     let wanted = pool(&json!({"replicas": 2, "image": {"tag": "next"}}));
     let mut observed = pool_observed(&pool(&json!({"replicas": 2})), 0..2);
     let plan = plan_of(&wanted, &observed);
@@ -331,7 +331,7 @@ fn a_node_nothing_was_heard_of_is_overdue_from_its_creation() {
 }
 
 #[test]
-fn a_drain_takes_away_no_more_full_nodes_than_a_change_does() {
+fn a_drain_evicts_no_more_full_nodes_than_an_update() {
     let least = |pool: &NodePool, observed: &Observed| {
         let steps = plan(pool, observed, &default_image()).unwrap().steps;
         let step = steps.iter().find(|step| step.write.target().kind() == "PodDisruptionBudget").unwrap();
@@ -341,7 +341,7 @@ fn a_drain_takes_away_no_more_full_nodes_than_a_change_does() {
     let pool_ = pool(&json!({"replicas": 5, "maxUnavailable": 2}));
     let mut observed = Observed { budget: None, ..pool_observed(&pool_, 0..5) };
     assert_eq!(least(&pool_, &observed), 3);
-    // Who votes is in the budget of validators.
+    // A voting node belongs to the validators' budget.
     node_of(&mut observed, "readers-4").status.as_mut().unwrap().power = Some("7".to_owned());
     assert_eq!(least(&pool_, &observed), 2);
     let one = pool(&json!({"replicas": 1}));

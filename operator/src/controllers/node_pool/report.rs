@@ -1,4 +1,5 @@
-//! What to say of a pool: a pure function of spec, observation and outcome, written last and only if it changed.
+//! Computes a pool's status as a pure function of spec, observation and outcome. The status is written last, and only
+//! if it changed.
 
 use kube::{Resource as _, ResourceExt as _};
 
@@ -45,7 +46,7 @@ pub async fn report(
 
 /// The nodes as the report counts them.
 struct Tally<'a> {
-    /// All that the pool controls.
+    /// All nodes that the pool controls.
     nodes: Vec<&'a BizraNode>,
     /// Names the spec asks for.
     wanted: Vec<String>,
@@ -71,7 +72,7 @@ impl Tally<'_> {
         self.nodes.iter().filter(|node| is_assigned(node) && Self::says(node, condition::UP_TO_DATE)).count()
     }
 
-    /// The first wanted node that is not in sync, and the word for why.
+    /// The first desired node that is not in sync, and the reason.
     fn missing(&self) -> Option<(&str, String)> {
         self.wanted.iter().find_map(|name| {
             let node = self.nodes.iter().find(|node| node.name_any() == *name);
@@ -85,7 +86,7 @@ impl Tally<'_> {
     }
 }
 
-/// The status.
+/// Computes the status.
 pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option<&WriteError>) -> NodePoolStatus {
     let old = pool.status.clone().unwrap_or_default();
     let generation = pool.metadata.generation.unwrap_or(0);

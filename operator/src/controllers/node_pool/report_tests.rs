@@ -30,7 +30,7 @@ fn a_pool_is_ready_when_all_its_nodes_say_so() {
     assert_eq!(status.selector.as_deref(), Some("bizra.io/pool=readers"), "what autoscalers select pods by");
     assert_eq!(status.observed_generation, 1);
 
-    // Unknown is not ready, and what was said of an earlier spec does not count.
+    // Unknown counts as not ready, and a status for an earlier spec is ignored.
     let told = &mut observed.nodes[1].status.as_mut().unwrap().conditions[0];
     (told.status, told.reason) = ("Unknown".to_owned(), "Unreachable".to_owned());
     let status = status_of(&pool, &observed);
@@ -42,7 +42,7 @@ fn a_pool_is_ready_when_all_its_nodes_say_so() {
 }
 
 #[test]
-fn replicas_are_what_is_there_and_not_what_is_wanted() {
+fn replicas_counts_existing_nodes_and_not_desired_ones() {
     let small = pool(&json!({"replicas": 1}));
     let status = status_of(&small, &pool_observed(&small, 0..3));
     assert_eq!((status.replicas, status.ready_replicas), (3, 3));
@@ -56,7 +56,7 @@ fn replicas_are_what_is_there_and_not_what_is_wanted() {
 }
 
 #[test]
-fn what_somebody_has_to_do_is_told_and_what_was_ordered_is_obeyed() {
+fn blockers_and_overrides_are_reported() {
     let wanted = pool(&json!({"replicas": 1}));
     let mut validator = pool_observed(&wanted, 0..2);
     validator.nodes[1].status.as_mut().unwrap().power = Some("1".to_owned());

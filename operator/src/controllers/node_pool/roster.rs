@@ -1,8 +1,9 @@
-//! Which nodes a pool is to have. Pure.
+//! Decides which nodes a pool should have. Performs no I/O.
 //!
-//! As many as it is to have, those with the lowest ordinals first. A node whose host is lost is not among them as soon as
-//! another can take its place: its volume, and its process if that still runs, stay with the host. It is lost only if two say so for
-//! `hostGraceSeconds`: Kubernetes has lost the host, and the node does not answer the operator.
+//! The pool keeps `replicas` nodes and prefers the lowest ordinals. A node on a lost host is dropped as soon as another
+//! can replace it. Its volume, and its process if still running, stay on that host. A node counts as lost only after
+//! `hostGraceSeconds`, and only if two sources agree: Kubernetes has lost the host, and the node does not respond to
+//! the operator.
 
 use std::collections::BTreeSet;
 
@@ -25,15 +26,15 @@ use crate::{
 /// Whether a node may be removed with its pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leaving {
-    /// It has no vote.
+    /// It has no voting power.
     Free,
-    /// It runs and has never said what it is.
+    /// It is running and has never reported its power.
     Unknown,
     /// It is a validator.
     Votes,
 }
 
-/// By what it says now, or else by what it said last: a validator that is down for the moment is one all the same.
+/// Uses the latest poll, or else the recorded status: a validator that is temporarily down is still a validator.
 pub fn leaving(node: &BizraNode, observed: &Observed) -> Leaving {
     let kept = || node.status.as_ref().and_then(|status| status.power.clone());
     let power = match observed.words.get(&node.name_any()) {
@@ -48,12 +49,13 @@ pub fn leaving(node: &BizraNode, observed: &Observed) -> Leaving {
     }
 }
 
-/// The pod of this name.
+/// The pod with this name.
 pub fn pod_of<'a>(observed: &'a Observed, name: &str) -> Option<&'a Pod> {
     named(&observed.pods, name)
 }
 
-/// The loss of a node's host; none if it is not, or if the node may have a vote, which no other node takes over.
+/// The loss of a node's host. `None` if the host is not lost, or if the node may have voting power, which a replacement
+/// would not inherit.
 pub fn lost(pool: &NodePool, node: &BizraNode, observed: &Observed) -> Option<Loss> {
     let grace = SignedDuration::from_secs(i64::from(pool.spec.host_grace_seconds));
     let loss = hosts::loss(pod_of(observed, &node.name_any())?)?;
@@ -78,7 +80,8 @@ pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     there.sort_by_key(|(is_lost, ordinal, _)| (*is_lost, *ordinal));
     there.truncate(usize::try_from(pool.spec.replicas).unwrap_or(0));
 
-    // Nodes that nobody has heard of yet: while they do not come up, or hosts go one after the other, no more are made.
+    // New nodes that have not reported yet count against the limit, so that failing startups or successive host losses
+    // do not create ever more nodes.
     let is_new = |node: &BizraNode| node.status.as_ref().is_none_or(|status| status.power.is_none());
     let coming = there.iter().filter(|(is_lost, _, node)| !is_lost && is_new(node)).count();
     let mut may_replace = usize::try_from(pool.spec.max_unavailable).unwrap_or(1).saturating_sub(coming);
@@ -89,7 +92,7 @@ pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     });
 
     let mut ordinals: BTreeSet<i32> = there.iter().map(|(_, ordinal, _)| *ordinal).collect();
-    // A name is free again when the pod of that name is gone from its host.
+    // A name can be reused once its pod is gone from the lost host.
     let is_free = |ordinal: &i32| {
         let pod = pod_of(observed, &names::pool_node(&name, *ordinal));
         pod.is_none_or(|pod| hosts::loss(pod).is_none())

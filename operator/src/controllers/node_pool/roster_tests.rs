@@ -7,7 +7,7 @@ use crate::controllers::{
     node_pool::plan::plan,
 };
 
-/// The host of the node's pod falls silent, and so does the node.
+/// Makes the node and its host unresponsive.
 fn lose_host(observed: &mut Observed, name: &str) {
     let pod = observed.pods.iter_mut().find(|pod| pod.name_any() == name).unwrap();
     let condition = |type_: &str, status: &str| json!({"type": type_, "status": status, "lastTransitionTime": now()});
@@ -28,7 +28,7 @@ fn steps(pool: &NodePool, observed: &Observed) -> Vec<String> {
 }
 
 #[test]
-fn a_node_on_a_lost_host_is_made_anew_under_another_name_when_two_have_missed_it_for_the_grace() {
+fn a_node_on_a_lost_host_is_replaced_when_both_sources_agree_after_the_grace_period() {
     let pool = pool(&json!({"replicas": 2}));
     let mut observed = pool_observed(&pool, 0..2);
     lose_host(&mut observed, "readers-0");
@@ -49,7 +49,7 @@ fn a_node_on_a_lost_host_is_made_anew_under_another_name_when_two_have_missed_it
     assert_eq!(with_word(Word::Unasked), Vec::<String>::new(), "the operator has not asked yet");
     let mut unready = after(&observed, 300);
     unready.pods[0].status.as_mut().unwrap().conditions.as_mut().unwrap()[0].status = "False".to_owned();
-    assert_eq!(steps(&pool, &unready), Vec::<String>::new(), "not ready by its kubelet's word");
+    assert_eq!(steps(&pool, &unready), Vec::<String>::new(), "the kubelet itself reports the pod as not ready");
     let mut validator = after(&observed, 300);
     validator.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
     assert_eq!(steps(&pool, &validator), Vec::<String>::new(), "no other node takes over a vote");
@@ -74,7 +74,7 @@ fn a_replacement_stays_and_the_name_is_free_when_the_pod_is_gone_from_its_host()
     replaced.pods.retain(|pod| pod.name_any() != "readers-0");
     assert_eq!(steps(&two, &replaced), Vec::<String>::new());
     assert_eq!(names(&three, &replaced), ["readers-0", "readers-1", "readers-2"]);
-    // A smaller pool loses its highest ordinal, as ever.
+    // Scaling down removes the highest ordinal, as usual.
     assert_eq!(steps(&pool(&json!({"replicas": 1})), &replaced), ["delete readers-2"]);
 
     // The host was back before the other node was deleted.
@@ -84,7 +84,7 @@ fn a_replacement_stays_and_the_name_is_free_when_the_pod_is_gone_from_its_host()
 }
 
 #[test]
-fn when_hosts_go_one_after_the_other_no_more_nodes_are_made_than_come_up() {
+fn successive_host_losses_create_no_more_nodes_than_can_start() {
     for (bound, expected) in
         [(1, ["readers-1", "readers-2", "readers-3"]), (2, ["readers-2", "readers-3", "readers-4"])]
     {

@@ -1,4 +1,4 @@
-//! Does what was planned: at most one write to the API server, or one transaction handed to the nodes.
+//! Executes the plan: at most one write to the API server, or one transaction submitted to the nodes.
 
 use bizra_transaction::{Address, ChainId, Operation, Terms, TransactionId};
 use kube::{Resource as _, ResourceExt as _};
@@ -17,14 +17,14 @@ use crate::{
     runtime::{Announcement, Write, WriteOutcome},
 };
 
-/// How many blocks a transaction may wait for its turn.
+/// Number of blocks after which a transaction expires.
 pub(super) const EXPIRY_BLOCKS: u64 = 1_000;
 
-/// What came of a step.
+/// The outcome of a step.
 pub enum Outcome {
     /// It was done, or there was nothing to do.
     Done,
-    /// A transaction was signed, and the status has to hold it before it is submitted.
+    /// A transaction was signed. It must be recorded in the status before it is submitted.
     Prepared(Box<PendingTransaction>),
     /// Nothing was done, for this reason.
     NotYet(Reason),
@@ -101,7 +101,7 @@ async fn prepare(
     Ok(Outcome::Prepared(Box::new(signed)))
 }
 
-/// The transaction of a step, with the nonce of what was read.
+/// Signs the transaction for a step, with the observed nonce.
 pub(super) fn sign(
     validator: &Validator,
     chain_id: &str,

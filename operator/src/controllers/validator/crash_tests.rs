@@ -1,18 +1,21 @@
-//! A model check of the saga: an operator may die, and another one lead as well, between any two of its effects.
+//! Model checks the saga. Between any two of its effects, an operator may crash or a second one may lead concurrently.
 //!
-//! What decides is the shipped code: [`plan`](super::plan::plan), [`saga::next`](super::saga::next) under it,
-//! [`status`](super::report::status), and [`sign`](super::act::sign), whose bytes the ledger decodes. Modelled are:
+//! Production code makes all decisions: [`plan`](super::plan::plan), which calls [`saga::next`](super::saga::next),
+//! [`status`](super::report::status), and [`sign`](super::act::sign), whose bytes the ledger decodes. The rest is
+//! modeled:
 //!
-//! * The ledger ([`SmallLedger`]): blocks that hold what was submitted, or nothing, or end an epoch; transactions that expire.
-//! * The API server: patches and statuses that are written over the version they were made from, or not at all.
-//! * Two operators. Each reads, acts, and reports, and may stop for ever after each of these. What it reads of the Validator and
-//!   of the ledger may be one version old each. A submission that is lost is one that it did not live to make.
-//! * The owner, who deletes the Validator, edits its spec, or takes the Secret away and brings it back, at any time.
+//! * The ledger ([`SmallLedger`]): blocks that include a submitted transaction, are empty, or end an epoch, and
+//!   transactions that expire.
+//! * The API server: patches and status writes with compare-and-swap.
+//! * Two operators. Each reads, acts and reports, and may stop permanently after any of these. Its reads of the
+//!   Validator and of the ledger may each be one version old. A lost submission is modeled as a crash before
+//!   submitting.
+//! * The owner, who at any time deletes the Validator, edits its spec, or removes and restores the Secret.
 //!
-//! Promised in every state: no two transactions of one nonce are on their way to the ledger, no more is staked than was ever
-//! asked for, and an object that is gone has left nothing behind. And from every state operators that are let work come to what
-//! the owner asked for last, or to what the chain's refusal leaves of it. Everything within the bounds is visited; where owners change
-//! their mind on the way, there is one operator at a time.
+//! In every state, no two transactions with the same nonce are in flight, the stake never exceeds the most that was
+//! requested, and a deleted object has left nothing on the chain. From every state, undisturbed operators reach the
+//! owner's latest desired state, or the state that a rejection by the chain leaves. All states within the bounds are
+//! visited. Scenarios in which the owner changes the spec midway use one operator at a time.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet, VecDeque, hash_map::Entry},
@@ -44,7 +47,8 @@ use crate::{
 const BALANCE: u64 = 1_000;
 const FEE: u64 = 1;
 
-/// How many epochs end at any time, besides those that are waited for. `EPOCHS=1` visits many times as many states.
+/// Number of epochs that may end at arbitrary times, besides those that the saga waits for. `EPOCHS=1` visits many
+/// times more states.
 fn epochs() -> u8 {
     std::env::var("EPOCHS").ok().and_then(|epochs| epochs.parse().ok()).unwrap_or(0)
 }
@@ -55,7 +59,7 @@ fn hash_of(text: &str) -> u64 {
     hasher.finish()
 }
 
-/// Something with its hash: states are compared by these.
+/// A value with its hash, which is used to compare states.
 #[derive(Debug)]
 struct Kept<T> {
     value: T,
@@ -67,7 +71,7 @@ fn kept_validator(value: Validator) -> Arc<Kept<Validator>> {
     Arc::new(Kept { value, hash })
 }
 
-/// The ledger with what it remembers of transactions.
+/// The ledger and its transaction receipts.
 #[derive(Clone, Debug)]
 struct Chain {
     ledger: SmallLedger,
@@ -79,18 +83,18 @@ fn kept_chain(value: Chain) -> Arc<Kept<Chain>> {
     Arc::new(Kept { value, hash })
 }
 
-/// What protects the money, and can be left out to see that the check notices.
+/// A safeguard for the funds. Each can be disabled to verify that the check detects its absence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guard {
-    /// A status is only written over the one it was made from.
+    /// A status write requires the resource version that it was computed from.
     CompareAndSwap,
-    /// A transaction is written down before it is submitted.
+    /// A transaction is recorded before it is submitted.
     NotedFirst,
     /// The finalizer is set before the first transaction.
     Hold,
-    /// An answer that is older than what was done is none.
+    /// A ledger response older than the last recorded step is ignored.
     NewerAnswers,
-    /// What is under way is waited for.
+    /// A pending transaction is awaited.
     Pending,
 }
 
@@ -99,11 +103,11 @@ enum Guard {
 enum Whim {
     Delete,
     Edit(&'static str),
-    /// The Secret goes, or holds another account's key, and is put right at any time after that.
+    /// The Secret is deleted or holds another account's key, and is restored at any later time.
     Take(OwnerSecret),
 }
 
-/// How the owner's Secret is.
+/// The state of the owner's Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum OwnerSecret {
     Good,
@@ -119,7 +123,7 @@ struct Doing {
     has_acted: bool,
 }
 
-/// What a reconciliation comes to.
+/// The result of a reconcile.
 #[derive(Debug)]
 struct Look {
     step: Option<Step>,
@@ -132,7 +136,7 @@ struct Look {
 struct State {
     chain: Arc<Kept<Chain>>,
     earlier: Arc<Kept<Chain>>,
-    /// Transactions on their way, by id.
+    /// Transactions in flight, by ID.
     pool: BTreeMap<String, PendingTransaction>,
     object: Option<Arc<Kept<Validator>>>,
     former: Option<Arc<Kept<Validator>>>,
@@ -141,10 +145,10 @@ struct State {
     whims: Vec<Whim>,
     expiries: u8,
     epochs: u8,
-    /// How many operators there may be at a time: two, but for owners who change their mind while the way is long. Those visit too many
-    /// states, and rivals are met on every way by itself.
+    /// Maximum number of concurrent operators: two, except when the owner changes the spec during a long saga. That
+    /// would visit too many states, and each path is already checked separately with two operators.
     leaders: usize,
-    /// The most that was ever asked for.
+    /// The highest stake ever requested.
     most: u64,
 }
 
@@ -173,7 +177,7 @@ impl State {
     fn block(&mut self, change: impl FnOnce(&mut Chain)) {
         let mut chain = self.chain.value.clone();
         change(&mut chain);
-        // What can never be applied any more is dropped.
+        // Drop transactions that can never be applied.
         let (height, nonce) = (chain.ledger.view.height, chain.ledger.view.nonce);
         let may_still = |pending: &PendingTransaction| {
             pending.expiry_height > height.cast_signed()
@@ -184,7 +188,7 @@ impl State {
         self.earlier = std::mem::replace(&mut self.chain, kept_chain(chain));
     }
 
-    /// The next thing that the owner wants, of these.
+    /// The owner's next request among these.
     fn give_in(&mut self, whim: Whim) {
         match (whim, &self.object) {
             (Whim::Delete, Some(object)) => {
@@ -213,7 +217,7 @@ impl State {
     }
 }
 
-/// A check of one story.
+/// The model check of one scenario.
 struct Check {
     without: Vec<Guard>,
     looks: HashMap<(u64, u64, OwnerSecret), Arc<Look>>,
@@ -262,7 +266,7 @@ impl Check {
         !self.without.contains(&guard)
     }
 
-    /// The shipped reconciliation up to its first effect, and the status that it would end with.
+    /// Runs the production reconcile up to its first effect, and computes the status that it would write.
     fn look(&mut self, seen: &Arc<Kept<Validator>>, chain: &Arc<Kept<Chain>>, secret: OwnerSecret) -> Arc<Look> {
         let question = (seen.hash, chain.hash, secret);
         if let Some(known) = self.looks.get(&question) {
@@ -419,10 +423,10 @@ impl Check {
         next
     }
 
-    /// True if nobody has anything to do before an epoch ends.
+    /// True if no actor can make progress until an epoch ends.
     fn waits(&mut self, state: &State) -> bool {
         let is_quiet = state.operators.iter().all(Option::is_none) && state.pool.is_empty();
-        // As long as the owner may change its mind, who validates waits for nothing.
+        // While the owner may still change the spec, an active validator is not waiting for anything.
         let goal = if state.whims.is_empty() { self.goal } else { validates };
         let Some(object) = state.object.as_ref().filter(|_| is_quiet && goal(state).is_err()) else {
             return false;
@@ -437,7 +441,7 @@ impl Check {
         let mut add = |what: String, state: State| next.push((what, state));
         for operator in 0..state.leaders {
             let Some(doing) = &state.operators[operator] else {
-                // What one operator can read the other one can, so a state of one beside an idle one is enough.
+                // Both operators can read the same state, so it suffices to pair one active operator with an idle one.
                 if operator == 1 && state.operators[0].is_none() {
                     continue;
                 }
@@ -455,7 +459,7 @@ impl Check {
                 continue;
             };
             if doing.has_acted {
-                // Before it has done anything nobody knows that it ever lived.
+                // A crash before the first effect is unobservable.
                 let mut crashed = state.clone();
                 crashed.operators[operator] = None;
                 add(format!("{operator} dies"), crashed);
@@ -503,7 +507,7 @@ impl Check {
         Ok(next)
     }
 
-    /// What holds in every state.
+    /// Checks the invariants.
     fn promise(state: &State) -> Result<(), String> {
         let ledger = state.ledger();
         if ledger.money() != BALANCE {
@@ -520,8 +524,8 @@ impl Check {
         Ok(())
     }
 
-    /// Lets the owner have had every whim and put the Secret right, one operator work in peace, and the chain go on, until nothing
-    /// happens any more.
+    /// Applies all remaining owner actions and restores the Secret, then runs one undisturbed operator and the chain
+    /// until the state is stable.
     fn settle(&mut self, state: &State) -> Result<State, String> {
         let mut state = state.clone();
         let mut passed = Vec::new();
@@ -547,7 +551,7 @@ impl Check {
             for id in &waiting {
                 state.include(id);
             }
-            // An idle chain goes on, and is no state of its own here.
+            // The progress of an idle chain is not a distinct state here.
             state.earlier = Arc::clone(&state.chain);
             state.former.clone_from(&state.object);
             if state.key() == before {
@@ -565,7 +569,7 @@ impl Check {
         Ok(state)
     }
 
-    /// Visits everything; the first broken promise with the way to it.
+    /// Visits all states. Returns the first violation with its trace.
     fn run(&mut self, start: State) -> Result<usize, String> {
         let mut came_from: HashMap<u64, (u64, String)> = HashMap::new();
         came_from.insert(start.key(), (0, "begin".to_owned()));
@@ -620,10 +624,10 @@ fn start(whims: &[Whim]) -> State {
     }
 }
 
-/// A state in which it validates, with what the owner asks for next.
+/// A state in which the validator is active, with the owner's next requests.
 fn joined(asks: &[&'static str], whims: &[Whim]) -> State {
     let mut state = check(&[], validates).settle(&start(&[])).unwrap();
-    // How it came there is another test's.
+    // Another test covers the path to this state.
     let mut object = state.object.clone().unwrap().value.clone();
     object.status.as_mut().unwrap().history.drain(..2);
     for what in asks {
@@ -643,7 +647,7 @@ fn expect(holds: bool, state: &State) -> Result<(), String> {
     if holds { Ok(()) } else { Err(format!("it ends with {:?} and {status:?}", state.ledger().view)) }
 }
 
-/// It validates with node and stake of the spec, and the status says so.
+/// The validator is active with the spec's node and stake, and the status reports that.
 fn validates(state: &State) -> Result<(), String> {
     let Some(object) = &state.object else { return expect(false, state) };
     let view = &state.ledger().view;
@@ -654,14 +658,14 @@ fn validates(state: &State) -> Result<(), String> {
     expect(is_member && is_staked && is_true(&status.conditions, condition::READY), state)
 }
 
-/// It is gone, and all money but the fees is on the balance.
+/// The Validator is deleted, and all funds except fees are on the balance.
 fn is_gone(state: &State) -> Result<(), String> {
     let ledger = state.ledger();
     let is_out = !ledger.view.may_vote(&ledger.owner);
     expect(state.object.is_none() && is_out && ledger.view.balance + ledger.fees == BALANCE, state)
 }
 
-/// The chain has refused it, everything is undone, and the status says so.
+/// The chain rejected a step, everything is rolled back, and the status reports that.
 fn is_undone(state: &State) -> Result<(), String> {
     let ledger = state.ledger();
     let Some(status) = state.object.as_ref().and_then(|object| object.value.status.as_ref()) else {
@@ -684,36 +688,36 @@ fn assert_kept(what: &str, start: State, goal: fn(&State) -> Result<(), String>)
     }
 }
 
-/// What is left out is missed.
+/// Asserts that disabling this safeguard causes a violation.
 fn assert_missed(guard: Guard, start: State, goal: fn(&State) -> Result<(), String>, broken: &str) {
     let found = check(&[guard], goal).run(State { epochs: 1, leaders: 2, ..start });
     assert!(found.as_ref().is_err_and(|found| found.contains(broken)), "{found:?}");
 }
 
 #[test]
-fn wherever_operators_die_it_joins_once() {
+fn a_validator_joins_exactly_once_despite_operator_crashes() {
     assert_kept("join", start(&[]), validates);
 }
 
 #[test]
-fn wherever_operators_die_a_change_of_stake_comes_true() {
+fn a_stake_change_completes_despite_operator_crashes() {
     assert_kept("more", joined(&["700"], &[]), validates);
     assert_kept("less", joined(&["200"], &[]), validates);
 }
 
 #[test]
-fn wherever_operators_die_it_moves_with_its_stake() {
+fn a_validator_moves_with_its_stake_despite_operator_crashes() {
     assert_kept("move", joined(&["reader-1"], &[]), validates);
 }
 
 #[test]
-fn whenever_it_is_deleted_it_leaves_with_its_money() {
+fn deletion_at_any_point_returns_the_stake() {
     assert_kept("leave", joined(&[], &[Whim::Delete]), is_gone);
     assert_kept("deleted on its way", start(&[Whim::Delete]), is_gone);
 }
 
 #[test]
-fn wherever_operators_die_a_refusal_is_undone() {
+fn a_rejection_is_rolled_back_despite_operator_crashes() {
     let register = saga::Operation::Register(String::new());
     for (wanted, refusal) in [(register, "NameTaken"), (saga::Operation::Activate, "KeyInUse")] {
         let mut refused = start(&[]);
@@ -726,7 +730,7 @@ fn wherever_operators_die_a_refusal_is_undone() {
 }
 
 #[test]
-fn whenever_the_spec_changes_or_the_secret_goes_it_goes_on_from_there() {
+fn the_saga_resumes_after_a_spec_change_or_a_missing_secret() {
     assert_kept("another stake", start(&[Whim::Edit("300")]), validates);
     assert_kept("another node", start(&[Whim::Edit("reader-1")]), validates);
     for secret in [OwnerSecret::Missing, OwnerSecret::Another] {
@@ -737,7 +741,7 @@ fn whenever_the_spec_changes_or_the_secret_goes_it_goes_on_from_there() {
 }
 
 #[test]
-fn what_protects_the_money_is_missed_when_it_is_left_out() {
+fn disabling_any_safeguard_causes_a_violation() {
     let rivals = "two transactions of nonce";
     assert_missed(Guard::CompareAndSwap, start(&[]), validates, rivals);
     assert_missed(Guard::NotedFirst, start(&[]), validates, rivals);

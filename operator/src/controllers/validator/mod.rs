@@ -1,5 +1,6 @@
-//! `Validator`: an account and its stake become a validator of the chain, and come back. The saga is read off the finalised state
-//! (see [`saga`]); a transaction is written into the status before it is submitted.
+//! The `Validator` controller. It turns an account and its stake into a validator of the chain, and back. The next step
+//! of the saga is derived from the finalized state (see [`saga`]). Each transaction is recorded in the status before it
+//! is submitted.
 
 mod act;
 #[cfg(test)]
@@ -26,27 +27,27 @@ use crate::{
     domain::conditions::find,
 };
 
-/// How soon a validator is looked at again whose transaction is under way.
+/// Requeue delay while a transaction is pending.
 const UNDER_WAY: Duration = Duration::from_secs(1);
 
-/// How soon one is looked at again that is not as it should be, for another reason; the longer it has been so, the later, but
-/// not later than one that is.
+/// Minimum requeue delay for a validator that is not ready for another reason. The delay grows over time, up to
+/// `LATER`.
 const SOON: Duration = Duration::from_secs(5);
 
-/// One that has been as it is for this many times as long as until the next look is not looked at more often: what happens to its
-/// node is told anyway.
+/// The requeue delay of a validator that is not ready is the time spent in that state divided by this. Changes to its
+/// node trigger a reconcile anyway.
 const PATIENCE: u32 = 8;
 
-/// How soon one is looked at again that is: the chain changes without a word to the operator.
+/// Requeue delay for a ready validator. The chain does not notify the operator of changes.
 const LATER: Duration = Duration::from_secs(30);
 
-/// True if there is a status that can stand for a moment longer.
+/// True if there is a status that can be left unchanged for a moment.
 fn was_seen(validator: &Validator) -> bool {
     let status = validator.status.as_ref();
     validator.metadata.deletion_timestamp.is_none() && status.is_some_and(|status| status.observed_generation >= 0)
 }
 
-/// For how long it has not been as it should be.
+/// How long the validator has not been ready.
 fn waited(validator: &Validator, now: Timestamp) -> Duration {
     let told = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let since = find(told, condition::READY).filter(|ready| ready.status != "True");
@@ -54,10 +55,11 @@ fn waited(validator: &Validator, now: Timestamp) -> Duration {
     waited.and_then(|waited| waited.try_into().ok()).unwrap_or_default()
 }
 
-/// One reconciliation.
+/// Reconciles one `Validator`.
 pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = validator.uid().unwrap_or_default();
-    // What cannot be taken back is a transaction, and that goes through the status, whose version is checked.
+    // A cached read is safe: the irreversible step is a transaction, which first goes through a version-checked status
+    // write.
     let Some(validator) = observe::validator(&context, Source::Cache, &validator).await? else {
         context.forget(&uid);
         return Ok(Action::await_change());
@@ -68,12 +70,12 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
     }
     let is_served = observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_none());
     if observed.is_early && matches!(observed.view, Some(Err(_))) && is_served && was_seen(&validator) {
-        // That the chain is silent would be no news but of this operator's start.
+        // The chain is unreadable only because this operator has just started, so do not report it.
         return Ok(Action::requeue(super::context::jittered(UNDER_WAY, &uid)));
     }
     let mut plan = plan::plan(&validator, &observed);
     if matches!(plan.step, Some(plan::Step::Write(..))) {
-        // A node with a volume is about to be made, or one to go.
+        // A node is about to be created, with a volume, or deleted.
         observed = observe::observe(&context, Source::Live, &validator).await?;
         plan = plan::plan(&validator, &observed);
     }

@@ -1,4 +1,4 @@
-//! The validator's owner, its node, and what the chain knows of them.
+//! Reads a validator's owner, its node, and their state on the chain.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -25,39 +25,39 @@ use crate::{
     runtime::{find, named},
 };
 
-/// All a plan is made from, and what carries it out.
+/// All inputs to the plan, and the connections that execute it.
 pub struct Observed {
     /// Time of the observation.
     pub now: Timestamp,
-    /// The validator's Network, if it is there.
+    /// The validator's Network, if it exists.
     pub network: Option<Network>,
-    /// What its node says: the one whose key is to vote.
+    /// The status reported by the node whose key is to vote.
     pub word: Word,
-    /// A connection to it.
+    /// A connection to that node.
     pub channel: Option<Channel>,
-    /// The owner's key, or why there is none; not asked for while only the account matters, and that is known.
+    /// The owner's key, or why it is unavailable. Not read if only the address is needed and already known.
     pub owner: Option<Result<OwnerKey, Reason>>,
-    /// An older Validator of the same account.
+    /// An older Validator with the same account.
     pub elder: Option<String>,
-    /// What the chain knows of the account; none while the account is not known.
+    /// The account's state on the chain. `None` while the account is unknown.
     pub view: Option<Result<OwnerView, LedgerError>>,
-    /// This operator has just begun to look on, and has not asked every node yet.
+    /// True if this operator has just started and has not polled every node yet.
     pub is_early: bool,
-    /// Whom to ask and to tell.
+    /// The client for ledger queries and submissions.
     pub ledger: Ledger,
-    /// Its nodes, and what bears their names.
+    /// The validator's nodes, and the resources with their names.
     pub around: Nodes,
 }
 
 impl Observed {
-    /// The account: the one whose transactions the status tells of, or else that of the key.
+    /// The owner's address: the one recorded in the status, or else the key's.
     pub fn address(&self, validator: &Validator) -> Option<Address> {
         address_of(validator, self.owner.as_ref())
     }
 }
 
-/// True if the account is settled: there has been a transaction of it, or no other can own this validator. Before that a validator belongs
-/// to nobody, and a wrong Secret can be put right.
+/// True if the account can no longer change: it has sent a transaction, or it is the only possible owner. Until then, a
+/// wrong Secret can be corrected.
 fn is_bound(validator: &Validator) -> bool {
     let acted = |status: &ValidatorStatus| status.transaction.is_some() || !status.history.is_empty();
     validator.spec.owner.is_none() || validator.status.as_ref().is_some_and(acted)
@@ -74,7 +74,7 @@ fn known_address(validator: &Validator) -> Option<Address> {
     bizra_proto::ceremony::decode_hex(address).map(Address)
 }
 
-/// The validator as it is now; none if it is gone or another one.
+/// Rereads the validator. Returns `None` if it was deleted or recreated.
 pub async fn validator(
     context: &Context,
     source: Source,
@@ -86,12 +86,12 @@ pub async fn validator(
     Ok(live.filter(|live| live.uid() == validator.uid()))
 }
 
-/// Reads everything.
+/// Reads all inputs to the plan.
 pub async fn observe(context: &Context, source: Source, validator: &Validator) -> Result<Observed, ReconcileError> {
     let namespace = validator.namespace().unwrap_or_default();
     let of = &validator.spec.network_ref.name;
     let network: Option<Network> = reading::one(context, source, &namespace, of, "the Network").await?;
-    // Whom to ask, and what bears the names of the validator's nodes; who follows is no concern of it.
+    // Read only the nodes to query and the resources named after this validator's nodes. Full nodes are irrelevant.
     let validators = context.caches.validators.of_network(&namespace, of);
     let named_by_one: BTreeSet<&str> =
         validators.iter().flat_map(|validator| replacement::nodes(validator.as_ref())).collect();
@@ -146,7 +146,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     Ok(Observed { now: Timestamp::now(), network, word, channel, owner, elder, view, ledger, around, is_early })
 }
 
-/// The name of a Validator of the same account and network that was there before.
+/// The name of an older Validator with the same account and network.
 fn elder(context: &Context, namespace: &str, validator: &Validator, address: Address) -> Option<String> {
     let age = |validator: &Validator| (validator.creation_timestamp(), validator.uid());
     let others = context.caches.validators.of_network(namespace, &validator.spec.network_ref.name);
@@ -154,8 +154,8 @@ fn elder(context: &Context, namespace: &str, validator: &Validator, address: Add
     others.iter().find(|other| same(other) && age(other) < age(validator)).map(|other| other.name_any())
 }
 
-/// What to run so that the operator may read Secrets here. The API server's refusal names the account the operator has, and the
-/// chart names the role after it.
+/// Builds the command that lets the operator read Secrets in this namespace. The API server's error names the
+/// operator's service account, and the chart names the role after it.
 fn how_to_allow(refusal: &str, namespace: &str) -> String {
     let account = refusal.split("system:serviceaccount:").nth(1).and_then(|rest| rest.split('"').next());
     let Some((operator, account)) = account.and_then(|account| account.split_once(':')) else {
@@ -166,7 +166,7 @@ fn how_to_allow(refusal: &str, namespace: &str) -> String {
     )
 }
 
-/// The owner's key. Secrets are read one by one, when they are needed, and never kept.
+/// Reads the owner's key. Secrets are read individually, on demand, and never cached.
 pub async fn owner(
     context: &Context,
     validator: &Validator,
@@ -191,7 +191,7 @@ pub async fn owner(
         .map_err(|error| Reason::new("SecretMalformed", format!("Secret {name} is invalid: {error}"))))
 }
 
-/// The key of an owner that the operator has made: the name of the Validator is what it is derived by.
+/// The key of an operator-generated owner, derived from the Validator's name.
 async fn generated(
     context: &Context,
     validator: &Validator,
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_refused_learns_what_to_run() {
+    fn a_forbidden_secret_read_suggests_the_rolebinding_command() {
         let refusal =
             r#"secrets "owner" is forbidden: User "system:serviceaccount:bizra-system:bizra" cannot get resource"#;
         let told = how_to_allow(refusal, "ledger");

@@ -1,4 +1,4 @@
-//! What to do next for a validator. Pure and total.
+//! Plans the next step for a validator. Pure and total.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -20,54 +20,54 @@ use crate::{
     runtime::{Write, named, needs_apply},
 };
 
-/// Keeps the object until its stake is back.
+/// Keeps the object until its stake is returned.
 pub const FINALIZER: &str = "bizra.io/stake";
 
-/// Most transactions a status remembers.
+/// Maximum number of transactions in `status.history`.
 const HISTORY_MAX: usize = 16;
 
-/// One thing to do.
+/// One step of a plan.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// The finalizer is set: a stake is about to be reserved.
+    /// Add the finalizer, before a stake is reserved.
     Hold,
-    /// The finalizer goes, and the object with it.
+    /// Remove the finalizer, which lets the object be deleted.
     LetGo,
-    /// A transaction is signed, and written into the status before anybody sees it.
+    /// Sign a transaction and record it in the status before it is sent anywhere.
     Prepare(Operation),
-    /// The transaction of the status is handed to the nodes, perhaps again.
+    /// Submit or resubmit the transaction recorded in the status.
     Submit(PendingTransaction),
-    /// A node is made, changed or removed, and people are told.
+    /// Create, update or delete a node, and emit an Event.
     Write(Box<Write>, Option<Reason>),
 }
 
-/// What to do, and what was found on the way.
+/// The next step, and the findings to report in the status.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     /// What to do now.
     pub step: Option<Step>,
-    /// It is as it should be.
+    /// True if the validator has reached its desired state.
     pub is_done: bool,
-    /// What somebody has to change.
+    /// A blocker that needs a person to intervene.
     pub stalled: Option<Reason>,
-    /// What will pass.
+    /// A temporary blocker.
     pub waiting: Option<Reason>,
-    /// What became of the transaction of the status.
+    /// The result of the transaction recorded in the status.
     pub settled: Option<SagaRecord>,
-    /// The refusal that holds.
+    /// The rejection that still applies.
     pub refusal: Option<Refusal>,
-    /// Who validates, and who is to.
+    /// The current node and its replacement.
     pub places: Places,
 }
 
 impl Plan {
-    /// True if it can only be carried out, or judged, with the owner's key.
+    /// True if executing or evaluating the plan requires the owner's key.
     pub fn needs_key(&self, validator: &Validator, observed: &Observed) -> bool {
         matches!(self.step, Some(Step::Hold | Step::Prepare(_))) || replacement::is_key_in_doubt(validator, observed)
     }
 }
 
-/// Makes the plan.
+/// Computes the plan.
 pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
     let mut plan = Plan { places: replacement::decide(validator, observed), ..Plan::default() };
     decide(validator, observed, &mut plan);
@@ -77,8 +77,8 @@ pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
     plan
 }
 
-/// A node that takes another's place comes before any transaction: it has the longest way. One that is not needed any more goes
-/// when all is done.
+/// Creating a replacement node precedes any transaction, because it takes longest. An obsolete node is deleted after
+/// everything else is done.
 fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     if let Some(told) = plan.places.told.clone().filter(|_| plan.stalled.is_none()) {
         let next = plan.waiting.take().map(|waiting| format!("; {}", waiting.message)).unwrap_or_default();
@@ -93,7 +93,7 @@ fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             plan.stalled = Some(Reason::new("NameTaken", message));
             return;
         }
-        // One that is being deleted is made anew when it is gone.
+        // A node that is being deleted is recreated once it is gone.
         if live.is_none_or(|live| live.metadata.deletion_timestamp.is_none()) {
             match needs_apply(live, wanted) {
                 Ok(None) => {}
@@ -127,7 +127,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         if !is_held(validator) {
             return;
         }
-        // There is no chain to leave any more, nobody asked to leave it, or another one looks after the account.
+        // The chain is gone, the policy is `Abandon`, or another Validator manages the account.
         let is_abandoned = validator.spec.deletion_policy == ValidatorDeletionPolicy::Abandon;
         if network.is_none() || is_abandoned || observed.elder.is_some() {
             plan.step = Some(Step::LetGo);
@@ -157,7 +157,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             return;
         }
     };
-    // Whoever answers now may be behind those who answered before, and know nothing yet of a step that was taken.
+    // The responding nodes may be behind those that responded earlier, and may not have seen a completed step.
     let known = status.history.iter().filter_map(|record| record.height).max().unwrap_or(0);
     if signed(view.height) < known {
         let message = format!("the responding nodes are at height {}, behind the last recorded transaction at height {known}", view.height);
@@ -177,7 +177,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
     match saga::next(view, &address.0, &wish, fee) {
         Next::Step(operation) => {
-            // Who is jailed may leave; whoever is not stays what it is until somebody has looked.
+            // A jailed validator may leave. All others stay unchanged until the jailing is acknowledged.
             let is_jailed = status.jailed_at.is_some() || view.validator.status == saga::JAILED;
             let standstill = network.filter(|_| !is_jailed).and_then(jailings::standstill_of);
             if let Some(reason) = key_trouble(observed, address) {
@@ -196,7 +196,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         Next::Wait(reason) => plan.waiting = Some(reason),
         Next::Stop(reason) => plan.stalled = Some(reason),
         Next::Done if is_leaving => plan.step = Some(Step::LetGo),
-        // Whose stake was there before this object is let go as one that reserved it.
+        // A stake that predates this object also needs the finalizer, so that deletion releases it.
         Next::Done if !is_held(validator) && view.validator.reserved_stake > 0 => {
             plan.step = Some(Step::Hold);
             plan.waiting = Some(Reason::new("Starting", "adding the finalizer for the existing stake"));
@@ -219,7 +219,8 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     }
 }
 
-/// A refusal of these ends the whole: who cannot become a validator gets its stake back. Of the others the validator stays what it was.
+/// True if a rejection of this step rolls back the saga and returns the stake. After other rejections the validator
+/// stays unchanged.
 fn is_compensated(step: SagaStep) -> bool {
     matches!(step, SagaStep::RegisterValidator | SagaStep::ActivateValidator)
 }
@@ -235,7 +236,7 @@ fn wish<'a>(validator: &'a Validator, observed: &Observed, is_leaving: bool, ref
     Wish::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
 }
 
-/// Why nothing can be signed.
+/// Why the owner's key cannot sign.
 pub(super) fn key_trouble(observed: &Observed, address: bizra_transaction::Address) -> Option<Reason> {
     match observed.owner.as_ref()? {
         Err(reason) => Some(reason.clone()),
@@ -250,7 +251,7 @@ pub(super) fn key_trouble(observed: &Observed, address: bizra_transaction::Addre
     }
 }
 
-/// What became of the transaction under way, by the finalised state.
+/// Determines the result of the pending transaction from the finalized state.
 fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending: &PendingTransaction, plan: &mut Plan) {
     let record = |height: Option<u64>, failure: Option<&str>| SagaRecord {
         step: pending.step,
@@ -276,7 +277,7 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
     }
 }
 
-/// The history with one more entry.
+/// Appends an entry to the history and drops the oldest beyond the limit.
 pub fn remember(mut history: Vec<SagaRecord>, settled: Option<SagaRecord>) -> Vec<SagaRecord> {
     history.extend(settled);
     let surplus = history.len().saturating_sub(HISTORY_MAX);

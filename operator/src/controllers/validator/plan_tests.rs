@@ -65,7 +65,7 @@ fn word(reason: Option<&Reason>) -> &str {
     reason.map_or("", |reason| reason.word.as_str())
 }
 
-/// The validator with a transaction under way.
+/// The validator with a pending transaction.
 fn with_pending(mut validator: Validator, step: SagaStep) -> (Validator, PendingTransaction) {
     let pending = PendingTransaction {
         step,
@@ -92,7 +92,7 @@ fn the_finalizer_comes_before_the_first_transaction_and_not_before_there_is_one(
 }
 
 #[test]
-fn a_transaction_under_way_is_submitted_again_until_the_chain_says_what_became_of_it() {
+fn a_pending_transaction_is_resubmitted_until_the_chain_reports_its_result() {
     let (validator, pending) = with_pending(held(validator(&json!({}))), SagaStep::ReserveStake);
     let mut world = observed(1_000);
     let under_way = plan(&validator, &world);
@@ -114,7 +114,7 @@ fn a_transaction_under_way_is_submitted_again_until_the_chain_says_what_became_o
 }
 
 #[test]
-fn whoever_is_refused_gets_its_stake_back_and_is_told_why_until_the_spec_changes() {
+fn a_rejection_returns_the_stake_and_is_reported_until_the_spec_changes() {
     let (validator, _) = with_pending(held(validator(&json!({}))), SagaStep::ActivateValidator);
     let mut world = observed(400);
     view(&mut world).receipt = Some(v1::Receipt { height: 90, failure: "KeyInUse".to_owned(), ..Default::default() });
@@ -125,7 +125,7 @@ fn whoever_is_refused_gets_its_stake_back_and_is_told_why_until_the_spec_changes
     assert_eq!(refused.step, Some(Step::Prepare(Operation::Deregister)));
     assert_eq!((word(refused.stalled.as_ref()), refused.is_done), ("KeyInUse", false));
 
-    // The next look knows it from the status.
+    // The next reconcile reads the rejection from the status.
     let mut later = validator.clone();
     later.status = Some(status(&validator, &world, &refused, Ok(&Outcome::Done)));
     let kept = later.status.as_ref().unwrap();
@@ -145,7 +145,7 @@ fn whoever_is_refused_gets_its_stake_back_and_is_told_why_until_the_spec_changes
 }
 
 #[test]
-fn a_release_that_is_refused_leaves_the_validator_what_it_was() {
+fn a_rejected_release_leaves_the_validator_unchanged() {
     let (validator, _) = with_pending(held(validator(&json!({}))), SagaStep::ReleaseStake);
     let mut world = observed(0);
     view(&mut world).receipt = Some(v1::Receipt { height: 90, failure: "StakeInUse".to_owned(), ..Default::default() });
@@ -157,7 +157,7 @@ fn a_release_that_is_refused_leaves_the_validator_what_it_was() {
 }
 
 #[test]
-fn a_deleted_one_goes_when_its_stake_is_back_or_when_there_is_nothing_to_wait_for() {
+fn the_finalizer_is_removed_once_the_stake_is_returned_or_there_is_nothing_to_wait_for() {
     let leaving = deleting(held(validator(&json!({}))));
     let mut world = observed(400);
     view(&mut world).validator.reserved_stake = 600;
@@ -176,7 +176,7 @@ fn a_deleted_one_goes_when_its_stake_is_back_or_when_there_is_nothing_to_wait_fo
 }
 
 #[test]
-fn without_the_owners_key_or_the_chains_word_nothing_is_signed() {
+fn nothing_is_signed_without_the_owners_key_and_the_chain_state() {
     let held = held(validator(&json!({})));
     let (known, _) = with_pending(held.clone(), SagaStep::ReserveStake);
     let mut known = known;
@@ -204,7 +204,7 @@ fn without_the_owners_key_or_the_chains_word_nothing_is_signed() {
 }
 
 #[test]
-fn the_status_tells_the_whole_story_and_a_silent_chain_takes_nothing_from_it() {
+fn the_status_is_complete_and_is_kept_while_the_chain_is_unreachable() {
     let mut validator = held(validator(&json!({})));
     let mut world = observed(400);
     let address = owner(7).address();
@@ -258,7 +258,7 @@ fn record(height: i64) -> SagaRecord {
 }
 
 #[test]
-fn an_answer_older_than_what_was_done_is_none() {
+fn a_response_older_than_the_last_recorded_step_is_ignored() {
     let (mut leaving, _) = with_pending(deleting(held(validator(&json!({})))), SagaStep::ReserveStake);
     let status = leaving.status.as_mut().unwrap();
     (status.transaction, status.history) = (None, vec![record(101)]);
@@ -267,7 +267,7 @@ fn an_answer_older_than_what_was_done_is_none() {
 }
 
 #[test]
-fn after_a_jailing_only_the_jailed_one_goes_on_until_somebody_has_acknowledged_it() {
+fn only_the_jailed_validator_proceeds_until_the_jailing_is_acknowledged() {
     let key = "06".repeat(32);
     let jailing = json!({"id": format!("{key}@7"), "validator": "v", "node": "n", "publicKey": key, "height": 7});
     let mut world = observed(1_000);

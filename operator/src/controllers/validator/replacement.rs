@@ -1,10 +1,11 @@
-//! A validator's node whose host is gone: another one takes its place, with another name and a new key. Pure.
+//! Replaces a validator's node on a lost host with a new node that has a different name and key. Performs no I/O.
 //!
-//! The name of the old pod is not free and its volume may be in use, as long as nobody knows what runs on the host. So nothing of
-//! the old node is touched. A new one is made beside it, the chain goes over to the new key, and only when no set has the old
-//! one any more does the old node give way. What still runs with the old key signs nothing that counts.
+//! While the state of the host is unknown, the old pod's name is taken and its volume may be in use, so the old node is
+//! left untouched. A new node is created alongside it, and the chain rotates to the new key. The old node is retired
+//! only when no validator set contains the old key. From then on, signatures from a process that still has the old key
+//! do not count.
 //!
-//! `status.node` is who validates, `status.replacement` who is about to.
+//! `status.node` is the current node, and `status.replacement` is the one that is taking over.
 
 use bizra_proto::ceremony::decode_hex;
 use k8s_openapi::{
@@ -28,28 +29,28 @@ use crate::{
     runtime::named,
 };
 
-/// Most replacements of one node whose names are tried.
+/// Maximum number of replacement names to try for one node.
 const REPLACEMENTS_MAX: u32 = 1_000;
 
-/// Nodes of the network, as far as they matter to a validator.
+/// The nodes, pods and PVCs that are relevant to a validator.
 #[derive(Clone, Debug, Default)]
 pub struct Nodes {
-    /// The node of the spec, and whatever bears the name of a replacement of it or is controlled by the Validator.
+    /// The node in the spec, and any node that has a replacement's name or is controlled by the Validator.
     pub nodes: Vec<BizraNode>,
-    /// Pods of such names.
+    /// Pods of these nodes.
     pub pods: Vec<Pod>,
-    /// Volume claims of such names.
+    /// PVCs of these nodes.
     pub claims: Vec<PersistentVolumeClaim>,
 }
 
-/// True of the names of the validator's node and of replacements of it.
+/// True if this is the name of the validator's node or of one of its replacements.
 pub fn matters(validator: &Validator, node: &str) -> bool {
     let of_spec = &validator.spec.node_ref.name;
     node == of_spec || names::is_replacement(of_spec, node)
 }
 
 impl Nodes {
-    /// What matters to this validator.
+    /// Keeps the resources that are relevant to this validator.
     pub fn of(
         validator: &Validator,
         mut nodes: Vec<BizraNode>,
@@ -65,22 +66,22 @@ impl Nodes {
     }
 }
 
-/// Who validates, and who is to.
+/// The current node and its replacement.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Places {
-    /// What `status.node` is to say.
+    /// The value for `status.node`.
     pub node: Option<String>,
-    /// What `status.replacement` is to say.
+    /// The value for `status.replacement`.
     pub replacement: Option<String>,
-    /// The replacement, as it is to be.
+    /// The desired replacement node.
     pub wanted: Option<Box<BizraNode>>,
-    /// A node that was needed once.
+    /// A node that is no longer needed.
     pub superfluous: Option<Box<BizraNode>>,
-    /// Why there is a replacement under way.
+    /// Why a replacement is in progress.
     pub told: Option<Reason>,
 }
 
-/// A name of the status, if it still belongs to the node of the spec.
+/// A name from the status, if it is still a replacement of the node in the spec.
 fn kept<'a>(validator: &Validator, name: Option<&'a String>) -> Option<&'a str> {
     let of_spec = &validator.spec.node_ref.name;
     name.map(String::as_str).filter(|name| names::is_replacement(of_spec, name))
@@ -107,27 +108,27 @@ pub fn nodes(validator: &Validator) -> impl Iterator<Item = &str> {
     [validator.spec.node_ref.name.as_str(), present(validator), meant(validator)].into_iter()
 }
 
-/// True if the owner's key could sign a rotation when it was looked at last.
+/// True if the owner's key could sign a rotation at the last check.
 pub fn is_replaceable(validator: &Validator) -> bool {
     status_of(validator).is_some_and(|status| is_true(&status.conditions, condition::KEY_REPLACEABLE))
 }
 
-/// False if the owner's key was there when it was looked at last, and either could sign a rotation or could not be held against a chain that
-/// is silent still.
+/// True if the owner's key must be read again. False if it was available at the last check, and either could sign a
+/// rotation or could not be checked against a chain that is still unreachable.
 pub fn is_key_in_doubt(validator: &Validator, observed: &Observed) -> bool {
     let told = status_of(validator).and_then(|status| find(&status.conditions, condition::KEY_REPLACEABLE));
     let stays_silent = told.is_some_and(|told| told.reason == "ChainSilent") && matches!(observed.view, Some(Err(_)));
     !is_replaceable(validator) && !stays_silent
 }
 
-/// True if the validator can do without this node's key: its owner puts another in its place.
+/// True if the validator's owner can rotate away from this node's key.
 pub fn may_rotate(validator: &Validator, node: &str) -> bool {
     is_replaceable(validator)
         && validator.metadata.deletion_timestamp.is_none()
         && (meant(validator) == node || present(validator) == node)
 }
 
-/// Who validates in this node's place, if it was one of this validator's.
+/// The node that has replaced this one, if this one belonged to the validator.
 pub fn successor(validator: &Validator, node: &BizraNode) -> Option<String> {
     let name = node.name_any();
     let was = validator.spec.node_ref.name == name || ownership(&node.metadata, validator) == Ownership::Ours;
@@ -136,7 +137,7 @@ pub fn successor(validator: &Validator, node: &BizraNode) -> Option<String> {
     (was && !is && validates != validator.spec.node_ref.name).then(|| validates.to_owned())
 }
 
-/// True if no set that may still run has another key of the owner's than this.
+/// True if this is the owner's only key in the validator sets that may still be active.
 fn is_effective(view: &OwnerView, owner: &[u8; 32], key: &[u8; 32]) -> bool {
     let has = |members: &[bizra_proto::v1::ValidatorSetMember]| {
         members.iter().find(|member| member.owner == owner).map(|member| member.consensus_key == key)
@@ -144,11 +145,11 @@ fn is_effective(view: &OwnerView, owner: &[u8; 32], key: &[u8; 32]) -> bool {
     has(&view.set.members) == Some(true) && has(&view.before.members) != Some(false)
 }
 
-/// Why a key that is lost could not be replaced; none if it could.
+/// Why a lost key could not be rotated. `None` if it could.
 pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     match &observed.owner {
         Some(Err(reason)) => return Some(reason.clone()),
-        // It was there when it was asked for last.
+        // The key was available at the last read.
         None if !is_key_in_doubt(validator, observed) => {}
         None => return Some(Reason::new("OwnerUnread", "the owner's key has not been read yet")),
         Some(Ok(_)) => {}
@@ -175,7 +176,7 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     Some(Reason::new(word, message))
 }
 
-/// Who is to validate.
+/// Decides which node validates and whether it needs a replacement.
 pub fn decide(validator: &Validator, observed: &Observed) -> Places {
     let owner = observed.address(validator).map(|address| address.0);
     let status = validator.status.clone().unwrap_or_default();
@@ -219,7 +220,7 @@ pub fn decide(validator: &Validator, observed: &Observed) -> Places {
     places
 }
 
-/// A rotation is finalised only by a quorum without the node; and whoever has ordered a standstill has a reason.
+/// True if the network has a quorum without the node, which a rotation needs, and is neither paused nor hibernated.
 fn others_go_on(observed: &Observed) -> bool {
     let Some(network) = &observed.network else { return false };
     let told = network.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
@@ -227,7 +228,7 @@ fn others_go_on(observed: &Observed) -> bool {
     at_work && is_true(told, condition::QUORUM_SAFE)
 }
 
-/// Why a node counts as lost: its host has been lost for the grace, and the node does not answer either.
+/// Why a node counts as lost: its host has been lost for the grace period, and the node does not respond.
 fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason> {
     let pod = named(&observed.around.pods, node)?;
     let loss = hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.word, Word::Unknown(_)))?;
@@ -239,8 +240,8 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
     Some(Reason::new("ReplacingNode", message))
 }
 
-/// The first name that nothing bears, unless it is of a node that was made for this and not noted: a claim of that name would
-/// hold a former key, which the chain does not take again.
+/// The first unused name, or the name of a replacement that was created but not recorded. A name with a leftover PVC is
+/// skipped: it would hold a previous key, which the chain does not accept again.
 fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
     let around = &observed.around;
     let lost = meant(validator);
@@ -260,7 +261,7 @@ fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
     })
 }
 
-/// As the node of the spec, under another name. What that one is given later, it gets, too.
+/// Builds a copy of the node in the spec under another name. Later changes to that node are copied too.
 fn build(validator: &Validator, observed: &Observed, name: &str) -> Option<BizraNode> {
     let of_spec = &validator.spec.node_ref.name;
     let source = named(&observed.around.nodes, of_spec)?;
@@ -282,7 +283,7 @@ fn build(validator: &Validator, observed: &Observed, name: &str) -> Option<Bizra
         },
         spec: BizraNodeSpec {
             network_ref: network.clone(),
-            // Left out of what is applied: whoever orders otherwise for this node keeps the say.
+            // Defaults are omitted from the apply, so that a user's overrides on this node are preserved.
             reconciliation: Reconciliation::default(),
             signing: Signing::default(),
             template: source.spec.template.clone(),

@@ -18,7 +18,7 @@ use crate::{
 const OLD: [u8; 32] = [5; 32];
 const NEW: [u8; 32] = [6; 32];
 
-/// The validator of `demo-v0`, as a status says it.
+/// The Validator of `demo-v0`, with this status.
 fn validator(status: &Value) -> Validator {
     let mut validator = plans::held(plans::validator(&json!({"nodeRef": {"name": "demo-v0"}})));
     validator.status = Some(serde_json::from_value(status.clone()).unwrap());
@@ -35,7 +35,7 @@ fn member(key: [u8; 32]) -> v1::ValidatorSetMember {
     v1::ValidatorSetMember { owner, consensus_key: key.to_vec(), power: 1, ..Default::default() }
 }
 
-/// The node of the spec votes with its key, until its host is lost; a quorum goes on without it.
+/// The node in the spec votes until its host is lost. The other validators keep a quorum.
 fn observed() -> Observed {
     let mut observed = plans::observed(400);
     let view = plans::view(&mut observed);
@@ -71,7 +71,7 @@ fn step(plan: &Plan) -> String {
     }
 }
 
-/// The node that the plan makes, as the API server would have it.
+/// The node that the plan creates, as the API server would store it.
 fn made(plan: &Plan) -> BizraNode {
     let Some(Step::Write(write, _)) = &plan.step else { panic!("{plan:?}") };
     let Write::Apply(manifest) = write.as_ref() else { panic!("{write:?}") };
@@ -81,7 +81,7 @@ fn made(plan: &Plan) -> BizraNode {
 }
 
 #[test]
-fn a_lost_host_is_told_by_two_for_the_grace_and_the_chain_must_be_able_to_take_another_key() {
+fn replacement_needs_two_sources_the_grace_period_and_a_possible_key_rotation() {
     let fresh = validator(&json!({}));
     assert_eq!(plan(&fresh, &later(observed(), 299)).places, Places::default());
     let lost = plan(&fresh, &later(observed(), 300));
@@ -99,7 +99,7 @@ fn a_lost_host_is_told_by_two_for_the_grace_and_the_chain_must_be_able_to_take_a
         change(&mut observed);
         plan(&fresh, &observed).places.replacement
     };
-    assert_eq!(replaced(&|observed| observed.word = says(OLD)), None, "only its kubelet is away");
+    assert_eq!(replaced(&|observed| observed.word = says(OLD)), None, "only its kubelet is unreachable");
     assert_eq!(replaced(&|observed| observed.word = Word::Unasked), None);
     assert_eq!(
         replaced(&|observed| observed.owner = Some(Err(Reason::new("SecretMissing", "")))),
@@ -124,7 +124,7 @@ fn a_name_with_a_former_key_on_its_volume_is_not_used_again() {
     claim.metadata.name = Some(names::claim("demo-v0-r1"));
     observed.around.claims.push(claim);
     assert_eq!(plan(&fresh, &observed).places.replacement.as_deref(), Some("demo-v0-r2"));
-    // One that was made for this by an operator that could not note it is the one.
+    // A replacement that an operator created but failed to record is reused.
     let mut noted = later(self::observed(), 300);
     noted.around.nodes.push(made(&plan(&fresh, &noted)));
     let again = plan(&fresh, &noted);
@@ -132,7 +132,7 @@ fn a_name_with_a_former_key_on_its_volume_is_not_used_again() {
 }
 
 #[test]
-fn the_old_node_gives_way_when_no_set_has_its_key_any_more_and_not_before() {
+fn the_old_node_is_retired_only_when_no_set_contains_its_key() {
     let under_way = validator(&json!({"replacement": "demo-v0-r1"}));
     let mut observed = later(observed(), 400);
     let node_of = made(&plan(&under_way, &observed));
@@ -166,7 +166,7 @@ fn the_old_node_gives_way_when_no_set_has_its_key_any_more_and_not_before() {
 }
 
 #[test]
-fn a_replacement_that_is_lost_itself_is_replaced_and_goes_when_the_next_one_validates() {
+fn a_lost_replacement_is_itself_replaced_and_deleted_once_the_next_one_validates() {
     let replaced = validator(&json!({"node": "demo-v0-r1"}));
     let mut observed = later(observed(), 400);
     let first = made(&plan(&replaced, &observed));
@@ -192,7 +192,7 @@ fn a_replacement_that_is_lost_itself_is_replaced_and_goes_when_the_next_one_vali
 }
 
 #[test]
-fn another_node_in_the_spec_forgets_the_replacements_of_the_former_one() {
+fn changing_the_node_in_the_spec_discards_the_previous_nodes_replacements() {
     let mut moved = validator(&json!({"node": "demo-v0-r1", "replacement": "demo-v0-r2"}));
     moved.spec.node_ref.name = "demo-v1".to_owned();
     assert_eq!((present(&moved), meant(&moved)), ("demo-v1", "demo-v1"));
@@ -200,7 +200,7 @@ fn another_node_in_the_spec_forgets_the_replacements_of_the_former_one() {
 }
 
 #[test]
-fn keys_are_given_up_only_of_nodes_whose_validator_says_that_it_can_rotate() {
+fn a_key_is_replaceable_only_if_its_validator_can_rotate_it() {
     let able = |truth: bool| validator(&json!({"conditions": [condition_of(condition::KEY_REPLACEABLE, truth)]}));
     assert!(may_rotate(&able(true), "demo-v0"));
     assert!(!may_rotate(&able(true), "demo-v1"));

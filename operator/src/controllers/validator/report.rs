@@ -1,4 +1,4 @@
-//! What to say of a validator: a function of spec, observation and outcome, written only if it changed.
+//! Computes a validator's status from spec, observation and outcome. The status is written only if it changed.
 
 use bizra_proto::v1::{NodeStatus, SigningState};
 use kube::{Resource as _, ResourceExt as _};
@@ -17,14 +17,14 @@ use crate::{
     runtime::Announcement,
 };
 
-/// How a status was written.
+/// The state that the status reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reported {
-    /// It holds a transaction that can be submitted now.
+    /// The status holds a transaction that can now be submitted.
     Prepared,
-    /// The validator is as it should be.
+    /// The validator has reached its desired state.
     Ready,
-    /// It is not.
+    /// The validator has not reached its desired state.
     NotReady,
 }
 
@@ -52,7 +52,7 @@ pub async fn report(
     let mut written = validator.clone();
     let news = announcements(&old.conditions, &new.conditions);
     written.status = Some(new);
-    // The version goes along: of two operators only one gets its transaction into the status, and submits it.
+    // The write carries the resource version, so only one of two operators records its transaction and submits it.
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
@@ -74,12 +74,12 @@ pub async fn report(
     }
 }
 
-/// The part of a status that is written at once when it changes.
+/// The part of a status whose changes are written immediately.
 fn without_numbers(status: &ValidatorStatus) -> ValidatorStatus {
     ValidatorStatus { balance: None, turns_missed: None, effective_epoch: None, ..status.clone() }
 }
 
-/// The status.
+/// Computes the status.
 pub fn status(
     validator: &Validator,
     observed: &Observed,
@@ -149,7 +149,7 @@ pub fn status(
             parts.map(|part| UnbondingStake { epoch: signed(part.epoch), amount: part.amount.to_string() }).collect()
         }),
         balance: of_view(&|view| view.balance.to_string()).or(old.balance),
-        // Kept while it leaves: the registry knows no more of it then.
+        // Keep the value while the validator leaves, when the registry no longer has it.
         jailed_at: view
             .filter(|view| view.validator.status == saga::JAILED)
             .map(|view| signed(view.validator.queued_at))
@@ -161,7 +161,7 @@ pub fn status(
     }
 }
 
-/// What the chain says, condition by condition.
+/// Sets the conditions that derive from the chain's state.
 fn set_of_chain(
     conditions: &mut Conditions<'_>,
     validator: &Validator,

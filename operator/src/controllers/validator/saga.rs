@@ -1,38 +1,38 @@
-//! The registration saga: which transaction of the owner comes next. Pure.
+//! The registration saga, which chooses the owner's next transaction. Performs no I/O.
 //!
-//! There is no place in a program to lose: every step is read off the finalised state. What a validator has reserved,
-//! registered and activated says what is left, in either direction, so whoever comes next goes on where the last one stopped, and
-//! a step that was done twice is done once. `ReserveStake → RegisterValidator → ActivateValidator` one way,
-//! `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake` the other; a move to another node is both.
+//! The saga has no program state to lose: every step is derived from the finalized state. What is reserved, registered
+//! and activated determines what remains, in either direction, so any operator can resume and repeating a step has no
+//! further effect. Joining is `ReserveStake → RegisterValidator → ActivateValidator`. Leaving is `DeactivateValidator →
+//! DeregisterValidator → ReleaseStake → CollectStake`. Moving to another node does both.
 
 use crate::{api::SagaStep, domain::conditions::Reason, ledger::OwnerView};
 
-/// What the owner wants of the chain.
+/// The owner's desired state on the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wish<'a> {
-    /// To validate with this node.
+    /// Validate with this node.
     Member {
         /// Its name.
         node: &'a str,
-        /// Its consensus key, by its own word; none while it does not say.
+        /// The consensus key that the node reports. `None` until it reports one.
         key: Option<[u8; 32]>,
         /// Stake in base units.
         stake: u64,
     },
-    /// To be out, with the stake on its way back to the balance.
+    /// Leave, and return the stake to the balance.
     Out,
 }
 
-/// What comes next.
+/// The saga's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// This transaction.
+    /// Send this transaction.
     Step(Operation),
-    /// Nothing, until something passes.
+    /// Wait for a temporary condition to clear.
     Wait(Reason),
-    /// Nothing, until somebody acts.
+    /// Stop until a person intervenes.
     Stop(Reason),
-    /// Nothing: it is as it should be.
+    /// The desired state is reached.
     Done,
 }
 
@@ -73,19 +73,20 @@ impl Operation {
     }
 }
 
-/// What a refusal by the chain means.
+/// How to handle a transaction that the chain rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
-    /// The state was not what it was thought to be; the next look tells what to do.
+    /// The observed state was stale. The next reconcile decides again.
     LookAgain,
-    /// The same will be refused again until somebody changes something.
+    /// The transaction will be rejected again until a person changes something.
     Definite,
 }
 
-/// Judges a receipt's failure.
+/// Classifies a receipt's failure.
 pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
     match failure {
-        // Somebody else used the nonce, the transaction came too late, or a proof did; a block was busy; it was done already.
+        // The nonce was used elsewhere, the transaction or proof came too late, the block was busy, or the step was
+        // already done.
         "BadNonce"
         | "Expired"
         | "StaleKeyProof"
@@ -97,21 +98,21 @@ pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
         | "StillValidating"
         | "TooManyReleases"
         | "InsufficientBalance" => Meaning::LookAgain,
-        // Money went elsewhere between the look and the block.
+        // The funds moved between the read and the block.
         "InsufficientStake" if step == SagaStep::ReleaseStake => Meaning::LookAgain,
         _ => Meaning::Definite,
     }
 }
 
-/// Most parts of one stake that unbond at the same time, by the rules of the chain.
+/// Maximum number of concurrent unbonding entries per stake, as set by the chain.
 const UNBONDING_MAX: usize = 32;
 
 const INACTIVE: &str = "Inactive";
 const ACTIVE: &str = "Active";
-/// What the chain calls a validator that signed two conflicting votes.
+/// The chain's status for a validator that signed two conflicting votes.
 pub const JAILED: &str = "Jailed";
 
-/// What comes next for this owner. `fee` is paid with each transaction.
+/// The next action for this owner. `fee` is paid with each transaction.
 pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &Wish<'_>, fee: u64) -> Next {
     let next = match wish {
         Wish::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
@@ -123,9 +124,9 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &Wish<'_>, fee: u64) -> Ne
     }
 }
 
-/// A transaction that cannot be paid is not sent.
+/// Holds back a transaction that the owner cannot pay for.
 fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
-    // What has unbonded pays for a reservation, too.
+    // Unbonded stake can also fund a reservation.
     let (amount, mature) = if let Operation::Reserve(amount) = operation { (amount, mature(view)) } else { (0, 0) };
     let needed = u128::from(amount) + u128::from(fee);
     let there = u128::from(view.balance) + u128::from(mature);
@@ -141,7 +142,7 @@ fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
     Next::Wait(Reason::new("InsufficientBalance", message))
 }
 
-/// What can be collected now.
+/// The amount that can be collected now.
 fn mature(view: &OwnerView) -> u64 {
     let parts = view.validator.unbonding.iter().filter(|part| part.epoch <= view.set.epoch);
     parts.map(|part| part.amount).fold(0, u64::saturating_add)
@@ -154,7 +155,7 @@ fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Optio
         return Next::Stop(Reason::new("Jailed", message));
     }
     if validator.registered && validator.node_name != node {
-        // One after the other: there is never a key of each in the set.
+        // Leave first, so that the keys of both nodes are never in the set together.
         return leave(view, owner);
     }
     if validator.reserved_stake < stake {
@@ -181,13 +182,13 @@ fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Optio
     let member = view.member(owner);
     let power = validator.power;
     match member {
-        // An earlier version of the nodes does not say what power the stake gives.
+        // Earlier node versions do not report the power that the stake gives.
         Some(member) if member.consensus_key == key && (power == 0 || member.power == power) => Next::Done,
         _ => Next::Wait(queued(view, member.map_or(0, |member| member.power), power)),
     }
 }
 
-/// Why the set is not as the registry says (E3, E4).
+/// Explains why the validator set differs from the registry (E3, E4).
 fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
     let total: u128 = view.set.members.iter().map(|member| u128::from(member.power)).sum();
     let (held, power) = (u128::from(held), u128::from(power));
@@ -205,7 +206,7 @@ fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
     Reason::new("Queued", message)
 }
 
-/// Takes a registered validator out of set and registry.
+/// Removes a registered validator from the set and then from the registry.
 fn leave(view: &OwnerView, owner: &[u8; 32]) -> Next {
     if view.validator.status == ACTIVE {
         return Next::Step(Operation::Deactivate);
@@ -220,7 +221,7 @@ fn leave(view: &OwnerView, owner: &[u8; 32]) -> Next {
     Next::Step(Operation::Deregister)
 }
 
-/// The chain keeps a bounded number of parts; what has unbonded makes room.
+/// Releases stake. The chain limits the number of unbonding entries, and matured entries free their slots.
 fn release(view: &OwnerView, amount: u64) -> Next {
     if view.validator.unbonding.len() < UNBONDING_MAX || mature(view) > 0 {
         return Next::Step(Operation::Release(amount));

@@ -7,7 +7,7 @@ use crate::controllers::validator::small_ledger::{KEY, SmallLedger, UNBONDING, o
 
 const OWNER: [u8; 32] = [9; 32];
 
-/// The ledger, of which the saga asks for nothing that it would refuse.
+/// A ledger that the saga must never send a rejected operation to.
 struct World(SmallLedger);
 
 impl std::ops::Deref for World {
@@ -33,7 +33,7 @@ impl World {
         self.0.execute(&operation(wanted, key)).unwrap();
     }
 
-    /// Goes on until there is nothing to do, and says which steps that took.
+    /// Runs the saga to completion and returns its steps.
     fn run(&mut self, wish: &Wish<'_>) -> Vec<SagaStep> {
         let mut steps = Vec::new();
         let key = if let Wish::Member { key: Some(key), .. } = wish { *key } else { KEY };
@@ -59,7 +59,7 @@ fn member(stake: u64) -> Wish<'static> {
 }
 
 #[test]
-fn there_and_back_again_to_the_last_unit() {
+fn joining_and_leaving_returns_the_exact_stake() {
     let mut world = World::new(1_000);
     assert_eq!(
         world.run(&member(600)),
@@ -86,7 +86,7 @@ fn more_stake_is_a_top_up_and_less_unbonds() {
 }
 
 #[test]
-fn another_node_is_a_way_out_and_a_way_in_with_the_stake_where_it_was() {
+fn moving_to_another_node_leaves_and_rejoins_with_the_same_stake() {
     let mut world = World::new(1_000);
     world.run(&member(600));
     let moved = Wish::Member { node: "reader-1", key: Some([6; 32]), stake: 600 };
@@ -102,7 +102,7 @@ fn another_node_is_a_way_out_and_a_way_in_with_the_stake_where_it_was() {
 }
 
 #[test]
-fn what_is_missing_is_said_and_nothing_is_sent() {
+fn a_shortfall_is_reported_and_nothing_is_sent() {
     let told = |world: &World, wish: &Wish<'_>, fee| match next(&world.view, &OWNER, wish, fee) {
         Next::Wait(reason) | Next::Stop(reason) => (reason.word, reason.message),
         other => panic!("{other:?}"),
@@ -125,7 +125,7 @@ fn what_is_missing_is_said_and_nothing_is_sent() {
 }
 
 #[test]
-fn a_release_waits_while_the_chain_keeps_no_more_parts() {
+fn a_release_waits_while_the_unbonding_limit_is_reached() {
     let mut world = World::new(1_000);
     world.run(&member(600));
     let epoch = world.view.set.epoch + 1;
@@ -136,7 +136,7 @@ fn a_release_waits_while_the_chain_keeps_no_more_parts() {
 }
 
 #[test]
-fn it_is_done_when_the_set_has_the_power_that_the_stake_gives_and_who_would_hold_a_third_is_told() {
+fn the_saga_completes_when_the_set_has_the_staked_power_and_reports_a_share_of_a_third() {
     let mut world = World::new(10_000);
     let other = v1::ValidatorSetMember { owner: vec![1; 32], power: 2_000, ..Default::default() };
     world.view.set.members = vec![other];
@@ -154,13 +154,13 @@ fn it_is_done_when_the_set_has_the_power_that_the_stake_gives_and_who_would_hold
     let told = waits(&world, 1_000);
     assert_eq!(told.word, "ShareTooLarge");
     assert!(told.message.contains("1000 of 3000") && told.message.contains("power 900"), "{}", told.message);
-    // Nodes of an earlier version do not say what power the stake gives.
+    // Earlier node versions do not report the power that the stake gives.
     world.view.validator.power = 0;
     assert_eq!(next(&world.view, &OWNER, &member(1_000), 0), Next::Done);
 }
 
 #[test]
-fn only_what_stays_refused_is_definite() {
+fn only_permanent_rejections_are_definite() {
     assert_eq!(meaning(SagaStep::ActivateValidator, "KeyInUse"), Meaning::Definite);
     assert_eq!(meaning(SagaStep::RegisterValidator, "InsufficientStake"), Meaning::Definite);
     for passing in ["BadNonce", "Expired", "StaleKeyProof", "BlockBusy"] {
@@ -170,7 +170,7 @@ fn only_what_stays_refused_is_definite() {
 
 proptest! {
     #[test]
-    fn whatever_is_wished_in_between_the_money_is_conserved_and_the_last_wish_comes_true(
+    fn any_sequence_of_desired_states_conserves_funds_and_reaches_the_last(
         wishes in prop::collection::vec((0..4_u8, 1..500_u64, 0..6_usize), 1..8), stake in 1..500_u64,
     ) {
         let mut world = World::new(1_000);
@@ -190,7 +190,7 @@ proptest! {
                 prop_assert_eq!(world.money(), 1_000);
             }
         }
-        // Released parts come back before there is enough again.
+        // The balance suffices again only after the released stake has unbonded.
         (0..=UNBONDING).for_each(|_| world.cut_off());
         world.run(&member(stake));
         prop_assert_eq!(world.view.validator.reserved_stake, stake);

@@ -1,5 +1,5 @@
-//! The ledger in small, for tests: as far as one owner sees it, so small that millions of its states can be told apart. That it does
-//! what the node's registry does, a test of its own shows.
+//! A minimal ledger for tests. It models one owner's view, and is small enough to enumerate millions of states. A
+//! property test checks it against the node's registry.
 
 use bizra_proto::v1;
 use bizra_simplex::types::{Digest, Signature};
@@ -13,17 +13,17 @@ pub(super) const KEY: [u8; 32] = [5; 32];
 /// Epochs until a released stake can be collected.
 pub(super) const UNBONDING: u64 = 2;
 
-/// See the module.
+/// One owner's account, stake and validator, with the fees paid.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct SmallLedger {
     pub owner: [u8; 32],
     pub view: OwnerView,
     pub fees: u64,
-    /// An operation that is always refused, by its kind, and the chain's word for it.
+    /// An operation kind that is always rejected, and the failure reason.
     pub refuses: Option<(u8, &'static str)>,
 }
 
-/// The operation as it is in a transaction; the proof's signature is left to the node's own tests.
+/// The operation as encoded in a transaction. The node's own tests cover the proof's signature.
 pub(super) fn operation(wanted: &saga::Operation, key: [u8; 32]) -> Operation {
     let proof = KeyProof { public_key: key, height: 1, block: Digest([1; 32]), signature: Signature([1; 64]) };
     match wanted {
@@ -45,7 +45,7 @@ impl SmallLedger {
         Self { owner, view, fees: 0, refuses: None }
     }
 
-    /// All there is of the owner's, and what was paid.
+    /// The owner's total funds, including fees paid.
     pub(super) fn money(&self) -> u64 {
         let validator = &self.view.validator;
         let unbonding: u64 = validator.unbonding.iter().map(|part| part.amount).sum();
@@ -60,7 +60,7 @@ impl SmallLedger {
         self.view.balance += mature.iter().map(|part| part.amount).sum::<u64>();
     }
 
-    /// A block with this transaction: its failure, or nothing.
+    /// Applies a block with this transaction. Returns the failure reason, or an empty string.
     pub(super) fn include(&mut self, bytes: &[u8]) -> &'static str {
         self.view.height += 1;
         let transaction = Transaction::decode(bytes).unwrap();
@@ -79,7 +79,7 @@ impl SmallLedger {
         if result.is_err() {
             *self = before;
         }
-        // Used and paid, whatever came of it.
+        // The nonce and the fee are consumed even if the operation fails.
         self.view.nonce += 1;
         result.err().unwrap_or_default()
     }
@@ -158,7 +158,7 @@ impl SmallLedger {
         Ok(())
     }
 
-    /// The next epoch's set is computed; others stay as they are.
+    /// Computes the next epoch's set. Other validators are unchanged.
     pub(super) fn cut_off(&mut self) {
         let validator = &self.view.validator;
         let owned = (validator.status == "Active").then(|| v1::ValidatorSetMember {
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     const OWNER: Address = Address([OWNER_SEED; 32]);
-    /// Some with so much power that no change of the owner's has to wait.
+    /// Other validators, with so much power that the owner's changes are never queued.
     const OTHERS: std::ops::Range<u8> = 20..25;
     const BALANCE: u64 = 100;
 
@@ -299,7 +299,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(1_000))]
 
         #[test]
-        fn the_small_ledger_does_what_the_registry_of_the_node_does(steps in prop::collection::vec(step(), 1..40)) {
+        fn the_small_ledger_matches_the_nodes_registry(steps in prop::collection::vec(step(), 1..40)) {
             let (mut real, mut small) = (Real::new(), SmallLedger::new(OWNER.0, BALANCE));
             for step in steps {
                 let Some(wanted) = step else {

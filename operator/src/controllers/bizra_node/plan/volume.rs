@@ -1,4 +1,4 @@
-//! The node's volume: made, labelled, grown, and made anew where that loses nothing that others do not have.
+//! Plans the node's PVC: creates, labels and expands it, and replaces it when the other nodes hold all its data.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -25,7 +25,7 @@ use crate::{
 };
 
 impl Planner<'_> {
-    /// The volume's uid, if the node may use the volume.
+    /// The PVC's UID, if the node may use the volume.
     pub(super) fn claim(&mut self, chain_id: &str) -> Result<Option<String>, ReconcileError> {
         let network = self.node.spec.network_ref.name.clone();
         let storage = &self.node.spec.template.storage;
@@ -45,11 +45,11 @@ impl Planner<'_> {
             if planted::is(Bug::VolumeOwned) {
                 claim.metadata.owner_references = Some(vec![controlled_by(self.node)]);
             }
-            // The first volume is no news; that there is another, empty one is.
+            // Emit an Event only for an empty replacement volume, not for the first one.
             let had_volume = self.node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
             let message = format!("created PVC {} with a new volume", names::claim(&self.name));
             let event = had_volume.then(|| Reason::new("VolumeClaimCreated", message));
-            // The uid of the new claim goes into everything else, so the rest has to wait for it.
+            // Everything else depends on the UID of the new PVC, so it waits for the next reconcile.
             self.step(Write::Create(Manifest::of(&claim)?), event);
             self.wait("VolumePending", "the PVC is being created");
             return Ok(None);
@@ -77,9 +77,10 @@ impl Planner<'_> {
         Ok(existing.uid())
     }
 
-    /// The volume is gone, or goes as soon as no pod uses it. A full node has nothing on it that others have not: it gets a
-    /// new one. On a validator's are its key and its signing record. It gets another if a Validator can put the new key in the
-    /// place of the old one; else that is for its owner to do, and as long as the pod runs it goes on.
+    /// Handles a volume that is lost, or that will be deleted once no pod uses it. A full node stores nothing unique,
+    /// so it gets a new volume. A validator's volume holds its key and signing record, so it is replaced only if a
+    /// Validator can rotate to the new key. Otherwise the owner must rotate the key, and the node keeps working while
+    /// its pod runs.
     fn replace_volume(&mut self, existing: &PersistentVolumeClaim) {
         let name = names::claim(&self.name);
         let is_going = existing.metadata.deletion_timestamp.is_some();
@@ -114,9 +115,9 @@ impl Planner<'_> {
         self.wait("VolumeReplaced", "the volume is lost; the node gets a new one and resyncs the chain from its peers");
     }
 
-    /// The pod of a validator goes with a permit only, even if it does not run: what it has finalised may be needed. Its own
-    /// end, which its kubelet confirms, lets the claim go. One that is only lost may still get its volume back, so it is
-    /// deleted only while a quorum does without.
+    /// Replaces a validator's volume. Its pod is evicted only with a permit, even when it is not running, because its
+    /// finalized blocks may be needed. The PVC is released once the kubelet confirms that the pod has terminated. A PVC
+    /// in phase `Lost` may still recover its volume, so it is deleted only while the other validators have a quorum.
     fn replace_validators_volume(&mut self, existing: &PersistentVolumeClaim, keeper: &str) {
         let name = names::claim(&self.name);
         let is_going = existing.metadata.deletion_timestamp.is_some();
@@ -193,8 +194,8 @@ impl Planner<'_> {
         self.step(patched, None);
     }
 
-    /// Claims only grow; one that somebody has grown further stays so. Last of all steps: a storage class that does not allow
-    /// it must not keep the pod from being made.
+    /// Expands the PVC. It never shrinks, so a manual expansion is preserved. This is the last step, because a storage
+    /// class that forbids expansion must not block the creation of the pod.
     pub(super) fn grow(&mut self) {
         let Some(existing) = self.observed.claim.as_ref().filter(|_| self.plan.obstacle.is_none()) else { return };
         let fill = self.fill();
@@ -235,13 +236,13 @@ impl Planner<'_> {
             }
             Fill::Percent(_) | Fill::Unknown => return,
         };
-        // What else is wrong is told first, except for the crashes that a full volume is the reason of.
+        // Other faults take precedence, except a crash loop, which the full volume explains.
         if self.plan.healing.trouble.as_ref().is_none_or(|known| known.word == "CrashLoop") {
             self.plan.healing.trouble = Some(trouble);
         }
     }
 
-    /// How full the volume is, by the node's word: its last one, if that was that it is full.
+    /// The volume usage that the node reports. A termination message about a full volume takes precedence.
     fn fill(&self) -> Fill {
         if self.observed.pod.as_ref().is_some_and(heal::is_stopped_by_full_volume) {
             return Fill::Full;
