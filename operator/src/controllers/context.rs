@@ -12,7 +12,7 @@ use kube::{Api, Client, ResourceExt as _, api::PostParams};
 use serde::Serialize;
 
 use super::{
-    bizra_node::{first_volume::Looks, heal::HealingLimits},
+    bizra_node::{first_volume::SharedReads, heal::HealingLimits},
     caches::{Caches, Kept},
     network::authorities,
 };
@@ -66,16 +66,16 @@ pub struct Context {
     /// Objects received from watches.
     pub caches: Caches,
     /// Live reads shared by new nodes.
-    pub(super) looks: Looks,
+    pub(super) shared_reads: SharedReads,
     next_numbers_at: Mutex<Instant>,
     /// The last time that an object waited at least `BUSY_WAIT` for a worker.
     busy_at: Mutex<Option<Instant>>,
-    books: Mutex<BTreeMap<String, Book>>,
+    states: Mutex<BTreeMap<String, ObjectState>>,
 }
 
 /// Per-object state kept between reconciles. Losing it costs at most an extra write or a shorter backoff.
 #[derive(Default)]
-struct Book {
+struct ObjectState {
     failures: u32,
     reported_at: Option<Instant>,
     has_more_to_report: bool,
@@ -85,7 +85,7 @@ struct Book {
 /// A network's only CA, with the time of the read and the Network's generation and annotations at that time.
 #[derive(Clone)]
 struct SoleAuthority {
-    kept: authorities::Kept,
+    kept: authorities::StoredAuthority,
     read_at: Instant,
     edits: Edits,
 }
@@ -98,20 +98,20 @@ fn edits(network: &Network) -> Edits {
 }
 
 /// Initial and maximum backoff after a failure.
-const FIRST_WAIT: Duration = Duration::from_millis(500);
-const LONGEST_WAIT: Duration = Duration::from_mins(2);
+const BACKOFF_INITIAL: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_mins(2);
 
 /// Minimum interval between status writes during an object's first startup.
-pub(super) const ON_THE_WAY: Duration = Duration::from_secs(5);
+pub(super) const STARTUP_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The operator is busy while objects wait this long for a worker.
 const BUSY_WAIT: Duration = Duration::from_millis(250);
 
 /// The same interval while the operator is busy, when each status write would delay another object's startup.
-const ON_THE_WAY_BUSY: Duration = Duration::from_mins(2);
+const STARTUP_REPORT_INTERVAL_BUSY: Duration = Duration::from_mins(2);
 
 /// How long a network's only CA is cached, unless the status interval is shorter.
-const AUTHORITY_COUNTS: Duration = Duration::from_mins(1);
+const CA_CACHE_TTL: Duration = Duration::from_mins(1);
 
 /// Maximum status writes per second, across all objects, in which only polled numbers have changed. This bounds the
 /// load that chain growth puts on the API server, regardless of the number of nodes.
@@ -127,48 +127,48 @@ impl Context {
         metrics: Metrics,
     ) -> Self {
         let next_numbers_at = Mutex::new(Instant::now());
-        let (caches, books) = (Caches::default(), Mutex::default());
-        let (looks, busy_at) = (Looks::default(), Mutex::default());
-        Self { client, settings, announcer, probes, metrics, caches, looks, next_numbers_at, busy_at, books }
+        let (caches, states) = (Caches::default(), Mutex::default());
+        let (shared_reads, busy_at) = (SharedReads::default(), Mutex::default());
+        Self { client, settings, announcer, probes, metrics, caches, shared_reads, next_numbers_at, busy_at, states }
     }
 
     /// Whether this operator manages the network. True also if the network is unclaimed or missing. Two operators
     /// managing one network would keep replacing each other's certificates.
-    pub fn looks_after(&self, network: Option<&Network>) -> bool {
+    pub fn manages(&self, network: Option<&Network>) -> bool {
         let noted = network.and_then(|network| network.status.as_ref()?.operator.as_ref());
         noted.is_none_or(|noted| *noted == self.settings.operator_namespace)
     }
 
-    fn book<T>(&self, uid: &str, use_it: impl FnOnce(&mut Book) -> T) -> T {
-        let mut books = self.books.lock().unwrap_or_else(PoisonError::into_inner);
-        use_it(books.entry(uid.to_owned()).or_default())
+    fn state<T>(&self, uid: &str, use_it: impl FnOnce(&mut ObjectState) -> T) -> T {
+        let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
+        use_it(states.entry(uid.to_owned()).or_default())
     }
 
     /// Drops the state kept for an object.
     pub fn forget(&self, uid: &str) {
-        self.books.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
+        self.states.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
     }
 
     /// Records a failure and returns the backoff: exponential, with jitter.
     pub fn wait_after_failure(&self, uid: &str) -> Duration {
-        let failures = self.book(uid, |book| {
-            book.failures = book.failures.saturating_add(1);
-            book.failures
+        let failures = self.state(uid, |state| {
+            state.failures = state.failures.saturating_add(1);
+            state.failures
         });
-        let wait = FIRST_WAIT.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(LONGEST_WAIT);
+        let wait = BACKOFF_INITIAL.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(BACKOFF_MAX);
         jittered(wait, uid)
     }
 
     /// Resets the object's backoff.
     pub fn succeeded(&self, uid: &str) {
-        self.book(uid, |book| book.failures = 0);
+        self.state(uid, |state| state.failures = 0);
     }
 
     /// True if polled numbers may be written although nothing else changed.
     pub fn numbers_are_due(&self, uid: &str) -> bool {
         let interval = self.settings.status_interval;
         // The interval also applies after an operator restart, which is no reason to write.
-        self.book(uid, |book| book.reported_at.get_or_insert_with(Instant::now).elapsed() >= interval)
+        self.state(uid, |state| state.reported_at.get_or_insert_with(Instant::now).elapsed() >= interval)
             && self.take_turn(Instant::now())
     }
 
@@ -184,7 +184,7 @@ impl Context {
 
     /// Records that the status was written.
     pub fn reported(&self, uid: &str) {
-        self.book(uid, |book| (book.reported_at, book.has_more_to_report) = (Some(Instant::now()), false));
+        self.state(uid, |state| (state.reported_at, state.has_more_to_report) = (Some(Instant::now()), false));
     }
 
     /// Records how long an object waited for a worker.
@@ -195,32 +195,32 @@ impl Context {
     }
 
     /// True if an object in its first startup may write its status now. Otherwise the write is marked as deferred.
-    pub fn may_report_on_the_way(&self, uid: &str) -> bool {
+    pub fn may_report_during_startup(&self, uid: &str) -> bool {
         let busy_at = *self.busy_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_busy = busy_at.is_some_and(|at| at.elapsed() < ON_THE_WAY);
-        let interval = if is_busy { ON_THE_WAY_BUSY } else { ON_THE_WAY };
-        self.book(uid, |book| {
-            book.has_more_to_report = book.reported_at.get_or_insert_with(Instant::now).elapsed() < interval;
-            !book.has_more_to_report
+        let is_busy = busy_at.is_some_and(|at| at.elapsed() < STARTUP_REPORT_INTERVAL);
+        let interval = if is_busy { STARTUP_REPORT_INTERVAL_BUSY } else { STARTUP_REPORT_INTERVAL };
+        self.state(uid, |state| {
+            state.has_more_to_report = state.reported_at.get_or_insert_with(Instant::now).elapsed() < interval;
+            !state.has_more_to_report
         })
     }
 
     /// The network's only CA, if it was read recently. After changing its Secret, edit the Network to force a reread.
-    pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::Kept> {
-        let counts = AUTHORITY_COUNTS.min(self.settings.status_interval);
-        let sole = self.book(&network.uid()?, |book| book.sole_authority.clone())?;
+    pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::StoredAuthority> {
+        let counts = CA_CACHE_TTL.min(self.settings.status_interval);
+        let sole = self.state(&network.uid()?, |state| state.sole_authority.clone())?;
         (sole.read_at.elapsed() < counts && sole.edits == edits(network)).then_some(sole.kept)
     }
 
     /// Caches the network's only CA, or clears the entry.
-    pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::Kept>) {
+    pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::StoredAuthority>) {
         let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at: Instant::now(), edits: edits(network) }));
-        self.book(&network.uid().unwrap_or_default(), |book| book.sole_authority = sole);
+        self.state(&network.uid().unwrap_or_default(), |state| state.sole_authority = sole);
     }
 
     /// True, once, if a status write was deferred by throttling.
     pub fn take_more_to_report(&self, uid: &str) -> bool {
-        self.book(uid, |book| std::mem::take(&mut book.has_more_to_report))
+        self.state(uid, |state| std::mem::take(&mut state.has_more_to_report))
     }
 
     /// Executes one write and counts it.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     bizra_node,
-    network::{self, authorities::Kept},
+    network::{self, authorities::StoredAuthority},
     node_pool,
 };
 use crate::{
@@ -137,12 +137,12 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
 }
 
 /// A CA and its Secret, created at [`now`].
-pub(crate) fn kept(generation: u32) -> Kept {
+pub(crate) fn kept(generation: u32) -> StoredAuthority {
     let now = u64::try_from(now().as_second()).unwrap();
     let write = network::act::create_authority(&network("demo-1"), "bizra-system", generation, now).unwrap();
     let mut secret: Secret = written(&write);
     secret.metadata.uid = Some(format!("authority-{generation}"));
-    Kept::read(secret).unwrap().unwrap()
+    StoredAuthority::read(secret).unwrap().unwrap()
 }
 
 /// The Secret that holds the owners' seed.

@@ -127,8 +127,7 @@ fn jailing_of<'a>(node: &BizraNode, network: Option<&'a Network>, said: Option<&
 /// Why a node may sign although its key is jailed.
 pub fn withheld(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
     let Jailing { height, .. } = jailing_of(node, network, said).filter(|jailing| jailing.fence_withheld)?;
-    let message =
-        format!("the chain jailed the node's key at height {height}, but the node is not fenced: {WITHHELD}");
+    let message = format!("the chain jailed the node's key at height {height}, but the node is not fenced: {WITHHELD}");
     Some(Reason::new("FenceWithheld", message))
 }
 

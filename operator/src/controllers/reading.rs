@@ -16,7 +16,7 @@ use crate::{
 
 /// How long a read waits for a watch to deliver this process's write before it queries the API server. Watches lag when
 /// the API server is overloaded, and more reads would not help then.
-const PATIENCE: Patience = Patience { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
+const CATCH_UP_TIMEOUTS: Patience = Patience { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
 
 /// Where to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ async fn read<K: Kept>(
     let key = (namespace.to_owned(), name.to_owned());
     if source == Source::Cache {
         let mut answer = cache.look(&key);
-        if matches!(answer, Answer::Behind) && aside(cache.catch_up(&key, PATIENCE)).await {
+        if matches!(answer, Answer::Behind) && aside(cache.catch_up(&key, CATCH_UP_TIMEOUTS)).await {
             answer = cache.look(&key);
         }
         let found = match answer {

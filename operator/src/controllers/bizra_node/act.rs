@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use kube::{Resource as _, ResourceExt as _};
 
-use super::plan::{Leave, Plan, Step};
+use super::plan::{Authorization, Plan, Step};
 use crate::{
     api::{Activity, BizraNode, Network, Permit, PermitPurpose, Reconciliation},
     controllers::{Context, ReconcileError, network::genesis_of, reading},
@@ -34,11 +34,11 @@ pub(super) async fn evict(
     node: &BizraNode,
     plan: &Plan,
 ) -> Result<Option<Duration>, ReconcileError> {
-    let Some((write, leave)) = &plan.eviction else { return Ok(None) };
-    let result = match leave {
-        Leave::Missing => return Ok(None),
-        Leave::NotNeeded => "not_needed",
-        Leave::Granted(permit) => {
+    let Some((write, authorization)) = &plan.eviction else { return Ok(None) };
+    let result = match authorization {
+        Authorization::Missing => return Ok(None),
+        Authorization::NotNeeded => "not_needed",
+        Authorization::Granted(permit) => {
             if permit_stands(context, node, permit).await? {
                 "used"
             } else {

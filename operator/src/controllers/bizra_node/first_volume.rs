@@ -27,7 +27,7 @@ const GATHER_TIMES_MAX: u32 = 5;
 const NODES_MAX: u32 = 500;
 
 /// The result of one shared live read.
-struct Look {
+struct LiveRead {
     network: Option<Network>,
     genesis: Option<ConfigMap>,
     /// Resource versions of nodes, by name.
@@ -36,35 +36,35 @@ struct Look {
 
 /// Shared reads that have not started yet, by network.
 #[derive(Default)]
-pub(in crate::controllers) struct Looks(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<Look>>>>);
+pub(in crate::controllers) struct SharedReads(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<LiveRead>>>>);
 
-impl Looks {
+impl SharedReads {
     /// Returns the result of a `read` that starts after this call, whether this caller or another one runs it.
     async fn share<E>(
         &self,
         network: &ObjectKey,
-        read: impl Future<Output = Result<Look, E>>,
-    ) -> Result<Arc<OnceCell<Look>>, E> {
+        read: impl Future<Output = Result<LiveRead, E>>,
+    ) -> Result<Arc<OnceCell<LiveRead>>, E> {
         let open = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let look = {
+        let live_read = {
             let mut open = open();
-            let look = open.get(network).and_then(Weak::upgrade).unwrap_or_default();
-            open.insert(network.clone(), Arc::downgrade(&look));
-            look
+            let live_read = open.get(network).and_then(Weak::upgrade).unwrap_or_default();
+            open.insert(network.clone(), Arc::downgrade(&live_read));
+            live_read
         };
         let begin = || async {
             for _ in 0..GATHER_TIMES_MAX {
-                let sharing = Arc::strong_count(&look);
+                let sharing = Arc::strong_count(&live_read);
                 tokio::time::sleep(GATHER_TIME).await;
-                if Arc::strong_count(&look) <= sharing {
+                if Arc::strong_count(&live_read) <= sharing {
                     break;
                 }
             }
             open().remove(network);
             read.await
         };
-        look.get_or_try_init(begin).await?;
-        Ok(look)
+        live_read.get_or_try_init(begin).await?;
+        Ok(live_read)
     }
 }
 
@@ -83,11 +83,13 @@ pub(super) async fn is_confirmed(
         return Ok(false);
     }
     let key = key_of(network);
-    let look = aside(context.looks.share(&key, Box::pin(read(context, &key)))).await?;
-    Ok(look.get().is_some_and(|look| look.confirms(node, observed) && context.looks_after(look.network.as_ref())))
+    let live_read = aside(context.shared_reads.share(&key, Box::pin(read(context, &key)))).await?;
+    Ok(live_read
+        .get()
+        .is_some_and(|live_read| live_read.confirms(node, observed) && context.manages(live_read.network.as_ref())))
 }
 
-impl Look {
+impl LiveRead {
     fn confirms(&self, node: &BizraNode, observed: &Observed) -> bool {
         // Ignore the resource version: the status changes constantly while nodes are being added.
         let orders = |network: &Network| {
@@ -100,7 +102,7 @@ impl Look {
     }
 }
 
-async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Look, ReconcileError> {
+async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<LiveRead, ReconcileError> {
     let (client, genesis) = (&context.client, names::genesis(network));
     let nodes = async {
         let api = Api::<BizraNode>::namespaced(client.clone(), namespace);
@@ -114,7 +116,7 @@ async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Loo
     )?;
     context.metrics.cache_reads.with_label_values(&["live"]).inc_by(3);
     let versions = nodes.into_iter().filter_map(|node| node.metadata.name.zip(node.metadata.resource_version));
-    Ok(Look { network, genesis, versions: versions.collect() })
+    Ok(LiveRead { network, genesis, versions: versions.collect() })
 }
 
 #[cfg(test)]
@@ -126,19 +128,19 @@ mod tests {
     use super::*;
     use crate::controllers::fixtures::{node, node_observed, now};
 
-    fn look(version: &str) -> Look {
+    fn live_read(version: &str) -> LiveRead {
         let Observed { network, genesis, .. } = node_observed();
-        Look { network, genesis, versions: [("demo-v0".to_owned(), version.to_owned())].into() }
+        LiveRead { network, genesis, versions: [("demo-v0".to_owned(), version.to_owned())].into() }
     }
 
     #[test]
     fn any_change_that_the_cache_missed_fails_the_confirmation() {
         let (mut node, observed) = (node(0), node_observed());
         node.metadata.resource_version = Some("7".to_owned());
-        assert!(look("7").confirms(&node, &observed));
-        let changes: [fn(&mut Look); 7] = [
+        assert!(live_read("7").confirms(&node, &observed));
+        let changes: [fn(&mut LiveRead); 7] = [
             |live| live.versions.clear(),
-            |live| *live = look("8"),
+            |live| *live = live_read("8"),
             |live| live.network = None,
             |live| live.network.as_mut().unwrap().metadata.uid = Some("another".to_owned()),
             |live| live.network.as_mut().unwrap().metadata.generation = Some(99),
@@ -146,7 +148,7 @@ mod tests {
             |live| live.genesis.get_or_insert_default().metadata.resource_version = Some("99".to_owned()),
         ];
         for (number, change) in changes.into_iter().enumerate() {
-            let mut live = look("7");
+            let mut live = live_read("7");
             change(&mut live);
             assert!(!live.confirms(&node, &observed), "change {number}");
         }
@@ -154,30 +156,30 @@ mod tests {
 
     #[tokio::test]
     async fn only_callers_that_join_before_the_read_starts_share_it() {
-        let (looks, begun) = (Looks::default(), Notify::new());
+        let (shared_reads, begun) = (SharedReads::default(), Notify::new());
         let share = async |version: &str| {
             let read = async {
                 begun.notify_one();
                 tokio::time::sleep(GATHER_TIME).await;
-                Ok::<_, ()>(look(version))
+                Ok::<_, ()>(live_read(version))
             };
-            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
+            shared_reads.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
         };
         let late = async {
             begun.notified().await;
             share("3").await
         };
         assert_eq!(<[String; 3]>::from(futures::join!(share("1"), share("2"), late)), ["1", "1", "3"]);
-        assert!(looks.0.lock().unwrap().is_empty());
+        assert!(shared_reads.0.lock().unwrap().is_empty());
     }
 
     #[tokio::test]
     async fn a_steady_stream_of_callers_shares_a_read_without_delaying_it_forever() {
-        let looks = Looks::default();
+        let shared_reads = SharedReads::default();
         let share = async |number: u32| {
             tokio::time::sleep(GATHER_TIME / 4 * number).await;
-            let read = async { Ok::<_, ()>(look(&number.to_string())) };
-            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"] == "0"
+            let read = async { Ok::<_, ()>(live_read(&number.to_string())) };
+            shared_reads.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"] == "0"
         };
         let has_first = futures::future::join_all((0..8 * GATHER_TIMES_MAX).map(share)).await;
         assert!(has_first[..8].iter().all(|has| *has) && has_first.last() == Some(&false), "{has_first:?}");

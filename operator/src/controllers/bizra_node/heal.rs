@@ -40,9 +40,9 @@ pub const RESTARTS_MAX: i32 = 2;
 /// Number of consecutive container exits that count as a crash loop.
 const CRASHES_MIN: i32 = 3;
 /// The kubelet resets its backoff when the last exit is older than this.
-const CRASH_MEMORY: SignedDuration = SignedDuration::from_mins(10);
+const CRASH_LOOP_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 /// Maximum length of a node's termination message when quoted in a condition.
-const WORDS_MAX_BYTES: usize = 400;
+const TERMINATION_MESSAGE_MAX_BYTES: usize = 400;
 
 /// Timeouts for automatic repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,13 +105,13 @@ impl Healing {
 /// Diagnoses a node and decides whether to repair it.
 pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
     let mut healing = judge(node, observed);
-    healing.trouble = healing.trouble.or_else(|| out_of_reach(observed));
+    healing.trouble = healing.trouble.or_else(|| unreachable_host(observed));
     healing
 }
 
 /// Reports a node that does not respond and whose host Kubernetes considers unreachable. It is not repaired, because
 /// neither its volume nor its process, which may still be running, can be reached.
-fn out_of_reach(observed: &Observed) -> Option<Reason> {
+fn unreachable_host(observed: &Observed) -> Option<Reason> {
     let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, Word::Unknown(_)))?;
     let lost = hosts::loss(pod)?.what;
     let message = format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers");
@@ -126,18 +126,18 @@ fn judge(node: &BizraNode, observed: &Observed) -> Healing {
         return Healing { trouble, repair: kept, next: Next::Wait };
     };
     match diagnose(node, observed, pod) {
-        None => undisturbed(observed, pod, kept),
+        None => without_fault(observed, pod, kept),
         Some(Diagnosis::Crashing(what)) => {
             let message = format!("{what}; the kubelet restarts it with increasing backoff");
             Healing { trouble: Some(Reason::new("CrashLoop", message)), repair: kept, next: Next::Wait }
         }
-        Some(Diagnosis::Corrupt(what)) => disturbed(observed, pod, kept, (RepairCause::DatabaseCorrupt, &what)),
+        Some(Diagnosis::Corrupt(what)) => with_fault(observed, pod, kept, (RepairCause::DatabaseCorrupt, &what)),
         Some(Diagnosis::Keyless(what)) => {
             // Earlier repairs for other causes do not count toward a key repair.
             let kept = kept.filter(|kept| kept.cause == RepairCause::KeyRefused);
-            disturbed(observed, pod, kept, (RepairCause::KeyRefused, &what))
+            with_fault(observed, pod, kept, (RepairCause::KeyRefused, &what))
         }
-        Some(Diagnosis::Stuck(what)) => disturbed(observed, pod, kept, (RepairCause::Stuck, &what)),
+        Some(Diagnosis::Stuck(what)) => with_fault(observed, pod, kept, (RepairCause::Stuck, &what)),
     }
 }
 
@@ -168,7 +168,7 @@ fn under_way(repair: &Repair) -> Reason {
 }
 
 /// Handles a node that currently shows no fault.
-fn undisturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing {
+fn without_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing {
     let Some(kept) = kept else { return Healing::default() };
     let used = is_used(&kept, pod);
     if matches!(&observed.word, Word::Status(said) if said.sync_state() == SyncState::InSync) {
@@ -180,13 +180,16 @@ fn undisturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing 
         under_way(&kept)
     } else {
         // The kubelet is merely restarting the container.
-        Reason::new(&format!("{:?}", kept.cause), "the node showed this fault earlier; waiting to see whether it recovers")
+        Reason::new(
+            &format!("{:?}", kept.cause),
+            "the node showed this fault earlier; waiting to see whether it recovers",
+        )
     };
     Healing { trouble: Some(trouble), repair: Some(kept), next: Next::Wait }
 }
 
 /// Handles a repairable fault.
-fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
+fn with_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
     let word = format!("{cause:?}");
     let uid = pod.uid().unwrap_or_default();
     let told = |next: &str, repair: Option<Repair>| Healing {
@@ -196,10 +199,7 @@ fn disturbed(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what)
     };
     if observed.is_on_trial {
         // A repair would hide a bad image: a node that diverges would restart from its peers' state and look healthy.
-        return told(
-            "a canary is not repaired while it tests a new image; revert spec.image of its Network",
-            None,
-        );
+        return told("a canary is not repaired while it tests a new image; revert spec.image of its Network", None);
     }
     // A repair that was never executed does not count: the pod was replaced for another reason.
     let tried = kept.as_ref().map_or(0, |kept| kept.attempt - i32::from(!is_used(kept, pod)));
@@ -256,7 +256,7 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
         && let Some(end) = last_end(container)
         && reason_of(end) == Some(ExitReason::DatabaseCorrupt)
     {
-        return Some(Diagnosis::Corrupt(format!("the node stopped: {}", words_of(end))));
+        return Some(Diagnosis::Corrupt(format!("the node stopped: {}", termination_message(end))));
     }
     if let Some(what) = crashing(observed, container, runs) {
         return Some(Diagnosis::Crashing(what));
@@ -277,7 +277,7 @@ fn refused_keys(pod: &Pod) -> Option<String> {
     let key = init.find(|container| container.name == pod::KEY_CONTAINER);
     let ends = [key.and_then(last_end), pod::node_status(pod).and_then(last_end)];
     let end = ends.into_iter().flatten().find(|end| reason_of(end) == Some(ExitReason::SigningRecordRefused))?;
-    Some(format!("the node stopped: {}", words_of(end)))
+    Some(format!("the node stopped: {}", termination_message(end)))
 }
 
 /// True if the node has stopped and its termination message reports a full volume.
@@ -298,36 +298,36 @@ fn reason_of(end: &ContainerStateTerminated) -> Option<ExitReason> {
     words.map(|words| words.reason).ok().or_else(|| ExitReason::from_code(end.exit_code))
 }
 
-fn words_of(end: &ContainerStateTerminated) -> String {
+fn termination_message(end: &ContainerStateTerminated) -> String {
     let message = end.message.as_deref().unwrap_or_default();
     let text = match serde_json::from_str::<Termination>(message) {
         Ok(words) => format!("{}: {}", words.reason, words.message),
         Err(_) => format!("exit code {} {message}", end.exit_code),
     };
-    shorten(text.trim_end(), WORDS_MAX_BYTES)
+    shorten(text.trim_end(), TERMINATION_MESSAGE_MAX_BYTES)
 }
 
 fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Option<String> {
     // A corrupt database is diagnosed separately, even while the kubelet restarts the container.
     let end =
         last_end(container).filter(|end| end.exit_code != 0 && reason_of(end) != Some(ExitReason::DatabaseCorrupt))?;
-    let is_recent = end.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_MEMORY);
+    let is_recent = end.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_LOOP_WINDOW);
     if container.restart_count < CRASHES_MIN || (runs && !is_recent) {
         return None;
     }
     Some(format!(
         "the node's container has exited {} times, most recently with {}",
         container.restart_count,
-        words_of(end)
+        termination_message(end)
     ))
 }
 
 /// Describes a node that runs but makes no progress. The kubelet must have reported it as continuously not ready, and
 /// the network must have a quorum without it, which shows that the fault lies with this node.
 fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
-    let patience = observed.limits.stuck_after;
+    let stuck_after = observed.limits.stuck_after;
     let network = observed.network.as_ref()?.status.as_ref()?;
-    if !is_true(&network.conditions, condition::QUORUM_SAFE) || !container_runs(pod) || observed.idle < patience {
+    if !is_true(&network.conditions, condition::QUORUM_SAFE) || !container_runs(pod) || observed.idle < stuck_after {
         return None;
     }
     // On a lost host, `Ready=False` is set by the control plane, not by the kubelet, so it is no evidence.
@@ -337,10 +337,10 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
     let unready_since = ready.last_transition_time.as_ref().filter(|_| ready.status == "False")?;
-    if since(observed.now, unready_since) < patience {
+    if since(observed.now, unready_since) < stuck_after {
         return None;
     }
-    let seconds = patience.as_secs();
+    let seconds = stuck_after.as_secs();
     match &observed.word {
         Word::Status(said) => stands_still(said).map(|state| {
             format!(

@@ -19,22 +19,22 @@ use crate::{
 };
 
 /// Requeue delay for a node that has not reached its desired state.
-const SOON: Duration = Duration::from_secs(15);
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
 /// Requeue delay for a node that has not been polled yet. The poll result itself triggers a reconcile.
-const UNASKED: Duration = Duration::from_secs(5);
+const REQUEUE_NOT_POLLED: Duration = Duration::from_secs(5);
 
 /// Reconciles one `BizraNode`.
 pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = node.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &node).await?;
-    if let Some((cached, observed, plan)) = &looked
+    let mut planned = observe_and_plan(&context, Source::Cache, &node).await?;
+    if let Some((cached, observed, plan)) = &planned
         && plan.needs_live_reads(cached)
         && !first_volume::is_confirmed(&context, cached, observed, plan).await?
     {
-        looked = look(&context, Source::Live, &node).await?;
+        planned = observe_and_plan(&context, Source::Live, &node).await?;
     }
-    let Some((node, observed, plan)) = looked else {
+    let Some((node, observed, plan)) = planned else {
         let key = (node.namespace().unwrap_or_default(), node.name_any());
         context.probes.forget(&key);
         context.forget(&uid);
@@ -48,12 +48,12 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     if observed.word == Word::Unasked && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty()) {
         // Keep the status until the first poll. Otherwise every operator restart would change every status.
         outcome?;
-        return Ok(Action::requeue(UNASKED));
+        return Ok(Action::requeue(REQUEUE_NOT_POLLED));
     }
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
     // A repair needs one more step after the node is ready: clearing it from the status.
     let settled = ready && plan.healing.repair.is_none();
-    let pace = if settled && may_rest(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
+    let pace = if settled && may_poll_rarely(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
     context.probes.set_pace(&key_of(&node), pace);
     outcome?;
     context.succeeded(&uid);
@@ -61,17 +61,21 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         return Ok(Action::requeue(again));
     }
     if context.take_more_to_report(&uid) {
-        return Ok(Action::requeue(super::context::ON_THE_WAY));
+        return Ok(Action::requeue(super::context::STARTUP_REPORT_INTERVAL));
     }
-    let patience = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(SOON);
+    let stuck_after = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(REQUEUE_NOT_READY);
     let interval = context.settings.status_interval;
-    let wait = if settled { interval.max(context.probes.round(pace)) } else { SOON.min(interval).min(patience) };
+    let wait = if settled {
+        interval.max(context.probes.round(pace))
+    } else {
+        REQUEUE_NOT_READY.min(interval).min(stuck_after)
+    };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
 /// True if no decision depends on this node's status while it is healthy, so it can be polled rarely. Its kubelet
 /// reports when it stops being healthy.
-fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
+fn may_poll_rarely(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
     let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
     let is_watched =
         is_canary || node.spec.template.storage.auto_grow.is_some() || node.spec.signing == Signing::Fenced;
@@ -80,14 +84,14 @@ fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -
 
 /// Reads the node and its resources, and makes a plan. Returns `None` if the node was deleted or recreated, or if
 /// another operator manages it.
-async fn look(
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     node: &BizraNode,
 ) -> Result<Option<(BizraNode, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(node) = observe::node(context, source, node).await? else { return Ok(None) };
     let observed = observe::observe(context, source, &node).await?;
-    if !context.looks_after(observed.network.as_ref()) {
+    if !context.manages(observed.network.as_ref()) {
         return Ok(None);
     }
     let plan = plan::plan(&node, &observed, &context.settings.default_image)?;

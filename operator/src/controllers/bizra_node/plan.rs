@@ -67,7 +67,7 @@ pub enum Standstill {
 
 /// The authorization for an eviction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Leave {
+pub enum Authorization {
     /// No permit is needed, because the node does not vote.
     NotNeeded,
     /// This permit, which is checked again just before the eviction.
@@ -92,7 +92,7 @@ pub struct Plan {
     /// The pod's desired revision, if it could be computed.
     pub revision: Option<String>,
     /// The eviction that would bring the pod to that revision, and its authorization.
-    pub eviction: Option<(Write, Leave)>,
+    pub eviction: Option<(Write, Authorization)>,
     /// The repair that the eviction executes. `None` if the eviction is for a spec change.
     pub repairs: Option<Repair>,
     /// The diagnosis and repair decision.
@@ -113,7 +113,7 @@ impl Plan {
             write => write.grows_a_volume(),
         };
         self.steps.iter().any(|step| step.write.removes() || is_of_volume(&step.write))
-            || self.eviction.as_ref().is_some_and(|(_, leave)| *leave != Leave::Missing)
+            || self.eviction.as_ref().is_some_and(|(_, authorization)| *authorization != Authorization::Missing)
             || self.healing.repair.as_ref() != known
             || (known.is_some() && !self.steps.is_empty())
     }
@@ -184,7 +184,7 @@ impl Planner<'_> {
             return Ok(());
         }
         if let Some(successor) = self.observed.replaced_by.clone() {
-            self.give_way(&successor);
+            self.retire_replaced(&successor);
             return Ok(());
         }
         let Some(volume_id) = self.claim(&chain_id)? else { return Ok(()) };
@@ -245,9 +245,10 @@ impl Planner<'_> {
     fn hibernate(&mut self) {
         let network = &self.node.spec.network_ref.name;
         let reason = match &self.observed.pod {
-            None => {
-                Reason::new("Hibernated", format!("Network {network} is hibernated: the pod is deleted and the volume is kept"))
-            }
+            None => Reason::new(
+                "Hibernated",
+                format!("Network {network} is hibernated: the pod is deleted and the volume is kept"),
+            ),
             Some(_) => Reason::new("Hibernating", format!("Network {network} is hibernating: the pod is terminating")),
         };
         let tells = |status: &BizraNodeStatus| status.conditions.iter().any(|one| one.reason == reason.word);
@@ -263,10 +264,12 @@ impl Planner<'_> {
 
     /// Deletes the pod of a validator that was permanently replaced. Graceful termination may take until the host
     /// recovers. The `BizraNode` and its volume are kept.
-    fn give_way(&mut self, successor: &str) {
+    fn retire_replaced(&mut self, successor: &str) {
         let message = match &self.observed.pod {
             None => format!("{successor} has replaced this validator; the pod is deleted and the volume is kept"),
-            Some(_) => format!("{successor} has replaced this validator; the pod terminates when its host recovers, if not before"),
+            Some(_) => format!(
+                "{successor} has replaced this validator; the pod terminates when its host recovers, if not before"
+            ),
         };
         let reason = Reason::new("Replaced", message);
         if let Some(pod) = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
@@ -331,7 +334,10 @@ impl Planner<'_> {
             let kept = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
             let kept = kept.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
             if kept.is_none() {
-                self.stall("NetworkMissing", "the Network and the node's ConfigMap are both missing; recreate the Network");
+                self.stall(
+                    "NetworkMissing",
+                    "the Network and the node's ConfigMap are both missing; recreate the Network",
+                );
             }
             return Ok(kept);
         };
@@ -392,7 +398,10 @@ impl Planner<'_> {
         match metadata.map(|metadata| ownership(metadata, self.node)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
-                self.wait("FormerTerminating", format!("waiting for {kind} {name} of the previous BizraNode to be deleted"));
+                self.wait(
+                    "FormerTerminating",
+                    format!("waiting for {kind} {name} of the previous BizraNode to be deleted"),
+                );
                 false
             }
             Some(Ownership::Foreign) => {
@@ -452,7 +461,7 @@ impl Planner<'_> {
         let is_keyless = |repair: &Repair| repair.cause == RepairCause::KeyRefused;
         if self.plan.healing.next == Next::Act
             && let Some(repair) = self.plan.healing.repair.clone().filter(is_keyless)
-            && self.leave_to_repair(&repair) == Leave::Missing
+            && self.repair_authorization(&repair) == Authorization::Missing
             && !self.quorum_is_safe()
         {
             self.stall_without_quorum("the node's keys are missing or refuse to sign");
@@ -485,21 +494,23 @@ impl Planner<'_> {
         self.touch(existing);
         self.count_in_budget(existing);
         let due = match (self.plan.healing.next, &self.plan.healing.repair) {
-            (Next::Act, Some(repair)) => Some((repair.clone(), self.leave_to_repair(repair))),
+            (Next::Act, Some(repair)) => Some((repair.clone(), self.repair_authorization(repair))),
             _ => None,
         };
-        if self.plan.up_to_date == Some(false) && !matches!(&due, Some((_, leave)) if *leave != Leave::Missing) {
+        if self.plan.up_to_date == Some(false)
+            && !matches!(&due, Some((_, authorization)) if *authorization != Authorization::Missing)
+        {
             if planted::is(Bug::PermitIgnored) {
-                self.plan.eviction = Some((Write::delete(existing), Leave::NotNeeded));
+                self.plan.eviction = Some((Write::delete(existing), Authorization::NotNeeded));
                 return Ok(());
             }
-            let leave = self.leave(existing)?;
+            let authorization = self.authorization(existing)?;
             // "Not voting" is true only of the observed pod. Unlike with a permit, no live check follows, so require
             // that the pod is unchanged.
-            let write = if leave == Leave::NotNeeded { Write::evict_unchanged } else { Write::evict };
-            self.plan.eviction = Some((write(existing), leave));
-        } else if let Some((repair, leave)) = due {
-            self.plan.eviction = Some((Write::evict(existing), leave));
+            let write = if authorization == Authorization::NotNeeded { Write::evict_unchanged } else { Write::evict };
+            self.plan.eviction = Some((write(existing), authorization));
+        } else if let Some((repair, authorization)) = due {
+            self.plan.eviction = Some((Write::evict(existing), authorization));
             self.plan.repairs = Some(repair);
         }
         Ok(())
@@ -528,15 +539,15 @@ impl Planner<'_> {
 
     /// The authorization to evict the pod for a repair. A node that may vote needs a permit even when it is not
     /// running, because its database may be needed.
-    fn leave_to_repair(&self, repair: &Repair) -> Leave {
+    fn repair_authorization(&self, repair: &Repair) -> Authorization {
         if self.observed.network.is_none() {
-            return Leave::Missing;
+            return Authorization::Missing;
         }
         if self.observed.is_full_node(self.node) {
-            return Leave::NotNeeded;
+            return Authorization::NotNeeded;
         }
         let permit = self.permit_to_repair(repair).filter(|permit| self.observed.now < permit.expires_at.0);
-        permit.map_or(Leave::Missing, Leave::Granted)
+        permit.map_or(Authorization::Missing, Authorization::Granted)
     }
 
     /// The repair for a new pod to execute. It was decided while the previous pod existed and needs the same
@@ -560,11 +571,11 @@ impl Planner<'_> {
     }
 
     /// The authorization to evict the pod for a spec change.
-    fn leave(&self, existing: &Pod) -> Result<Leave, ReconcileError> {
+    fn authorization(&self, existing: &Pod) -> Result<Authorization, ReconcileError> {
         // Without the Network, nothing checks that a quorum remains.
-        let Some(network) = &self.observed.network else { return Ok(Leave::Missing) };
+        let Some(network) = &self.observed.network else { return Ok(Authorization::Missing) };
         if quorum::standing(self.node, Some(existing), Some(&self.observed.word)) == Standing::NotVoting {
-            return Ok(Leave::NotNeeded);
+            return Ok(Authorization::NotNeeded);
         }
         let assigned = revision::of_template(&self.node.spec.template)?;
         let permit = network.status.as_ref().and_then(|status| status.permit.clone());
@@ -575,7 +586,7 @@ impl Planner<'_> {
                 && permit.revision == assigned
                 && self.observed.now < permit.expires_at.0
         });
-        Ok(usable.map_or(Leave::Missing, Leave::Granted))
+        Ok(usable.map_or(Authorization::Missing, Authorization::Granted))
     }
 
     /// Updates a pod annotation when a mounted file has changed. The kubelet then refreshes the mounts immediately

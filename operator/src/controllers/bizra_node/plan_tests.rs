@@ -69,25 +69,25 @@ fn changed_node() -> BizraNode {
     changed
 }
 
-fn leave(observed: &Observed) -> Leave {
+fn authorization(observed: &Observed) -> Authorization {
     let plan = plan(&changed_node(), observed, &default_image()).unwrap();
     assert_eq!((targets(&plan), plan.up_to_date), (Vec::new(), Some(false)));
-    let (write, leave) = plan.eviction.unwrap();
+    let (write, authorization) = plan.eviction.unwrap();
     // Without a permit there is no final check, so the pod must be unchanged.
-    let version = (leave == Leave::NotNeeded).then(|| "1".to_owned());
+    let version = (authorization == Authorization::NotNeeded).then(|| "1".to_owned());
     assert!(
         matches!(write, Write::Evict { uid, resource_version, .. } if uid == "pod-0" && resource_version == version)
     );
-    leave
+    authorization
 }
 
 #[test]
 fn a_changed_spec_restarts_a_running_pod_only_with_a_permit_for_exactly_that() {
     let mut observed = settled();
     // A pod whose container is not running needs no permit.
-    assert_eq!(leave(&observed), Leave::NotNeeded);
+    assert_eq!(authorization(&observed), Authorization::NotNeeded);
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
-    assert_eq!(leave(&observed), Leave::Missing);
+    assert_eq!(authorization(&observed), Authorization::Missing);
 
     let seconds = |seconds: i64| {
         let time = k8s_openapi::jiff::Timestamp::from_second(observed.now.as_second() + seconds).unwrap();
@@ -105,16 +105,16 @@ fn a_changed_spec_restarts_a_running_pod_only_with_a_permit_for_exactly_that() {
         let mut observed = observed.clone();
         let status = crate::api::NetworkStatus { permit: Some(permit), ..Default::default() };
         observed.network.as_mut().unwrap().status = Some(status);
-        leave(&observed)
+        authorization(&observed)
     };
-    assert_eq!(with(permit.clone()), Leave::Granted(permit.clone()));
+    assert_eq!(with(permit.clone()), Authorization::Granted(permit.clone()));
     for other in [
         Permit { node: "demo-v1".to_owned(), ..permit.clone() },
         Permit { pod_uid: "pod-1".to_owned(), ..permit.clone() },
         Permit { revision: "another".to_owned(), ..permit.clone() },
         Permit { expires_at: seconds(0), ..permit.clone() },
     ] {
-        assert_eq!(with(other.clone()), Leave::Missing, "{other:?}");
+        assert_eq!(with(other.clone()), Authorization::Missing, "{other:?}");
     }
 }
 
@@ -504,8 +504,8 @@ fn plan_and_keep(node: &mut BizraNode, observed: &Observed) -> Plan {
     plan
 }
 
-fn leave_of(plan: &Plan) -> Option<&Leave> {
-    plan.eviction.as_ref().map(|(_, leave)| leave)
+fn authorization_of(plan: &Plan) -> Option<&Authorization> {
+    plan.eviction.as_ref().map(|(_, authorization)| authorization)
 }
 
 #[test]
@@ -516,24 +516,30 @@ fn a_validators_deleted_pvc_is_replaced_only_with_key_rotation_and_a_permit() {
     network_says(&mut observed, true, false);
     let without = plan_of(&observed);
     assert_eq!((targets(&without), obstacle(&without)), (Vec::new(), "VolumeTerminating"));
-    assert_eq!((leave_of(&without), &without.healing.repair), (None, &None), "no Validator can rotate the key");
+    assert_eq!((authorization_of(&without), &without.healing.repair), (None, &None), "no Validator can rotate the key");
 
     observed.keeper = Some("demo-v0".to_owned());
     let mut validator = node(0);
     let ordered = plan_and_keep(&mut validator, &observed);
     let repair = ordered.healing.repair.clone().unwrap();
     assert_eq!((repair.cause, repair.action), (RepairCause::VolumeLost, RepairAction::NewVolume));
-    assert_eq!((leave_of(&ordered), ordered.needs_live_reads(&node(0))), (None, true), "not before it is read back");
-    assert_eq!(leave_of(&plan_and_keep(&mut validator, &observed)), Some(&Leave::Missing));
+    assert_eq!(
+        (authorization_of(&ordered), ordered.needs_live_reads(&node(0))),
+        (None, true),
+        "not before it is read back"
+    );
+    assert_eq!(authorization_of(&plan_and_keep(&mut validator, &observed)), Some(&Authorization::Missing));
     network_says(&mut observed, true, true);
     let granted = plan_and_keep(&mut validator, &observed);
-    assert!(matches!(leave_of(&granted), Some(Leave::Granted(permit)) if permit.purpose == PermitPurpose::NewKeys));
+    assert!(
+        matches!(authorization_of(&granted), Some(Authorization::Granted(permit)) if permit.purpose == PermitPurpose::NewKeys)
+    );
     assert_eq!((targets(&granted), granted.repairs.as_ref()), (Vec::new(), Some(&repair)), "evicted, never deleted");
 
     // The PVC is removed, and the next one created, only after the kubelet has terminated the pod.
     observed.pod = observed.pod.map(deleting);
     let ending = plan_and_keep(&mut validator, &observed);
-    assert_eq!((targets(&ending), leave_of(&ending)), (Vec::new(), None));
+    assert_eq!((targets(&ending), authorization_of(&ending)), (Vec::new(), None));
     observed.pod = None;
     assert_eq!(targets(&plan_and_keep(&mut validator, &observed)), Vec::<String>::new());
     observed.claim = None;
@@ -563,7 +569,7 @@ fn a_node_that_gained_power_since_its_last_status_is_not_repaired_as_a_full_node
     };
     assert_eq!(targets(&planned(0)), ["delete Pod default/demo-v0"]);
     let voting = planned(1);
-    assert_eq!((targets(&voting), leave_of(&voting)), (Vec::new(), Some(&Leave::Missing)));
+    assert_eq!((targets(&voting), authorization_of(&voting)), (Vec::new(), Some(&Authorization::Missing)));
 }
 
 #[test]
@@ -611,7 +617,7 @@ fn refused_keys_are_replaced_in_place_only_when_the_node_reports_them() {
     };
     assert_eq!(obstacle(&plan(&validator, &unsafe_, &default_image()).unwrap()), "QuorumLost");
     let granted = plan_and_keep(&mut validator, &observed);
-    assert!(matches!(leave_of(&granted), Some(Leave::Granted(_))), "{granted:?}");
+    assert!(matches!(authorization_of(&granted), Some(Authorization::Granted(_))), "{granted:?}");
     assert_eq!(targets(&granted), Vec::<String>::new(), "the claim stays");
 
     observed.pod = None;

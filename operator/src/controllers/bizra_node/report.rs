@@ -48,13 +48,13 @@ pub async fn report(
     }
     let mut news = announcements(&old.conditions, &new.conditions);
     // Startup passes through many routine states, so throttle those writes. Anything unusual is reported immediately.
-    let is_on_the_way = old.version.is_none()
+    let is_routine_startup = old.version.is_none()
         && is_step(find(&new.conditions, condition::READY))
         && outcome.is_ok()
         && news.is_empty()
         && !is_true(&new.conditions, condition::STALLED)
         && old.repair == new.repair;
-    if changed && is_on_the_way && !context.may_report_on_the_way(&uid) {
+    if changed && is_routine_startup && !context.may_report_during_startup(&uid) {
         return Ok(false);
     }
     let mut written = node.clone();
@@ -236,9 +236,7 @@ fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, 
     match &observed.word {
         Word::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
         // No process is running, and the next one reads its configuration before it does anything else.
-        _ if is_written && observed.pod.is_none() => {
-            fenced("there is no pod; the next pod starts fenced")
-        }
+        _ if is_written && observed.pod.is_none() => fenced("there is no pod; the next pod starts fenced"),
         // The node confirmed the fence earlier, and only a configuration change lifts it.
         Word::Unasked | Word::Unknown(_) if is_written && is_true(&old.conditions, condition::FENCED) => {
             let kept = find(&old.conditions, condition::FENCED).map_or("", |told| told.message.as_str());
@@ -281,7 +279,7 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
         Word::Unknown(why) => {
             (Truth::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
         }
-        Word::Status(said) => said_readiness(node, observed.network.as_ref(), said, pod, plan),
+        Word::Status(said) => reported_readiness(node, observed.network.as_ref(), said, pod, plan),
     }
 }
 
@@ -299,7 +297,7 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
 }
 
 /// Derives readiness from the status that the node reports.
-fn said_readiness(
+fn reported_readiness(
     node: &BizraNode,
     network: Option<&Network>,
     said: &NodeStatus,
@@ -324,7 +322,8 @@ fn said_readiness(
         SigningState::Fenced if !quorum::has_power_now(node, Some(said)) || said.sync_state() != SyncState::InSync => {}
         SigningState::Fenced => {
             let order = jailings::fence(node, network, Some(said));
-            let lifting = || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
+            let lifting =
+                || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
             return (Truth::False, order.unwrap_or_else(lifting));
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
@@ -407,7 +406,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
 fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     let state = container.state.as_ref()?;
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
-        return Some(last_words(&container.name, terminated));
+        return Some(termination_reason(&container.name, terminated));
     }
     let waiting = state.waiting.as_ref()?;
     let word = waiting.reason.clone().unwrap_or_default();
@@ -416,13 +415,13 @@ fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     }
     let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     Some(match before.filter(|before| before.exit_code != 0) {
-        Some(before) => last_words(&container.name, before),
+        Some(before) => termination_reason(&container.name, before),
         None => Reason::new(&word, format!("{}: {}", container.name, waiting.message.clone().unwrap_or_default())),
     })
 }
 
 /// The reason and message from a stopped node's termination message.
-pub fn last_words(container: &str, terminated: &ContainerStateTerminated) -> Reason {
+pub fn termination_reason(container: &str, terminated: &ContainerStateTerminated) -> Reason {
     let message = terminated.message.as_deref().unwrap_or_default();
     if let Ok(words) = serde_json::from_str::<Termination>(message) {
         return Reason::new(&words.reason.to_string(), words.message);

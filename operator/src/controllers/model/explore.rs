@@ -11,8 +11,8 @@ use stateright::{Checker as _, HasDiscoveries, Model, Property};
 use super::{
     shipped::{Guard, Leaving, Shipped},
     world::{
-        Breach, Core, Eviction, Granted, Held, Image, Life, NODES, NetworkObject, NodeObject, NodeWork, Paused,
-        Trouble, Which, World,
+        Breach, Core, Eviction, FaultBudget, Granted, Held, Image, Life, NODES, NetworkObject, NodeObject, NodeWork,
+        Paused, Which, World,
     },
 };
 
@@ -65,7 +65,7 @@ enum Outcome {
     /// Converges to any other state.
     Wrong(String),
     /// Never converges.
-    Restless,
+    Diverges,
 }
 
 /// The bounds of an exploration.
@@ -76,7 +76,7 @@ pub(super) struct Bounds {
     /// Images that the spec may be changed to.
     pub images: Vec<Image>,
     /// How many faults of each kind may occur.
-    pub trouble: Trouble,
+    pub trouble: FaultBudget,
     /// Nodes that fall behind, die or are deleted.
     pub struck: Vec<usize>,
     /// Safeguards that are disabled.
@@ -272,7 +272,7 @@ impl Exploration {
         if let Some(known) = self.quiet.lock().unwrap().get(core) {
             return *known;
         }
-        let world = World { core: *core, ..World::new(Trouble::default()) };
+        let world = World { core: *core, ..World::new(FaultBudget::default()) };
         let changes = |action| self.perform(&world, &action).is_some_and(|next| next.core != *core);
         let quiet = !Self::regular().any(changes);
         self.quiet.lock().unwrap().insert(*core, quiet);
@@ -281,7 +281,7 @@ impl Exploration {
 
     /// Runs all fault-free actions in turn until the state converges. Time advances only when no other action applies.
     fn settle(&self, core: &Core) -> Outcome {
-        let mut world = World { core: *core, ..World::new(Trouble::default()) };
+        let mut world = World { core: *core, ..World::new(FaultBudget::default()) };
         let mut way = Vec::new();
         let outcome = loop {
             if let Some(known) = self.settled.lock().unwrap().get(&world.core) {
@@ -289,7 +289,7 @@ impl Exploration {
             }
             way.push(world.core);
             if way.len() as u32 > ROUNDS_MAX {
-                break Outcome::Restless;
+                break Outcome::Diverges;
             }
             for action in Self::regular() {
                 world = self.perform(&world, &action).unwrap_or(world);
@@ -458,7 +458,7 @@ pub(super) const CONVERGES: &str =
     "once faults stop, the network converges to its spec, or stalls with a reason and a quorum";
 pub(super) const NO_NEEDLESS_STOP: &str = "a working rollout is not stopped";
 
-const PROMISES: [&str; 5] = [QUORUM, ONE_AT_A_TIME, PERMITTED, CONVERGES, NO_NEEDLESS_STOP];
+const PROPERTIES: [&str; 5] = [QUORUM, ONE_AT_A_TIME, PERMITTED, CONVERGES, NO_NEEDLESS_STOP];
 
 /// Explores all states within `bounds`, breadth first on `jobs` threads, until `limit` elapses or a property is
 /// violated.
@@ -469,7 +469,7 @@ pub(super) fn check(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
     let found = checker.discoveries();
     let names: Vec<&'static str> = checker.model().properties().iter().map(|property| property.name).collect();
-    let violations = PROMISES.into_iter().filter_map(|name| {
+    let violations = PROPERTIES.into_iter().filter_map(|name| {
         let path = found.get(name)?;
         let outcome = checker.model().settle(&path.last_state().core);
         Some((name, format!("{:?} ends in {outcome:?} {:?}", path.clone().into_actions(), path.last_state())))
@@ -479,10 +479,10 @@ pub(super) fn check(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
         states: checker.unique_state_count(),
         generated: checker.state_count(),
         depth: checker.max_depth(),
-        calls: checker.model().shipped.questions(),
+        calls: checker.model().shipped.distinct_calls(),
         is_complete: violations.is_empty() && began.elapsed() < limit,
         violations,
-        unreached: names.into_iter().filter(|name| !PROMISES.contains(name) && !found.contains_key(name)).collect(),
+        unreached: names.into_iter().filter(|name| !PROPERTIES.contains(name) && !found.contains_key(name)).collect(),
         elapsed: began.elapsed(),
     }
 }

@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use explore::{Bounds, ONE_AT_A_TIME, PERMITTED, QUORUM, Summary, check};
 use shipped::Guard;
-use world::{Image, Trouble};
+use world::{FaultBudget, Image};
 
 const EQUAL: [u64; 4] = [1; 4];
 /// Two validators can never be evicted, and the other two can be down together.
@@ -46,7 +46,7 @@ const UNEQUAL: [u64; 4] = [5, 5, 1, 1];
 /// One validator can never be evicted, and two of the other three can be down together.
 const LOPSIDED: [u64; 4] = [9, 1, 1, 1];
 /// No faults.
-const CALM: Trouble = Trouble { edits: 0, deletions: 0, thefts: 0, faults: 0, pauses: 0, delays: 0 };
+const NO_FAULTS: FaultBudget = FaultBudget { edits: 0, deletions: 0, thefts: 0, faults: 0, pauses: 0, delays: 0 };
 
 fn explore(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     println!("{bounds:?}:");
@@ -71,7 +71,7 @@ fn assert_kept(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     summary
 }
 
-fn bounds(powers: [u64; 4], images: &[Image], struck: &[usize], trouble: Trouble) -> Bounds {
+fn bounds(powers: [u64; 4], images: &[Image], struck: &[usize], trouble: FaultBudget) -> Bounds {
     Bounds { powers, images: images.to_vec(), trouble, struck: struck.to_vec(), without: Vec::new() }
 }
 
@@ -80,13 +80,13 @@ fn no_order_of_steps_breaks_a_promise() {
     use Image::{Broken, Second, Stuck};
     let all = vec![
         // An operator is paused, or two lead, while a node fails during a rollout.
-        bounds(EQUAL, &[Second], &[0], Trouble { edits: 1, faults: 1, pauses: 1, ..CALM }),
-        bounds(UNEQUAL, &[Second], &[3], Trouble { edits: 1, faults: 1, pauses: 1, thefts: 1, ..CALM }),
+        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS }),
+        bounds(UNEQUAL, &[Second], &[3], FaultBudget { edits: 1, faults: 1, pauses: 1, thefts: 1, ..NO_FAULTS }),
         // A user deletes a pod or a BizraNode, and removes the permit.
-        bounds(EQUAL, &[Second], &[0], Trouble { edits: 1, deletions: 1, thefts: 1, ..CALM }),
+        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, deletions: 1, thefts: 1, ..NO_FAULTS }),
         // The image is changed to broken ones, and a node misses its deadline.
-        bounds(EQUAL, &[Second, Broken], &[], Trouble { edits: 2, delays: 1, ..CALM }),
-        bounds(EQUAL, &[Stuck], &[0], Trouble { edits: 1, thefts: 1, pauses: 1, delays: 1, ..CALM }),
+        bounds(EQUAL, &[Second, Broken], &[], FaultBudget { edits: 2, delays: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Stuck], &[0], FaultBudget { edits: 1, thefts: 1, pauses: 1, delays: 1, ..NO_FAULTS }),
     ];
     for bounds in all {
         // The limit is many times the usual duration.
@@ -102,14 +102,24 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
     let seconds = std::env::var("SECONDS_EACH").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(120);
     let every = &[0, 1, 2, 3];
     let all = vec![
-        bounds(EQUAL, &[Second], every, Trouble { edits: 1, faults: 1, pauses: 1, ..CALM }),
-        bounds(EQUAL, &[Second], every, Trouble { edits: 1, deletions: 1, thefts: 1, ..CALM }),
-        bounds(EQUAL, &[First, Second, Stuck], &[], Trouble { edits: 2, pauses: 1, thefts: 1, ..CALM }),
-        bounds(EQUAL, &[Second], &[0, 2], Trouble { edits: 1, faults: 1, pauses: 2, ..CALM }),
-        bounds(EQUAL, &[Second], &[0, 2], Trouble { edits: 1, deletions: 1, pauses: 1, ..CALM }),
-        bounds(EQUAL, &[First, Second, Stuck, Broken], &[0], Trouble { edits: 2, faults: 1, delays: 1, ..CALM }),
-        bounds(LOPSIDED, &[Second], &[3], Trouble { edits: 1, faults: 1, pauses: 1, delays: 1, ..CALM }),
-        bounds(UNEQUAL, &[First, Second], &[2, 3], Trouble { edits: 2, faults: 1, pauses: 1, thefts: 1, ..CALM }),
+        bounds(EQUAL, &[Second], every, FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Second], every, FaultBudget { edits: 1, deletions: 1, thefts: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[First, Second, Stuck], &[], FaultBudget { edits: 2, pauses: 1, thefts: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Second], &[0, 2], FaultBudget { edits: 1, faults: 1, pauses: 2, ..NO_FAULTS }),
+        bounds(EQUAL, &[Second], &[0, 2], FaultBudget { edits: 1, deletions: 1, pauses: 1, ..NO_FAULTS }),
+        bounds(
+            EQUAL,
+            &[First, Second, Stuck, Broken],
+            &[0],
+            FaultBudget { edits: 2, faults: 1, delays: 1, ..NO_FAULTS },
+        ),
+        bounds(LOPSIDED, &[Second], &[3], FaultBudget { edits: 1, faults: 1, pauses: 1, delays: 1, ..NO_FAULTS }),
+        bounds(
+            UNEQUAL,
+            &[First, Second],
+            &[2, 3],
+            FaultBudget { edits: 2, faults: 1, pauses: 1, thefts: 1, ..NO_FAULTS },
+        ),
     ];
     for bounds in all {
         assert_kept(bounds, 2, Duration::from_secs(seconds));
@@ -117,7 +127,7 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
 }
 
 /// Asserts that disabling these safeguards violates the property.
-fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: Trouble, without: &[Guard], promise: &str) {
+fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: FaultBudget, without: &[Guard], promise: &str) {
     let bounds = Bounds { without: without.to_vec(), ..bounds(powers, &[Image::Second], struck, trouble) };
     let summary = explore(bounds, 1, Duration::from_mins(5));
     assert!(summary.violations.iter().any(|(broken, _)| *broken == promise), "{summary:?}");
@@ -125,24 +135,24 @@ fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: Trouble, without: 
 
 #[test]
 fn treating_an_unresponsive_node_as_healthy_endangers_the_quorum() {
-    let trouble = Trouble { edits: 1, faults: 1, ..CALM };
+    let trouble = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
     assert_missed(EQUAL, &[2], trouble, &[Guard::SilenceIsUnknown], QUORUM);
 }
 
 #[test]
 fn using_a_permit_without_polling_all_nodes_again_endangers_the_quorum() {
-    let trouble = Trouble { edits: 1, faults: 1, ..CALM };
+    let trouble = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
     assert_missed(EQUAL, &[2], trouble, &[Guard::Asking], QUORUM);
 }
 
 #[test]
 fn a_pod_that_did_not_vote_may_do_so_by_the_time_it_is_evicted() {
-    let trouble = Trouble { edits: 1, faults: 1, pauses: 1, ..CALM };
+    let trouble = FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS };
     assert_missed(EQUAL, &[0], trouble, &[Guard::Version], PERMITTED);
 }
 
 #[test]
 fn without_a_disruption_budget_a_paused_leader_uses_a_second_permit() {
-    let trouble = Trouble { edits: 1, faults: 1, pauses: 1, delays: 1, ..CALM };
+    let trouble = FaultBudget { edits: 1, faults: 1, pauses: 1, delays: 1, ..NO_FAULTS };
     assert_missed(LOPSIDED, &[3], trouble, &[Guard::Budget], ONE_AT_A_TIME);
 }

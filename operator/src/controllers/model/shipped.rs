@@ -26,7 +26,7 @@ use crate::{
         bizra_node::{
             self,
             act::{is_held, judge},
-            plan::Leave,
+            plan::Authorization,
         },
         fixtures,
         network::{self, plan::Step},
@@ -95,15 +95,15 @@ pub(super) struct Shipped {
     revisions: BTreeMap<Image, String>,
     /// The disruption budget's `minAvailable`.
     pub least_available: usize,
-    network_plans: Memory<(NetworkObject, Nodes, Pods), NetworkPlan>,
-    node_plans: Memory<(usize, bool, NodeObject, NetworkObject, Option<PodObject>), NodePlan>,
-    verdicts: Memory<(Granted, Nodes, Pods), bool>,
+    network_plans: Memoized<(NetworkObject, Nodes, Pods), NetworkPlan>,
+    node_plans: Memoized<(usize, bool, NodeObject, NetworkObject, Option<PodObject>), NodePlan>,
+    verdicts: Memoized<(Granted, Nodes, Pods), bool>,
 }
 
 /// Memoized results, by input.
-struct Memory<K, V>(Mutex<HashMap<K, V>>);
+struct Memoized<K, V>(Mutex<HashMap<K, V>>);
 
-impl<K: Eq + Hash, V: Clone> Memory<K, V> {
+impl<K: Eq + Hash, V: Clone> Memoized<K, V> {
     fn new() -> Self {
         Self(Mutex::default())
     }
@@ -167,9 +167,9 @@ impl Shipped {
             pods: BTreeMap::new(),
             revisions: BTreeMap::new(),
             least_available: 0,
-            network_plans: Memory::new(),
-            node_plans: Memory::new(),
-            verdicts: Memory::new(),
+            network_plans: Memoized::new(),
+            node_plans: Memoized::new(),
+            verdicts: Memoized::new(),
         };
         for image in Image::ALL {
             shipped.prepare(image);
@@ -216,7 +216,7 @@ impl Shipped {
     }
 
     /// Number of distinct calls to the production functions.
-    pub(super) fn questions(&self) -> usize {
+    pub(super) fn distinct_calls(&self) -> usize {
         self.network_plans.len() + self.node_plans.len() + self.verdicts.len()
     }
 
@@ -296,12 +296,14 @@ impl Shipped {
                     other => panic!("not modelled: {}", other.describe()),
                 }
             }
-            let leaving = plan.eviction.as_ref().and_then(|(write, leave)| {
+            let leaving = plan.eviction.as_ref().and_then(|(write, authorization)| {
                 let Write::Evict { resource_version, .. } = write else { panic!("not modelled: {}", write.describe()) };
-                match leave {
-                    Leave::Missing => None,
-                    Leave::NotNeeded => Some(Leaving::NotNeeded { bound: self.bound(resource_version.as_ref()) }),
-                    Leave::Granted(permit) => Some(Leaving::Granted(self.granted(permit))),
+                match authorization {
+                    Authorization::Missing => None,
+                    Authorization::NotNeeded => {
+                        Some(Leaving::NotNeeded { bound: self.bound(resource_version.as_ref()) })
+                    }
+                    Authorization::Granted(permit) => Some(Leaving::Granted(self.granted(permit))),
                 }
             });
             let status = bizra_node::report::status(&live, &observed, &plan, None);

@@ -196,7 +196,7 @@ pub(super) enum Breach {
 
 /// How many faults of each kind may still occur.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Trouble {
+pub(super) struct FaultBudget {
     /// Edits of the spec's image.
     pub edits: u8,
     /// Deletions of pods and `BizraNode`s by a user.
@@ -216,7 +216,7 @@ pub(super) struct Trouble {
 pub(super) struct World {
     pub core: Core,
     pub paused: Vec<Paused>,
-    pub left: Trouble,
+    pub left: FaultBudget,
     /// Nodes that voted when they were taken down with a permit, and have not been in sync since.
     pub away: [bool; NODES],
     pub breach: Option<Breach>,
@@ -224,7 +224,7 @@ pub(super) struct World {
 
 impl World {
     /// Every validator in sync with the first image, and nothing known to the operator yet.
-    pub(super) fn new(left: Trouble) -> Self {
+    pub(super) fn new(left: FaultBudget) -> Self {
         let node = NodeObject { image: Image::First, told: Told::Nothing };
         let life = PodObject { life: Life::InSync, seems_in_sync: true, ..PodObject::new(Image::First, true) };
         let network = NetworkObject { spec: Image::First, held: Held::default() };

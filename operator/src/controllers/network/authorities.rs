@@ -31,7 +31,7 @@ use crate::{
 
 /// A CA and the Secret that stores it.
 #[derive(Clone, PartialEq)]
-pub struct Kept {
+pub struct StoredAuthority {
     /// The Secret without its data, kept for deletion.
     pub secret: Secret,
     /// The CA's sequence number within its network, starting at 1.
@@ -42,13 +42,13 @@ pub struct Kept {
     pub authority: Authority,
 }
 
-impl std::fmt::Debug for Kept {
+impl std::fmt::Debug for StoredAuthority {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Kept").field("generation", &self.generation).finish_non_exhaustive()
+        formatter.debug_struct("StoredAuthority").field("generation", &self.generation).finish_non_exhaustive()
     }
 }
 
-impl Kept {
+impl StoredAuthority {
     /// Reads the CA from a Secret. Returns `None` if the Secret is being deleted.
     pub fn read(mut secret: Secret) -> Result<Option<Self>, CertificateError> {
         if secret.metadata.deletion_timestamp.is_some() {
@@ -79,11 +79,11 @@ pub enum Stage {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
     /// The issuing CA. `None` if there is no CA yet.
-    pub issuer: Option<Kept>,
+    pub issuer: Option<StoredAuthority>,
     /// The CAs that nodes must trust, oldest first.
-    pub trusted: Vec<Kept>,
+    pub trusted: Vec<StoredAuthority>,
     /// The CAs that are no longer needed.
-    pub retired: Vec<Kept>,
+    pub retired: Vec<StoredAuthority>,
     /// Generation of the CA to create.
     pub create: Option<u32>,
     /// The stage of the rotation.
@@ -95,7 +95,7 @@ pub struct Decision {
 impl Decision {
     /// The operator's trusted roots and client CA. Nodes may still have certificates from any existing CA.
     pub fn trust(&self) -> Option<Trust> {
-        let certificate = |kept: &Kept| kept.authority.certificate.clone();
+        let certificate = |kept: &StoredAuthority| kept.authority.certificate.clone();
         Some(Trust {
             roots: self.trusted.iter().chain(&self.retired).map(certificate).collect(),
             client: self.issuer.as_ref()?.authority.clone(),

@@ -74,7 +74,7 @@ impl World {
                     let write = act::create_authority(&self.network, "bizra-system", *generation, now).unwrap();
                     let mut secret: Secret = written(&write);
                     secret.metadata.uid = Some(format!("authority-{generation}"));
-                    self.observed.authorities.push(Kept::read(secret).unwrap().unwrap());
+                    self.observed.authorities.push(StoredAuthority::read(secret).unwrap().unwrap());
                 }
                 Step::CreateOwners => self.observed.owners = Some(crate::controllers::fixtures::owners()),
                 Step::IssueCertificates { requests, keep } => {
@@ -161,7 +161,10 @@ impl World {
             .collect();
         for one in &said {
             for other in &said {
-                assert!(one.trusted_authorities.contains(&other.certificate_authority), "two nodes do not trust each other");
+                assert!(
+                    one.trusted_authorities.contains(&other.certificate_authority),
+                    "two nodes do not trust each other"
+                );
             }
         }
         // And the operator.
@@ -295,7 +298,7 @@ fn a_secret_without_a_valid_ca_is_rejected() {
         let mut data = good.to_data();
         change(&mut data);
         let data = data.into_iter().map(|(key, value)| (key, k8s_openapi::ByteString(value))).collect();
-        Kept::read(Secret { data: Some(data), ..Secret::default() })
+        StoredAuthority::read(Secret { data: Some(data), ..Secret::default() })
     };
     assert!(read(|_| {}).unwrap().is_some());
     assert!(read(|data| drop(data.remove("ca.key"))).is_err());

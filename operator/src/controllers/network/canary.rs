@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use super::{observe::Observed, roll::Progress};
 use crate::{
     api::{BizraNode, ImageSpec, Network, condition},
-    controllers::bizra_node::report::last_words,
+    controllers::bizra_node::report::termination_reason,
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Maximum length of a quoted termination message, which may be the tail of the node's log.
-const WORDS_MAX_BYTES: usize = 200;
+const TERMINATION_MESSAGE_MAX_BYTES: usize = 200;
 
 /// True if the node receives new images before the validators do.
 pub fn is_canary(network: &Network, node: &BizraNode) -> bool {
@@ -61,10 +61,10 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
         match judge(node, named(&observed.pods, &name), &reference, observed.now - deadline) {
             Ok(since) => steady_since = steady_since.max(Some(since)),
-            Err(Trouble::Passing(what)) => {
+            Err(NotPassed::Passing(what)) => {
                 waiting.get_or_insert(format!("{name} of NodePool {pool} {what}"));
             }
-            Err(Trouble::Failure(what)) => {
+            Err(NotPassed::Failure(what)) => {
                 let message = format!(
                     "canary {name} of NodePool {pool} with image {reference} {what}; validators are not updated; change spec.image, or delete the canary's pod to retry"
                 );
@@ -89,15 +89,15 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
 }
 
 /// Why a canary has not passed: there is no result yet, or the image has failed.
-enum Trouble {
+enum NotPassed {
     Passing(String),
     Failure(String),
 }
 
 /// Returns the time since which the node has run this image in sync and without a restart. A node that is out of sync
 /// has failed if its pod was created before `overdue`.
-fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, Trouble> {
-    let passing = |what: &str| Err(Trouble::Passing(what.to_owned()));
+fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, NotPassed> {
+    let passing = |what: &str| Err(NotPassed::Passing(what.to_owned()));
     let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
         return passing("has no running pod");
     };
@@ -110,9 +110,9 @@ fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestam
     let status = pod::node_status(pod);
     if let Some(status) = status.filter(|status| status.restart_count > 0) {
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-        let why = ended.map(|ended| last_words(&status.name, ended));
-        let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, WORDS_MAX_BYTES)));
-        return Err(Trouble::Failure(format!("has restarted{}", why.unwrap_or_default())));
+        let why = ended.map(|ended| termination_reason(&status.name, ended));
+        let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
+        return Err(NotPassed::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
     let running = status.and_then(|status| status.state.as_ref()?.running.as_ref()?.started_at.as_ref());
     let said = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
@@ -124,7 +124,7 @@ fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestam
         }
         (_, ready) => {
             let why = ready.map(|ready| format!(" ({}: {})", ready.reason, ready.message)).unwrap_or_default();
-            Err(Trouble::Failure(format!("did not sync within spec.updateDeadlineSeconds{why}")))
+            Err(NotPassed::Failure(format!("did not sync within spec.updateDeadlineSeconds{why}")))
         }
     }
 }

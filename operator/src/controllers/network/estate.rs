@@ -23,7 +23,7 @@ const NAMED_MAX: usize = 8;
 
 /// A Network's retained resources, split into those to delete and those to keep.
 #[derive(Debug, Default)]
-pub(super) struct Estate {
+pub(super) struct RetainedResources {
     /// Deletions of this Network's own resources. The genesis is last, because it identifies the rest after a crash.
     pub deletions: Vec<Write>,
     /// Describes the other resources, the chain that they may belong to, and how to delete them.
@@ -31,7 +31,7 @@ pub(super) struct Estate {
 }
 
 /// Determines which resources belong to this Network's chain.
-pub(super) fn judge(network: &Network, observed: &Observed) -> Estate {
+pub(super) fn judge(network: &Network, observed: &Observed) -> RetainedResources {
     let chain = network.spec.chain_id.as_str();
     let (genesis, owners) = (observed.genesis.as_ref(), observed.owners.as_ref());
     let claims = observed.claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
@@ -69,7 +69,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> Estate {
     if let Some(genesis) = genesis {
         sorter.sort(genesis, is_own_genesis);
     }
-    Estate { kept: sorter.kept(), deletions: sorter.deletions }
+    RetainedResources { kept: sorter.kept(), deletions: sorter.deletions }
 }
 
 /// Why a network of this chain cannot use a volume: it holds a different or unknown chain.

@@ -12,11 +12,11 @@ use crate::{
     resources::{claim, genesis},
 };
 
-fn targets(estate: &Estate) -> Vec<String> {
+fn targets(estate: &RetainedResources) -> Vec<String> {
     estate.deletions.iter().map(|deletion| deletion.target().name().to_owned()).collect()
 }
 
-fn kept(estate: &Estate) -> &str {
+fn kept(estate: &RetainedResources) -> &str {
     estate.kept.as_ref().map_or("", |kept| &kept.message)
 }
 

@@ -160,7 +160,9 @@ impl View<'_> {
             if self.validator(&name).is_some() {
                 nodes.push(name);
             } else if self.power(&name) > 0 {
-                let message = format!("{name} exceeds spec.validators and has no Validator, but is kept because it still has voting power");
+                let message = format!(
+                    "{name} exceeds spec.validators and has no Validator, but is kept because it still has voting power"
+                );
                 membership.waiting.get_or_insert(Reason::new("StillVotes", message));
                 nodes.push(name);
             } else if membership.goes.is_none() {

@@ -34,33 +34,30 @@ use crate::{
 };
 
 /// Requeue delay while a permit is active or a CA is being rotated.
-const UNDER_WAY: Duration = Duration::from_secs(2);
+const REQUEUE_IN_PROGRESS: Duration = Duration::from_secs(2);
 
 /// Requeue delay for a network that another operator manages.
-const SWEEP: Duration = Duration::from_mins(5);
+const REQUEUE_UNMANAGED: Duration = Duration::from_mins(5);
 
 /// Requeue delay for a network that has not reached its desired state.
-const SOON: Duration = Duration::from_secs(15);
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
 /// Reconciles one `Network`.
 pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = network.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &network).await?;
-    if looked.as_ref().is_some_and(|(network, _, plan)| plan.needs_live_reads(network)) {
-        looked = look(&context, Source::Live, &network).await?;
+    let mut planned = observe_and_plan(&context, Source::Cache, &network).await?;
+    if planned.as_ref().is_some_and(|(network, _, plan)| plan.needs_live_reads(network)) {
+        planned = observe_and_plan(&context, Source::Live, &network).await?;
     }
-    let Some((network, observed, plan)) = looked else {
+    let Some((network, observed, plan)) = planned else {
         context.probes.distrust(&uid);
         context.forget(&uid);
         return Ok(Action::await_change());
     };
     // An operator that has the network's CA Secrets has been handed the network.
-    if !context.looks_after(Some(&network))
-        && observed.authorities.is_empty()
-        && observed.unreadable_authority.is_none()
-    {
+    if !context.manages(Some(&network)) && observed.authorities.is_empty() && observed.unreadable_authority.is_none() {
         context.announcer.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
-        return Ok(Action::requeue(SWEEP));
+        return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
     // This must precede the first poll of any node.
     if let Some((genesis, hash)) = own_genesis(&network, &observed, &plan)
@@ -83,11 +80,11 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     let replaces = plan.authorities.trusted.len() > 1;
     let is_held_up = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
     let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
-        UNDER_WAY
+        REQUEUE_IN_PROGRESS
     } else if ready && !is_held_up && !projections::are_late(&network, &observed) {
         context.settings.status_interval
     } else {
-        SOON.min(context.settings.status_interval)
+        REQUEUE_NOT_READY.min(context.settings.status_interval)
     };
     let wait = super::context::jittered(wait, &uid);
     let now = u64::try_from(observed.now.as_second()).unwrap_or(0);
@@ -119,7 +116,7 @@ fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Pla
 }
 
 /// Reads the network and its resources, and makes a plan. Returns `None` if the network was deleted or recreated.
-async fn look(
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     network: &Network,

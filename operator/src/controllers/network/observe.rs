@@ -13,7 +13,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::{authorities::Kept, canary, ceremony::wanted_names, owners, validator_names};
+use super::{authorities::StoredAuthority, canary, ceremony::wanted_names, owners, validator_names};
 use crate::{
     api::{BizraNode, Network, ServiceBackends, Validator},
     chain::Mark,
@@ -85,7 +85,7 @@ pub struct Observed {
     /// yet.
     pub projection_pods: Vec<Pod>,
     /// The CAs: one, or two during a rotation.
-    pub authorities: Vec<Kept>,
+    pub authorities: Vec<StoredAuthority>,
     /// The name and error of a CA Secret that cannot be read.
     pub unreadable_authority: Option<String>,
 }
@@ -210,7 +210,7 @@ async fn authorities(
     context: &Context,
     source: Source,
     network: &Network,
-) -> Result<(Vec<Kept>, Option<String>), ReconcileError> {
+) -> Result<(Vec<StoredAuthority>, Option<String>), ReconcileError> {
     let uid = network.uid().unwrap_or_default();
     if source == Source::Cache
         && let Some(sole) = context.sole_authority(network)
@@ -223,7 +223,7 @@ async fn authorities(
     let (mut authorities, mut unreadable) = (Vec::new(), None);
     for secret in secrets {
         let name = secret.name_any();
-        match Kept::read(secret) {
+        match StoredAuthority::read(secret) {
             Ok(kept) => authorities.extend(kept),
             Err(error) => unreadable = Some(format!("Secret {own}/{name} cannot be read: {error}")),
         }

@@ -30,8 +30,8 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     let by_name: BTreeMap<String, &Pod> = pods.iter().map(|pod| (pod.name_any(), pod)).collect();
     let host_of = |pod: &'_ Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
     let zone_of = |pod: &'_ Pod| pod::label(&pod.metadata, pod::ZONE).map(str::to_owned);
-    let hosts = too_strong(census, &by_name, "host", host_of);
-    let zones = too_strong(census, &by_name, "zone", zone_of);
+    let hosts = with_a_third(census, &by_name, "host", host_of);
+    let zones = with_a_third(census, &by_name, "zone", zone_of);
     let word = match (hosts.is_empty(), zones.is_empty()) {
         (true, true) => return None,
         (false, _) => "HostHoldsThird",
@@ -46,7 +46,7 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
 }
 
 /// Describes each host or zone that holds at least a third of the power, sorted by name.
-fn too_strong(
+fn with_a_third(
     census: &Census,
     pods: &BTreeMap<String, &Pod>,
     what: &str,

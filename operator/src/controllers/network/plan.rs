@@ -88,7 +88,7 @@ impl Plan {
     /// True if the plan has an irreversible step (a genesis, a node's spec, a change to a permit, or a deletion), or
     /// would ask a person to intervene.
     pub fn needs_live_reads(&self, network: &Network) -> bool {
-        let cannot_be_taken_back = |step: &Step| match step {
+        let is_irreversible = |step: &Step| match step {
             Step::Write(write, _) => write.removes() || write.target().kind() == "BizraNode",
             Step::CreateAuthority { .. } | Step::CreateOwners => true,
             Step::IssueCertificates { .. } => false,
@@ -97,7 +97,7 @@ impl Plan {
         let roll = self.roll.as_ref();
         network.metadata.deletion_timestamp.is_some()
             || matches!(self.ceremony, Ceremony::Compose(_) | Ceremony::Stalled(_))
-            || self.steps.iter().any(cannot_be_taken_back)
+            || self.steps.iter().any(is_irreversible)
             || roll.and_then(|roll| roll.permit.as_ref()) != status.and_then(|status| status.permit.as_ref())
             || roll.and_then(|roll| roll.failed.as_ref()) != status.and_then(|status| status.failed_revision.as_ref())
     }
@@ -519,8 +519,10 @@ impl Planner<'_> {
             }
         }
         if let Some(validator) = self.plan.membership.leaves.as_deref().and_then(find) {
-            let message =
-                format!("deleting Validator {}: it leaves the validator set and its stake is returned", validator.name_any());
+            let message = format!(
+                "deleting Validator {}: it leaves the validator set and its stake is returned",
+                validator.name_any()
+            );
             self.write(Write::delete(validator), Some(Reason::new("ValidatorLeaves", message)));
         }
         if self.plan.waiting.is_none() {
@@ -598,10 +600,8 @@ impl Planner<'_> {
             return;
         }
         for kept in self.plan.authorities.retired.clone() {
-            let message = format!(
-                "CA {} is no longer trusted; every node has a certificate from the new CA",
-                kept.generation
-            );
+            let message =
+                format!("CA {} is no longer trusted; every node has a certificate from the new CA", kept.generation);
             self.write(Write::delete(&kept.secret), Some(Reason::new("AuthorityRetired", message)));
         }
     }

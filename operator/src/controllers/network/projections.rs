@@ -41,8 +41,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
         is_full_node && is_true(conditions, condition::READY)
     });
     if !has_source {
-        let message =
-            "projections read from full nodes, and none is in sync; create a NodePool, or check the conditions of its nodes";
+        let message = "projections read from full nodes, and none is in sync; create a NodePool, or check the conditions of its nodes";
         return (Truth::False, Reason::new("NoFullNode", message));
     }
     let first = names::projection(&name, late[0]);
@@ -79,10 +78,10 @@ pub(super) fn with_former_genesis(observed: &Observed) -> Option<&Pod> {
 fn trouble(observed: &Observed, projection: &str) -> Option<String> {
     let is_its = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
     let containers = observed.projection_pods.iter().filter(is_its).filter_map(|pod| pod.status.as_ref());
-    containers.flat_map(|status| status.container_statuses.iter().flatten()).find_map(complaint)
+    containers.flat_map(|status| status.container_statuses.iter().flatten()).find_map(container_failure)
 }
 
-fn complaint(container: &ContainerStatus) -> Option<String> {
+fn container_failure(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref()?;
     // The container is running again, so the previous failure may be resolved.
     if state.running.is_some() {
@@ -90,9 +89,9 @@ fn complaint(container: &ContainerStatus) -> Option<String> {
     }
     let ends =
         [&container.state, &container.last_state].into_iter().flatten().filter_map(|state| state.terminated.as_ref());
-    let last_words = ends.filter_map(|end| end.message.clone()).find(|message| !message.trim().is_empty());
+    let termination_message = ends.filter_map(|end| end.message.clone()).find(|message| !message.trim().is_empty());
     let waiting = state.waiting.as_ref().filter(|waiting| waiting.reason.as_deref() != Some("ContainerCreating"));
-    last_words.or_else(|| waiting?.message.clone().or_else(|| waiting?.reason.clone()))
+    termination_message.or_else(|| waiting?.message.clone().or_else(|| waiting?.reason.clone()))
 }
 
 #[cfg(test)]

@@ -253,7 +253,8 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
                 return (false, Reason::new("WaitingForKeys", "waiting for the owners' keys to create the genesis"));
             }
             let shown = missing.iter().take(OFFENDERS_MAX).cloned().collect::<Vec<_>>().join(", ");
-            let message = format!("cannot create the genesis yet; waiting for the keys of {shown}{}", standing_still(validators));
+            let message =
+                format!("cannot create the genesis yet; waiting for the keys of {shown}{}", first_blocker(validators));
             (false, Reason::new("WaitingForKeys", message))
         }
         Ceremony::Compose(_) => (false, Reason::new("CreatingGenesis", "every validator has proven its key")),
@@ -267,7 +268,7 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
                 format!(
                     "{ready} of {} validators are in sync and able to vote{}",
                     validators.len(),
-                    standing_still(validators)
+                    first_blocker(validators)
                 ),
             ),
         ),
@@ -276,7 +277,7 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
 
 /// Describes the first validator that cannot start without intervention, for example because of a quota, a lack of
 /// hosts, or an image that cannot be pulled.
-fn standing_still(validators: &[Validator<'_>]) -> String {
+fn first_blocker(validators: &[Validator<'_>]) -> String {
     let is_of_kubernetes =
         |reason: &str| reason == "Unschedulable" || reason.contains("Image") || reason.ends_with("Error");
     let trouble = validators.iter().find_map(|validator| {
@@ -297,8 +298,11 @@ fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
     match serving(observed, network) {
         Some((serving, wanted)) if serving > 0 => {
             // Omit the exact count, which changes with every restart.
-            let some =
-                if serving < wanted { "some gateway replicas are available" } else { "all gateway replicas are available" };
+            let some = if serving < wanted {
+                "some gateway replicas are available"
+            } else {
+                "all gateway replicas are available"
+            };
             (Truth::True, Reason::new("Serving", some))
         }
         Some((_, 0)) => {
@@ -324,7 +328,10 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
     } else if let Some(reason) = &plan.hibernated {
         (Truth::Unknown, reason.clone())
     } else if ready * 3 > total * 2 {
-        (Truth::True, Reason::new("QuorumInSync", format!("voting power {ready} of {total} is in sync and able to vote")))
+        (
+            Truth::True,
+            Reason::new("QuorumInSync", format!("voting power {ready} of {total} is in sync and able to vote")),
+        )
     } else {
         let message = format!(
             "only voting power {ready} of {total} is in sync and able to vote; finalizing blocks requires more than two thirds; see status.offenders"
@@ -352,9 +359,7 @@ fn set_up_to_date(conditions: &mut Conditions<'_>, plan: &Plan) {
             Some(paused) => (Truth::Unknown, paused.clone()),
             None => (Truth::Unknown, Reason::new("NotDecided", "see the Ready condition")),
         },
-        Some(Progress::Current) => {
-            (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
-        }
+        Some(Progress::Current) => (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec")),
         Some(Progress::Rolling(reason) | Progress::Waiting(reason) | Progress::Stalled(reason)) => {
             (Truth::False, reason.clone())
         }
@@ -376,7 +381,9 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
         _ if observed.certificates.is_none() => {
             (Truth::Unknown, Reason::new("NotIssued", "no certificates have been issued yet"))
         }
-        Stage::Introducing(names) => (Truth::False, Reason::new("AuthorityIntroduced", waiting("trust the new CA", names))),
+        Stage::Introducing(names) => {
+            (Truth::False, Reason::new("AuthorityIntroduced", waiting("trust the new CA", names)))
+        }
         Stage::HandingOver(names) => {
             (Truth::False, Reason::new("AuthorityHandsOver", waiting("have a certificate from the new CA", names)))
         }
@@ -401,8 +408,10 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
             Offender {
                 name: validator.name.to_owned(),
                 reason: telling.map_or_else(|| "Missing".to_owned(), |condition| shorten(&condition.reason, 64)),
-                message: telling
-                    .map_or_else(|| "the node is being created".to_owned(), |condition| shorten(&condition.message, 256)),
+                message: telling.map_or_else(
+                    || "the node is being created".to_owned(),
+                    |condition| shorten(&condition.message, 256),
+                ),
             }
         })
         .collect()

@@ -47,7 +47,7 @@ pub enum Progress {
     Rolling(Reason),
     /// A node needs an update that is not allowed yet.
     Waiting(Reason),
-    /// Somebody has to decide or to change something.
+    /// A person must make a decision or change something.
     Stalled(Reason),
 }
 

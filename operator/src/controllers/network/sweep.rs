@@ -38,7 +38,9 @@ pub async fn sweep_authorities(context: &Context) -> Result<(), ReconcileError> 
             Ok(network) if network.as_ref().and_then(ResourceExt::uid).as_deref() == Some(uid) => {}
             Ok(_) => result = result.and(context.write(&Write::delete(&secret)).await.map(drop)),
             // The Network may still exist, so keep the Secret.
-            Err(error) => tracing::warn!(secret = %secret.name_any(), %error, "cannot check whether the CA's Network exists; keeping its Secret"),
+            Err(error) => {
+                tracing::warn!(secret = %secret.name_any(), %error, "cannot read the CA's Network; keeping the CA");
+            }
         }
     }
     Ok(result?)

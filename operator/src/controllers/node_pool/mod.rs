@@ -19,16 +19,16 @@ use crate::{
 };
 
 /// Requeue delay for a pool that has not reached its desired state.
-const SOON: Duration = Duration::from_secs(15);
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
 /// Reconciles one `NodePool`.
 pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = pool.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &pool).await?;
-    if looked.as_ref().is_some_and(|(_, _, plan)| plan.needs_live_reads()) {
-        looked = look(&context, Source::Live, &pool).await?;
+    let mut planned = observe_and_plan(&context, Source::Cache, &pool).await?;
+    if planned.as_ref().is_some_and(|(_, _, plan)| plan.needs_live_reads()) {
+        planned = observe_and_plan(&context, Source::Live, &pool).await?;
     }
-    let Some((pool, observed, mut plan)) = looked else {
+    let Some((pool, observed, mut plan)) = planned else {
         context.forget(&uid);
         return Ok(Action::await_change());
     };
@@ -48,20 +48,21 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
     let ready = report::report(&context, &pool, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
     context.succeeded(&uid);
-    let wait = if ready { context.settings.status_interval } else { SOON.min(context.settings.status_interval) };
+    let wait =
+        if ready { context.settings.status_interval } else { REQUEUE_NOT_READY.min(context.settings.status_interval) };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
 /// Reads the pool and its resources, and makes a plan. Returns `None` if the pool was deleted or recreated, or if
 /// another operator manages it.
-async fn look(
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     pool: &NodePool,
 ) -> Result<Option<(NodePool, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(pool) = observe::pool(context, source, pool).await? else { return Ok(None) };
     let observed = observe::observe(context, source, &pool).await?;
-    if !context.looks_after(observed.network.as_ref()) {
+    if !context.manages(observed.network.as_ref()) {
         return Ok(None);
     }
     let plan = plan::plan(&pool, &observed, &context.settings.default_image)?;

@@ -164,9 +164,10 @@ impl<'a> Planner<'a> {
         if network.spec.activity == Activity::Hibernated {
             let network = network.name_any();
             self.plan.hibernated = Some(match self.observed.pods.len() {
-                0 => {
-                    Reason::new("Hibernated", format!("Network {network} is hibernated: the pods are deleted and the volumes are kept"))
-                }
+                0 => Reason::new(
+                    "Hibernated",
+                    format!("Network {network} is hibernated: the pods are deleted and the volumes are kept"),
+                ),
                 _ => Reason::new("Hibernating", format!("Network {network} is hibernating: the pods are terminating")),
             });
         }
@@ -211,7 +212,10 @@ impl<'a> Planner<'a> {
         match metadata.map(|metadata| ownership(metadata, self.pool)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
-                self.wait("FormerTerminating", format!("waiting for {kind} {name} of the previous NodePool to be deleted"));
+                self.wait(
+                    "FormerTerminating",
+                    format!("waiting for {kind} {name} of the previous NodePool to be deleted"),
+                );
                 false
             }
             Some(Ownership::Foreign) => {
@@ -296,8 +300,8 @@ impl<'a> Planner<'a> {
             return turns;
         }
         let late: Vec<&Member<'_>> = current.into_iter().filter(|member| !member.is_in_place()).collect();
-        let patience = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
-        if let Some(overdue) = late.iter().find(|member| member.late_for(self.observed.now) > patience) {
+        let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
+        if let Some(overdue) = late.iter().find(|member| member.late_for(self.observed.now) > deadline) {
             let message = format!(
                 "{} did not sync with revision {target} ({}); no further nodes are updated; repair the node, or change the spec",
                 overdue.name,
@@ -373,7 +377,8 @@ impl<'a> Planner<'a> {
                     self.plan.steps.push(Step { write: Write::delete(member.node), event: Some(event) });
                 }
                 Leaving::Unknown => {
-                    let message = format!("cannot remove {name} yet: it is running and has not reported its voting power");
+                    let message =
+                        format!("cannot remove {name} yet: it is running and has not reported its voting power");
                     return self.wait("MayBeVoting", message);
                 }
                 Leaving::Votes => {

@@ -40,7 +40,7 @@ pub(super) async fn act(
     match step {
         None => Ok(Outcome::Done),
         Some(Step::Hold) => finalizers(context, validator, true).await,
-        Some(Step::LetGo) => finalizers(context, validator, false).await,
+        Some(Step::RemoveFinalizer) => finalizers(context, validator, false).await,
         Some(Step::Prepare(operation)) => prepare(validator, observed, operation).await,
         Some(Step::Write(write, event)) => {
             if context.write(write).await? == WriteOutcome::Written

@@ -100,7 +100,7 @@ enum Guard {
 
 /// What the owner may do, each once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Whim {
+enum OwnerAction {
     Delete,
     Edit(&'static str),
     /// The Secret is deleted or holds another account's key, and is restored at any later time.
@@ -142,7 +142,7 @@ struct State {
     former: Option<Arc<Kept<Validator>>>,
     operators: [Option<Doing>; 2],
     secret: OwnerSecret,
-    whims: Vec<Whim>,
+    whims: Vec<OwnerAction>,
     expiries: u8,
     epochs: u8,
     /// Maximum number of concurrent operators: two, except when the owner changes the spec during a long saga. That
@@ -189,21 +189,21 @@ impl State {
     }
 
     /// The owner's next request among these.
-    fn give_in(&mut self, whim: Whim) {
+    fn give_in(&mut self, whim: OwnerAction) {
         match (whim, &self.object) {
-            (Whim::Delete, Some(object)) => {
+            (OwnerAction::Delete, Some(object)) => {
                 let mut deleted = object.value.clone();
                 deleted.metadata.deletion_timestamp = Some(Time(now()));
                 let is_held = deleted.metadata.finalizers.is_some();
                 self.write(is_held.then(|| kept_validator(deleted)));
             }
-            (Whim::Edit(what), Some(object)) => {
+            (OwnerAction::Edit(what), Some(object)) => {
                 let edited = edit(&object.value, what);
                 self.most = self.most.max(stake_of(&edited));
                 self.write(Some(kept_validator(edited)));
             }
-            (Whim::Take(secret), _) => self.secret = secret,
-            (Whim::Delete | Whim::Edit(_), None) => {}
+            (OwnerAction::Take(secret), _) => self.secret = secret,
+            (OwnerAction::Delete | OwnerAction::Edit(_), None) => {}
         }
     }
 
@@ -373,13 +373,13 @@ impl Check {
                 held.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
                 state.write(Some(kept_validator(held)));
             }
-            Some(Step::LetGo) if is_unchanged => {
+            Some(Step::RemoveFinalizer) if is_unchanged => {
                 let mut free = seen.value.clone();
                 free.metadata.finalizers = None;
                 let is_gone = free.metadata.deletion_timestamp.is_some();
                 state.write((!is_gone).then(|| kept_validator(free)));
             }
-            Some(Step::Hold | Step::LetGo) => state.operators[operator] = None,
+            Some(Step::Hold | Step::RemoveFinalizer) => state.operators[operator] = None,
             Some(Step::Submit(pending)) => Self::submit(state, pending)?,
             Some(Step::Prepare(_)) if !self.has(Guard::NotedFirst) => {
                 if let Some(prepared) = &look.prepared {
@@ -389,7 +389,7 @@ impl Check {
             // There is no node to be replaced here.
             Some(Step::Prepare(_) | Step::Write(..)) | None => {}
         }
-        if look.step == Some(Step::LetGo) || look.written.is_none() {
+        if look.step == Some(Step::RemoveFinalizer) || look.written.is_none() {
             state.operators[operator] = None;
         }
         Ok(())
@@ -414,7 +414,7 @@ impl Check {
         let look = self.look(seen, chain, state.secret);
         let mut next = state.clone();
         let has_acted = match &look.step {
-            Some(Step::Hold | Step::LetGo | Step::Submit(_)) => false,
+            Some(Step::Hold | Step::RemoveFinalizer | Step::Submit(_)) => false,
             Some(Step::Prepare(_)) => self.has(Guard::NotedFirst),
             Some(Step::Write(..)) | None => true,
         };
@@ -605,7 +605,7 @@ fn check(without: &[Guard], goal: fn(&State) -> Result<(), String>) -> Check {
     Check { without: without.to_vec(), looks: HashMap::new(), known_good: HashSet::new(), goal }
 }
 
-fn start(whims: &[Whim]) -> State {
+fn start(whims: &[OwnerAction]) -> State {
     let ledger = SmallLedger::new(owner(OWNER_SEED).address().0, BALANCE);
     let chain = kept_chain(Chain { ledger, receipts: BTreeMap::new() });
     State {
@@ -625,7 +625,7 @@ fn start(whims: &[Whim]) -> State {
 }
 
 /// A state in which the validator is active, with the owner's next requests.
-fn joined(asks: &[&'static str], whims: &[Whim]) -> State {
+fn joined(asks: &[&'static str], whims: &[OwnerAction]) -> State {
     let mut state = check(&[], validates).settle(&start(&[])).unwrap();
     // Another test covers the path to this state.
     let mut object = state.object.clone().unwrap().value.clone();
@@ -712,8 +712,8 @@ fn a_validator_moves_with_its_stake_despite_operator_crashes() {
 
 #[test]
 fn deletion_at_any_point_returns_the_stake() {
-    assert_kept("leave", joined(&[], &[Whim::Delete]), is_gone);
-    assert_kept("deleted on its way", start(&[Whim::Delete]), is_gone);
+    assert_kept("leave", joined(&[], &[OwnerAction::Delete]), is_gone);
+    assert_kept("deleted on its way", start(&[OwnerAction::Delete]), is_gone);
 }
 
 #[test]
@@ -731,12 +731,12 @@ fn a_rejection_is_rolled_back_despite_operator_crashes() {
 
 #[test]
 fn the_saga_resumes_after_a_spec_change_or_a_missing_secret() {
-    assert_kept("another stake", start(&[Whim::Edit("300")]), validates);
-    assert_kept("another node", start(&[Whim::Edit("reader-1")]), validates);
+    assert_kept("another stake", start(&[OwnerAction::Edit("300")]), validates);
+    assert_kept("another node", start(&[OwnerAction::Edit("reader-1")]), validates);
     for secret in [OwnerSecret::Missing, OwnerSecret::Another] {
-        assert_kept("no Secret", start(&[Whim::Take(secret)]), validates);
+        assert_kept("no Secret", start(&[OwnerAction::Take(secret)]), validates);
     }
-    let both = [Whim::Take(OwnerSecret::Missing), Whim::Delete];
+    let both = [OwnerAction::Take(OwnerSecret::Missing), OwnerAction::Delete];
     assert_kept("no Secret, and deleted", start(&both), is_gone);
 }
 
@@ -746,7 +746,7 @@ fn disabling_any_safeguard_causes_a_violation() {
     assert_missed(Guard::CompareAndSwap, start(&[]), validates, rivals);
     assert_missed(Guard::NotedFirst, start(&[]), validates, rivals);
     assert_missed(Guard::Pending, start(&[]), validates, "it ends with");
-    assert_missed(Guard::Hold, start(&[Whim::Delete]), is_gone, "it ends with");
-    let stalled = [Whim::Take(OwnerSecret::Missing), Whim::Delete];
+    assert_missed(Guard::Hold, start(&[OwnerAction::Delete]), is_gone, "it ends with");
+    let stalled = [OwnerAction::Take(OwnerSecret::Missing), OwnerAction::Delete];
     assert_missed(Guard::NewerAnswers, start(&stalled), is_gone, "the object is gone and left");
 }

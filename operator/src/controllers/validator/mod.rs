@@ -28,18 +28,18 @@ use crate::{
 };
 
 /// Requeue delay while a transaction is pending.
-const UNDER_WAY: Duration = Duration::from_secs(1);
+const REQUEUE_IN_PROGRESS: Duration = Duration::from_secs(1);
 
 /// Minimum requeue delay for a validator that is not ready for another reason. The delay grows over time, up to
-/// `LATER`.
-const SOON: Duration = Duration::from_secs(5);
+/// `REQUEUE_READY`.
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(5);
 
 /// The requeue delay of a validator that is not ready is the time spent in that state divided by this. Changes to its
 /// node trigger a reconcile anyway.
-const PATIENCE: u32 = 8;
+const BACKOFF_DIVISOR: u32 = 8;
 
 /// Requeue delay for a ready validator. The chain does not notify the operator of changes.
-const LATER: Duration = Duration::from_secs(30);
+const REQUEUE_READY: Duration = Duration::from_secs(30);
 
 /// True if there is a status that can be left unchanged for a moment.
 fn was_seen(validator: &Validator) -> bool {
@@ -65,13 +65,13 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         return Ok(Action::await_change());
     };
     let mut observed = observe::observe(&context, Source::Cache, &validator).await?;
-    if !context.looks_after(observed.network.as_ref()) {
+    if !context.manages(observed.network.as_ref()) {
         return Ok(Action::await_change());
     }
     let is_served = observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_none());
     if observed.is_early && matches!(observed.view, Some(Err(_))) && is_served && was_seen(&validator) {
         // The chain is unreadable only because this operator has just started, so do not report it.
-        return Ok(Action::requeue(super::context::jittered(UNDER_WAY, &uid)));
+        return Ok(Action::requeue(super::context::jittered(REQUEUE_IN_PROGRESS, &uid)));
     }
     let mut plan = plan::plan(&validator, &observed);
     if matches!(plan.step, Some(plan::Step::Write(..))) {
@@ -84,7 +84,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         plan = plan::plan(&validator, &observed);
     }
     let outcome = act::act(&context, &validator, &observed, plan.step.as_ref()).await;
-    if plan.step == Some(plan::Step::LetGo) && outcome.is_ok() {
+    if plan.step == Some(plan::Step::RemoveFinalizer) && outcome.is_ok() {
         return Ok(Action::await_change());
     }
     let reported = report::report(&context, &validator, &observed, &plan, outcome.as_ref()).await?;
@@ -93,10 +93,12 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
     let unbonds = matches!(&observed.view, Some(Ok(view)) if !view.validator.unbonding.is_empty());
     let wait = match (reported, &plan.step) {
         (Reported::Prepared, _) => Duration::ZERO,
-        (_, Some(_)) => UNDER_WAY,
-        (Reported::Ready, None) if !unbonds => LATER,
-        (Reported::Ready, None) => SOON,
-        (Reported::NotReady, None) => (waited(&validator, observed.now) / PATIENCE).clamp(SOON, LATER),
+        (_, Some(_)) => REQUEUE_IN_PROGRESS,
+        (Reported::Ready, None) if !unbonds => REQUEUE_READY,
+        (Reported::Ready, None) => REQUEUE_NOT_READY,
+        (Reported::NotReady, None) => {
+            (waited(&validator, observed.now) / BACKOFF_DIVISOR).clamp(REQUEUE_NOT_READY, REQUEUE_READY)
+        }
     };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }

@@ -129,7 +129,8 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let ledger = Ledger::new(voters.collect());
     let is_early = nodes.iter().filter_map(reach).any(|(word, _)| matches!(word, Word::Unasked));
     let node = named(&nodes, replacement::meant(validator));
-    let (word, channel) = node.and_then(reach).unwrap_or_else(|| (Word::Unknown("its container is not running".to_owned()), None));
+    let (word, channel) =
+        node.and_then(reach).unwrap_or_else(|| (Word::Unknown("its container is not running".to_owned()), None));
 
     let address = address_of(validator, owner.as_ref());
     let elder = address.and_then(|address| elder(context, &namespace, validator, address));

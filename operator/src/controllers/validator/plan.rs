@@ -5,8 +5,8 @@ use kube::ResourceExt as _;
 
 use super::{
     observe::Observed,
-    replacement::{self, Places},
-    saga::{self, Meaning, Next, Operation, Wish},
+    replacement::{self, NodeAssignment},
+    saga::{self, DesiredState, FailureKind, Next, Operation},
 };
 use crate::{
     api::{PendingTransaction, Refusal, SagaRecord, SagaStep, Validator, ValidatorDeletionPolicy},
@@ -32,7 +32,7 @@ pub enum Step {
     /// Add the finalizer, before a stake is reserved.
     Hold,
     /// Remove the finalizer, which lets the object be deleted.
-    LetGo,
+    RemoveFinalizer,
     /// Sign a transaction and record it in the status before it is sent anywhere.
     Prepare(Operation),
     /// Submit or resubmit the transaction recorded in the status.
@@ -57,7 +57,7 @@ pub struct Plan {
     /// The rejection that still applies.
     pub refusal: Option<Refusal>,
     /// The current node and its replacement.
-    pub places: Places,
+    pub places: NodeAssignment,
 }
 
 impl Plan {
@@ -130,7 +130,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         // The chain is gone, the policy is `Abandon`, or another Validator manages the account.
         let is_abandoned = validator.spec.deletion_policy == ValidatorDeletionPolicy::Abandon;
         if network.is_none() || is_abandoned || observed.elder.is_some() {
-            plan.step = Some(Step::LetGo);
+            plan.step = Some(Step::RemoveFinalizer);
             return;
         }
     }
@@ -141,8 +141,9 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         return;
     }
     if let Some(elder) = &observed.elder {
-        let message =
-            format!("Validator {elder} uses the same owner account; delete one of the two, or give this one a different owner");
+        let message = format!(
+            "Validator {elder} uses the same owner account; delete one of the two, or give this one a different owner"
+        );
         plan.stalled = Some(Reason::new("OwnerInUse", message));
         return;
     }
@@ -153,14 +154,18 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let view = match view {
         Ok(view) => view,
         Err(error) => {
-            plan.waiting = Some(Reason::new("ChainSilent", format!("{error}; waiting until the chain state can be read")));
+            plan.waiting =
+                Some(Reason::new("ChainSilent", format!("{error}; waiting until the chain state can be read")));
             return;
         }
     };
     // The responding nodes may be behind those that responded earlier, and may not have seen a completed step.
     let known = status.history.iter().filter_map(|record| record.height).max().unwrap_or(0);
     if signed(view.height) < known {
-        let message = format!("the responding nodes are at height {}, behind the last recorded transaction at height {known}", view.height);
+        let message = format!(
+            "the responding nodes are at height {}, behind the last recorded transaction at height {known}",
+            view.height
+        );
         plan.waiting = Some(Reason::new("ChainSilent", message));
         return;
     }
@@ -195,7 +200,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         }
         Next::Wait(reason) => plan.waiting = Some(reason),
         Next::Stop(reason) => plan.stalled = Some(reason),
-        Next::Done if is_leaving => plan.step = Some(Step::LetGo),
+        Next::Done if is_leaving => plan.step = Some(Step::RemoveFinalizer),
         // A stake that predates this object also needs the finalizer, so that deletion releases it.
         Next::Done if !is_held(validator) && view.validator.reserved_stake > 0 => {
             plan.step = Some(Step::Hold);
@@ -225,15 +230,20 @@ fn is_compensated(step: SagaStep) -> bool {
     matches!(step, SagaStep::RegisterValidator | SagaStep::ActivateValidator)
 }
 
-fn wish<'a>(validator: &'a Validator, observed: &Observed, is_leaving: bool, refusal: Option<&Refusal>) -> Wish<'a> {
+fn wish<'a>(
+    validator: &'a Validator,
+    observed: &Observed,
+    is_leaving: bool,
+    refusal: Option<&Refusal>,
+) -> DesiredState<'a> {
     if is_leaving || refusal.is_some_and(|refusal| is_compensated(refusal.step)) {
-        return Wish::Out;
+        return DesiredState::Out;
     }
     let key = match &observed.word {
         Word::Status(said) => bizra_proto::ceremony::decode_hex(&said.public_key),
         Word::Unasked | Word::Unknown(_) => None,
     };
-    Wish::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
+    DesiredState::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
 }
 
 /// Why the owner's key cannot sign.
@@ -264,7 +274,7 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
         let failure = Some(receipt.failure.as_str()).filter(|failure| !failure.is_empty());
         plan.settled = Some(record(Some(receipt.height), failure));
         if let Some(failure) = failure
-            && saga::meaning(pending.step, failure) == Meaning::Definite
+            && saga::meaning(pending.step, failure) == FailureKind::Definite
             && Some(pending.generation) == validator.metadata.generation
         {
             let (step, generation) = (pending.step, pending.generation);

@@ -162,16 +162,16 @@ fn the_finalizer_is_removed_once_the_stake_is_returned_or_there_is_nothing_to_wa
     let mut world = observed(400);
     view(&mut world).validator.reserved_stake = 600;
     assert_eq!(plan(&leaving, &world).step, Some(Step::Prepare(Operation::Release(600))));
-    assert_eq!(plan(&leaving, &observed(1_000)).step, Some(Step::LetGo));
+    assert_eq!(plan(&leaving, &observed(1_000)).step, Some(Step::RemoveFinalizer));
 
     let abandoned = deleting(held(validator(&json!({"deletionPolicy": "Abandon"}))));
-    assert_eq!(plan(&abandoned, &world).step, Some(Step::LetGo));
+    assert_eq!(plan(&abandoned, &world).step, Some(Step::RemoveFinalizer));
     let without_network = Observed { network: None, ..observed(0) };
-    assert_eq!(plan(&leaving, &without_network).step, Some(Step::LetGo));
+    assert_eq!(plan(&leaving, &without_network).step, Some(Step::RemoveFinalizer));
     let ending = Observed { network: Some(deleting(network("demo-1"))), ..observed(0) };
-    assert_eq!(plan(&leaving, &ending).step, Some(Step::LetGo));
+    assert_eq!(plan(&leaving, &ending).step, Some(Step::RemoveFinalizer));
     let younger = Observed { elder: Some("fourth".to_owned()), ..observed(0) };
-    assert_eq!(plan(&leaving, &younger).step, Some(Step::LetGo));
+    assert_eq!(plan(&leaving, &younger).step, Some(Step::RemoveFinalizer));
     assert_eq!(plan(&deleting(validator(&json!({}))), &world), Plan::default(), "it was never held");
 }
 

@@ -68,7 +68,7 @@ impl Nodes {
 
 /// The current node and its replacement.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Places {
+pub struct NodeAssignment {
     /// The value for `status.node`.
     pub node: Option<String>,
     /// The value for `status.replacement`.
@@ -177,13 +177,13 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
 }
 
 /// Decides which node validates and whether it needs a replacement.
-pub fn decide(validator: &Validator, observed: &Observed) -> Places {
+pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
     let owner = observed.address(validator).map(|address| address.0);
     let status = validator.status.clone().unwrap_or_default();
-    let mut places = Places {
+    let mut places = NodeAssignment {
         node: kept(validator, status.node.as_ref()).map(str::to_owned),
         replacement: kept(validator, status.replacement.as_ref()).map(str::to_owned),
-        ..Places::default()
+        ..NodeAssignment::default()
     };
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
     if let (Some(replacement), Some(owner), Some(view), Word::Status(said)) =
@@ -197,7 +197,7 @@ pub fn decide(validator: &Validator, observed: &Observed) -> Places {
     if let Some(lost) = lost(validator, observed, source)
         && validator.metadata.deletion_timestamp.is_none()
         && obstacle(validator, observed).is_none()
-        && others_go_on(observed)
+        && can_finalize_rotation(observed)
         && let Some(name) = free_name(validator, observed)
     {
         places.replacement = Some(name);
@@ -221,7 +221,7 @@ pub fn decide(validator: &Validator, observed: &Observed) -> Places {
 }
 
 /// True if the network has a quorum without the node, which a rotation needs, and is neither paused nor hibernated.
-fn others_go_on(observed: &Observed) -> bool {
+fn can_finalize_rotation(observed: &Observed) -> bool {
     let Some(network) = &observed.network else { return false };
     let told = network.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let at_work = network.spec.reconciliation == Reconciliation::Active && network.spec.activity == Activity::Running;

@@ -83,7 +83,7 @@ fn made(plan: &Plan) -> BizraNode {
 #[test]
 fn replacement_needs_two_sources_the_grace_period_and_a_possible_key_rotation() {
     let fresh = validator(&json!({}));
-    assert_eq!(plan(&fresh, &later(observed(), 299)).places, Places::default());
+    assert_eq!(plan(&fresh, &later(observed(), 299)).places, NodeAssignment::default());
     let lost = plan(&fresh, &later(observed(), 300));
     assert_eq!(lost.places.replacement.as_deref(), Some("demo-v0-r1"));
     assert_eq!(step(&lost), "apply BizraNode default/demo-v0-r1");
@@ -104,7 +104,7 @@ fn replacement_needs_two_sources_the_grace_period_and_a_possible_key_rotation() 
     assert_eq!(
         replaced(&|observed| observed.owner = Some(Err(Reason::new("SecretMissing", "")))),
         None,
-        "nobody can rotate"
+        "the key cannot be rotated"
     );
     assert_eq!(replaced(&|observed| plans::view(observed).validator.status = "Jailed".to_owned()), None);
     assert_eq!(replaced(&|observed| observed.network.as_mut().unwrap().status = None), None, "no quorum is known");

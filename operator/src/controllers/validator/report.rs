@@ -219,9 +219,10 @@ fn set_of_chain(
         Some(_) if chain.consensus_key.is_empty() => {
             (Truth::Unknown, Reason::new("NoKey", "no key is registered".to_owned()))
         }
-        Some(_) => {
-            (Truth::False, Reason::new("AnotherKey", format!("the registered key differs from the key of BizraNode {node}")))
-        }
+        Some(_) => (
+            Truth::False,
+            Reason::new("AnotherKey", format!("the registered key differs from the key of BizraNode {node}")),
+        ),
     };
     conditions.set(condition::KEY_HEALTHY, truth, &reason);
 }

@@ -2,14 +2,17 @@
 //!
 //! The saga has no program state to lose: every step is derived from the finalized state. What is reserved, registered
 //! and activated determines what remains, in either direction, so any operator can resume and repeating a step has no
-//! further effect. Joining is `ReserveStake → RegisterValidator → ActivateValidator`. Leaving is `DeactivateValidator →
-//! DeregisterValidator → ReleaseStake → CollectStake`. Moving to another node does both.
+//! further effect.
+//!
+//! * Joining: `ReserveStake → RegisterValidator → ActivateValidator`.
+//! * Leaving: `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake`.
+//! * Moving to another node does both.
 
 use crate::{api::SagaStep, domain::conditions::Reason, ledger::OwnerView};
 
 /// The owner's desired state on the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish<'a> {
+pub enum DesiredState<'a> {
     /// Validate with this node.
     Member {
         /// Its name.
@@ -75,15 +78,15 @@ impl Operation {
 
 /// How to handle a transaction that the chain rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
+pub enum FailureKind {
     /// The observed state was stale. The next reconcile decides again.
-    LookAgain,
+    Retry,
     /// The transaction will be rejected again until a person changes something.
     Definite,
 }
 
 /// Classifies a receipt's failure.
-pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
+pub fn meaning(step: SagaStep, failure: &str) -> FailureKind {
     match failure {
         // The nonce was used elsewhere, the transaction or proof came too late, the block was busy, or the step was
         // already done.
@@ -97,10 +100,10 @@ pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
         | "NotRegistered"
         | "StillValidating"
         | "TooManyReleases"
-        | "InsufficientBalance" => Meaning::LookAgain,
+        | "InsufficientBalance" => FailureKind::Retry,
         // The funds moved between the read and the block.
-        "InsufficientStake" if step == SagaStep::ReleaseStake => Meaning::LookAgain,
-        _ => Meaning::Definite,
+        "InsufficientStake" if step == SagaStep::ReleaseStake => FailureKind::Retry,
+        _ => FailureKind::Definite,
     }
 }
 
@@ -113,10 +116,10 @@ const ACTIVE: &str = "Active";
 pub const JAILED: &str = "Jailed";
 
 /// The next action for this owner. `fee` is paid with each transaction.
-pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &Wish<'_>, fee: u64) -> Next {
+pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &DesiredState<'_>, fee: u64) -> Next {
     let next = match wish {
-        Wish::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
-        Wish::Out => outwards(view, owner),
+        DesiredState::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
+        DesiredState::Out => outwards(view, owner),
     };
     match next {
         Next::Step(operation) => affordable(view, operation, fee),

@@ -34,9 +34,9 @@ impl World {
     }
 
     /// Runs the saga to completion and returns its steps.
-    fn run(&mut self, wish: &Wish<'_>) -> Vec<SagaStep> {
+    fn run(&mut self, wish: &DesiredState<'_>) -> Vec<SagaStep> {
         let mut steps = Vec::new();
-        let key = if let Wish::Member { key: Some(key), .. } = wish { *key } else { KEY };
+        let key = if let DesiredState::Member { key: Some(key), .. } = wish { *key } else { KEY };
         for _ in 0..64 {
             match next(&self.view, &OWNER, wish, 0) {
                 Next::Step(operation) => {
@@ -54,8 +54,8 @@ impl World {
     }
 }
 
-fn member(stake: u64) -> Wish<'static> {
-    Wish::Member { node: "reader-0", key: Some(KEY), stake }
+fn member(stake: u64) -> DesiredState<'static> {
+    DesiredState::Member { node: "reader-0", key: Some(KEY), stake }
 }
 
 #[test]
@@ -68,9 +68,9 @@ fn joining_and_leaving_returns_the_exact_stake() {
     assert_eq!((world.view.balance, world.view.validator.reserved_stake), (400, 600));
     let out =
         [SagaStep::DeactivateValidator, SagaStep::DeregisterValidator, SagaStep::ReleaseStake, SagaStep::CollectStake];
-    assert_eq!(world.run(&Wish::Out), out);
+    assert_eq!(world.run(&DesiredState::Out), out);
     assert_eq!(world.view.balance, 1_000);
-    assert_eq!(world.run(&Wish::Out), []);
+    assert_eq!(world.run(&DesiredState::Out), []);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn more_stake_is_a_top_up_and_less_unbonds() {
 fn moving_to_another_node_leaves_and_rejoins_with_the_same_stake() {
     let mut world = World::new(1_000);
     world.run(&member(600));
-    let moved = Wish::Member { node: "reader-1", key: Some([6; 32]), stake: 600 };
+    let moved = DesiredState::Member { node: "reader-1", key: Some([6; 32]), stake: 600 };
     let steps = [
         SagaStep::DeactivateValidator,
         SagaStep::DeregisterValidator,
@@ -97,13 +97,13 @@ fn moving_to_another_node_leaves_and_rejoins_with_the_same_stake() {
         SagaStep::ActivateValidator,
     ];
     assert_eq!(world.run(&moved), steps);
-    let rotated = Wish::Member { node: "reader-1", key: Some([7; 32]), stake: 600 };
+    let rotated = DesiredState::Member { node: "reader-1", key: Some([7; 32]), stake: 600 };
     assert_eq!(world.run(&rotated), [SagaStep::RotateConsensusKey], "the node has another key: its volume was lost");
 }
 
 #[test]
 fn a_shortfall_is_reported_and_nothing_is_sent() {
-    let told = |world: &World, wish: &Wish<'_>, fee| match next(&world.view, &OWNER, wish, fee) {
+    let told = |world: &World, wish: &DesiredState<'_>, fee| match next(&world.view, &OWNER, wish, fee) {
         Next::Wait(reason) | Next::Stop(reason) => (reason.word, reason.message),
         other => panic!("{other:?}"),
     };
@@ -116,12 +116,12 @@ fn a_shortfall_is_reported_and_nothing_is_sent() {
     let mut world = World::new(1_000);
     world.execute(&Operation::Reserve(600), KEY);
     world.execute(&Operation::Register("reader-0".to_owned()), KEY);
-    let silent = Wish::Member { node: "reader-0", key: None, stake: 600 };
+    let silent = DesiredState::Member { node: "reader-0", key: None, stake: 600 };
     assert_eq!(told(&world, &silent, 0).0, "NodeNotReady");
     world.view.validator.status = JAILED.to_owned();
     assert_eq!(told(&world, &member(600), 0).0, "Jailed");
     // A jailed one can leave: it is in no set any more.
-    assert!(!world.run(&Wish::Out).is_empty());
+    assert!(!world.run(&DesiredState::Out).is_empty());
 }
 
 #[test]
@@ -161,10 +161,10 @@ fn the_saga_completes_when_the_set_has_the_staked_power_and_reports_a_share_of_a
 
 #[test]
 fn only_permanent_rejections_are_definite() {
-    assert_eq!(meaning(SagaStep::ActivateValidator, "KeyInUse"), Meaning::Definite);
-    assert_eq!(meaning(SagaStep::RegisterValidator, "InsufficientStake"), Meaning::Definite);
+    assert_eq!(meaning(SagaStep::ActivateValidator, "KeyInUse"), FailureKind::Definite);
+    assert_eq!(meaning(SagaStep::RegisterValidator, "InsufficientStake"), FailureKind::Definite);
     for passing in ["BadNonce", "Expired", "StaleKeyProof", "BlockBusy"] {
-        assert_eq!(meaning(SagaStep::ActivateValidator, passing), Meaning::LookAgain);
+        assert_eq!(meaning(SagaStep::ActivateValidator, passing), FailureKind::Retry);
     }
 }
 
@@ -175,13 +175,13 @@ proptest! {
     ) {
         let mut world = World::new(1_000);
         let wish = |kind: u8, stake: u64| match kind {
-            0 => Wish::Out,
-            1 => Wish::Member { node: "reader-1", key: Some([6; 32]), stake },
+            0 => DesiredState::Out,
+            1 => DesiredState::Member { node: "reader-1", key: Some([6; 32]), stake },
             _ => member(stake),
         };
         for (kind, stake, steps) in wishes {
             let wish = wish(kind, stake);
-            let key = if let Wish::Member { key: Some(key), .. } = wish { key } else { KEY };
+            let key = if let DesiredState::Member { key: Some(key), .. } = wish { key } else { KEY };
             for _ in 0..steps {
                 match next(&world.view, &OWNER, &wish, 0) {
                     Next::Step(operation) => world.execute(&operation, key),
@@ -194,7 +194,7 @@ proptest! {
         (0..=UNBONDING).for_each(|_| world.cut_off());
         world.run(&member(stake));
         prop_assert_eq!(world.view.validator.reserved_stake, stake);
-        world.run(&Wish::Out);
+        world.run(&DesiredState::Out);
         prop_assert_eq!(world.view.balance, 1_000);
     }
 }

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::{Leave, Obstacle, Planner, heal};
+use super::{Authorization, Obstacle, Planner, heal};
 use crate::{
     api::{RepairAction, RepairCause},
     controllers::{ReconcileError, network::of_another_chain},
@@ -31,7 +31,10 @@ impl Planner<'_> {
         let storage = &self.node.spec.template.storage;
         let Some(existing) = &self.observed.claim else {
             if self.observed.network.is_none() {
-                self.stall("NetworkMissing", format!("Network {network} and the node's PVC are both missing; recreate the Network"));
+                self.stall(
+                    "NetworkMissing",
+                    format!("Network {network} and the node's PVC are both missing; recreate the Network"),
+                );
                 return Ok(None);
             }
             if self.plan.genesis_hash.is_none() && !self.is_of_network() {
@@ -108,8 +111,7 @@ impl Planner<'_> {
             self.step(Write::delete(pod), Some(event));
         }
         if !is_going {
-            let event =
-                Reason::new("VolumeReplaced", format!("deleting PVC {name}, which has lost its volume"));
+            let event = Reason::new("VolumeReplaced", format!("deleting PVC {name}, which has lost its volume"));
             self.step(Write::delete(existing), Some(event));
         }
         self.wait("VolumeReplaced", "the volume is lost; the node gets a new one and resyncs the chain from its peers");
@@ -149,8 +151,8 @@ impl Planner<'_> {
             self.wait(word, format!("PVC {name} {what}; {next}"));
             return;
         };
-        let leave = self.leave_to_repair(&repair);
-        if leave == Leave::Missing && !self.quorum_is_safe() && !quorum::container_runs(pod) {
+        let authorization = self.repair_authorization(&repair);
+        if authorization == Authorization::Missing && !self.quorum_is_safe() && !quorum::container_runs(pod) {
             self.stall_without_quorum(&format!("PVC {name} {what}"));
         } else {
             let message = format!(
@@ -158,7 +160,7 @@ impl Planner<'_> {
             );
             self.wait(word, message);
         }
-        self.plan.eviction = Some((Write::evict(pod), leave));
+        self.plan.eviction = Some((Write::evict(pod), authorization));
         self.plan.repairs = Some(repair);
     }
 
@@ -223,14 +225,10 @@ impl Planner<'_> {
             }
             Growth::UnderWay => "an expansion is in progress".to_owned(),
             Growth::NotBefore(at) => format!("it was expanded recently; the next expansion is at {at}"),
-            Growth::NotAllowed => {
-                "increase storage.size, or set storage.autoGrow with a higher limit".to_owned()
-            }
+            Growth::NotAllowed => "increase storage.size, or set storage.autoGrow with a higher limit".to_owned(),
         };
         let trouble = match fill {
-            Fill::Full => {
-                Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}"))
-            }
+            Fill::Full => Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}")),
             Fill::Percent(_) if growth::is_trouble(fill) => {
                 Reason::new("VolumeFilling", format!("the volume is filling up (see status.volume); {next}"))
             }
