@@ -97,7 +97,7 @@ impl ConnectionMetrics {
     /// Makes and registers the metric; fails if it is registered already.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let refused =
-            Opts::new("bizra_connections_refused_total", "Connections of clients closed for lack of room, by port.");
+            Opts::new("bizra_connections_refused_total", "Client connections rejected by a connection limit, by port.");
         let refused = IntCounterVec::new(refused, &["port"])?;
         registry.register(Box::new(refused.clone()))?;
         Ok(Self(refused))

@@ -245,7 +245,7 @@ impl Node {
         if result.as_ref().is_err_and(|termination| termination.reason == ExitReason::DatabaseCorrupt)
             && let Err(error) = folders.mark_corrupt()
         {
-            tracing::warn!(%error, "the damaged database cannot be marked; a reset has to be asked for without `--if-corrupt`");
+            tracing::warn!(%error, "cannot mark the database as corrupt; reset it without `--if-corrupt`");
         }
         result
     }
@@ -264,7 +264,7 @@ impl Node {
                 tokio::select! {
                     () = stop.as_mut() => told_to_stop = true,
                     Ok(wish) = wish.wait_for(|wish| *wish != configuration.signing) => {
-                        tracing::warn!(signing = ?*wish, "the configuration says something else of signing: starting anew");
+                        tracing::warn!(signing = ?*wish, "signing mode changed in node.toml; restarting");
                     }
                 }
             };
@@ -337,19 +337,20 @@ fn refuse_unsigned_in_public(chain: &ChainId, listen: &ListenConfiguration) -> R
     {
         return Ok(());
     }
-    let message = format!("chain {chain} checks no signatures: a node of it may listen on loopback addresses only");
+    let message =
+        format!("chain {chain} does not check signatures, so its nodes may listen only on loopback addresses");
     Err(Termination { reason: ExitReason::InvalidConfiguration, message })
 }
 
 fn read_model(address: &str) -> Result<HistoryClient<Channel>, Termination> {
     history_client(address).map_err(|error| Termination {
         reason: ExitReason::InvalidConfiguration,
-        message: format!("{address:?} is no address of a read model, such as http://projection:7200: {error}"),
+        message: format!("{address:?} is not a valid read model address such as http://projection:7200: {error}"),
     })
 }
 
 fn metrics_error(error: &prometheus::Error) -> Termination {
-    Termination { reason: ExitReason::InvalidConfiguration, message: format!("metrics cannot be registered: {error}") }
+    Termination { reason: ExitReason::InvalidConfiguration, message: format!("cannot register metrics: {error}") }
 }
 
 /// A write that failed on a volume with next to nothing left failed for that.
@@ -360,7 +361,7 @@ fn tell_full_volume(termination: Termination, data_dir: &Path) -> Termination {
     if termination.reason != ExitReason::StorageFailed || !is_full(total, free) {
         return termination;
     }
-    let message = format!("{}; {free} bytes of {total} are free: the volume has to grow", termination.message);
+    let message = format!("{}; {free} bytes of {total} are free: expand the volume", termination.message);
     Termination { reason: ExitReason::VolumeFull, message }
 }
 
@@ -374,8 +375,8 @@ fn rebuild_hint(termination: Termination, data_dir: &Path) -> Termination {
     let Termination { reason, message } = termination;
     let message = match reason {
         ExitReason::DatabaseCorrupt => format!(
-            "{message}; `bizra-node reset-database --data-dir {}` sets the database aside, and the next start makes it anew \
-             from peers; keys and signing record stay",
+            "{message}; `bizra-node reset-database --data-dir {}` moves the database aside, and the next start \
+         rebuilds it from peers; the keys and the signing record are kept",
             data_dir.display()
         ),
         _ => message,

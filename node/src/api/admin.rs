@@ -118,14 +118,14 @@ impl Admin for AdminService {
         let owner = fixed(&request.into_inner().owner, "an owner")?;
         let status = self.status.current();
         if status.sync_state() != SyncState::InSync {
-            return Err(Status::failed_precondition("the node is not in sync; ask again when it is"));
+            return Err(Status::failed_precondition("the node is not in sync; retry when it has caught up"));
         }
         if matches!(status.signing_state(), SigningState::Fenced | SigningState::Refused) {
-            let message = format!("the node signs nothing ({})", status.signing_state().as_str_name());
+            let message = format!("the node is not allowed to sign ({})", status.signing_state().as_str_name());
             return Err(Status::failed_precondition(message));
         }
         let block = decode_hex(&status.finalized_hash).map(Digest);
-        let block = block.ok_or_else(|| Status::failed_precondition("the node has finalised no block yet"))?;
+        let block = block.ok_or_else(|| Status::failed_precondition("the node has not finalized a block yet"))?;
         let height = status.finalized_height;
         let signature = self.key.sign(&KeyProof::message(Address(owner), height, block));
         Ok(Response::new(ProveKeyResponse {

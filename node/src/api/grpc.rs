@@ -125,7 +125,8 @@ impl LedgerService {
     async fn reach<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let Some(text) = request.metadata().get(MIN_HEIGHT) else { return Ok(()) };
         let minimum = text.to_str().ok().and_then(|text| text.parse().ok());
-        let minimum = minimum.ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} is a height")))?;
+        let minimum =
+            minimum.ok_or_else(|| Status::invalid_argument(format!("{MIN_HEIGHT} must be a block height")))?;
         Ok(self.gateway.reach(minimum).await?)
     }
 
@@ -149,7 +150,7 @@ impl Ledger for LedgerService {
         let trace = trace_of(&self.gateway, &request, request.get_ref().transactions.len());
         let transactions = request.into_inner().transactions;
         if transactions.len() > REQUEST_TRANSACTIONS_MAX {
-            let message = format!("a request may carry {REQUEST_TRANSACTIONS_MAX} transactions at most");
+            let message = format!("a request may contain at most {REQUEST_TRANSACTIONS_MAX} transactions");
             return call.answer(Err(Status::invalid_argument(message)));
         }
         let admissions = self.gateway.pool.submit(transactions, trace).await;
@@ -395,5 +396,5 @@ fn wanted(height: u64) -> Option<u64> {
 
 /// The 32 bytes of an id or key in a request.
 pub(crate) fn fixed(bytes: &[u8], what: &str) -> Result<[u8; 32], Status> {
-    bytes.try_into().map_err(|_| Status::invalid_argument(format!("{what} has 32 bytes, not {}", bytes.len())))
+    bytes.try_into().map_err(|_| Status::invalid_argument(format!("{what} must be 32 bytes, not {}", bytes.len())))
 }

@@ -39,7 +39,7 @@ impl Gateway {
         let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
         let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
         client.list_transactions(request).await.map(tonic::Response::into_inner).map_err(|status| {
-            tracing::warn!(%status, "the read model with the history of accounts does not answer");
+            tracing::warn!(%status, "the account history read model is not responding");
             QueryError::HistoryAway
         })
     }
@@ -47,7 +47,7 @@ impl Gateway {
 
 /// Place of a transaction as clients write it.
 pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
-    let wrong = |_| Problem::bad_request("before is the place of a transaction, HEIGHT:INDEX");
+    let wrong = |_| Problem::bad_request("before must be a transaction position, HEIGHT:INDEX");
     text.map(str::parse).transpose().map_err(wrong)
 }
 
@@ -56,9 +56,9 @@ pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HistoryQuery {
-    /// Only what came before this place, `HEIGHT:INDEX`.
+    /// Return only transactions before this position, `HEIGHT:INDEX`.
     before: Option<String>,
-    /// At most 100; 25 by default.
+    /// Maximum number of transactions to return, at most 100. Defaults to 25.
     #[serde(default)]
     limit: u32,
 }
@@ -66,11 +66,11 @@ pub(super) struct HistoryQuery {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HistoryBody {
-    /// The last block that the answer takes into account.
+    /// Height of the last block that the response covers.
     height: u64,
-    /// The newest first.
+    /// The transactions, newest first.
     transactions: Vec<AccountTransactionBody>,
-    /// What to ask for next; left out at the end.
+    /// The `before` value for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<String>,
 }
@@ -118,12 +118,12 @@ pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
     Some(format!("{}:{}", last.height, last.index))
 }
 
-/// Transactions that an account sent, or that paid it. Of nodes that know of a read model in PostgreSQL.
+/// List the transactions that an account sent or received. Requires a node with a PostgreSQL read model.
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}/transactions",
     params(("address" = String, Path, description = "64 hex digits"), HistoryQuery),
-    responses((status = 200, description = "Transactions, the newest first", body = HistoryBody), Problem),
+    responses((status = 200, description = "The transactions, newest first", body = HistoryBody), Problem),
 )]
 pub(super) async fn transactions(
     State(gateway): State<Gateway>,

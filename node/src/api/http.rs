@@ -40,14 +40,14 @@ struct Submitted {
     id: String,
 }
 
-/// Submit a signed transaction. The same bytes may be submitted again at any time and are applied once. As `application/octet-stream`
-/// the body is the transaction itself.
+/// Submit a signed transaction. Retries are safe: the same bytes are applied at most once. With content type
+/// `application/octet-stream`, the body is the raw transaction.
 // Not described as a second kind of body: generators make something of that which does not run.
 #[utoipa::path(
     post,
     path = "/v1/transactions",
     request_body = SubmitBody,
-    responses((status = 202, description = "Admitted: the same bytes may be sent again", body = Submitted), Problem),
+    responses((status = 202, description = "Admitted. The same bytes may safely be sent again", body = Submitted), Problem),
 )]
 pub(super) async fn submit(
     State(gateway): State<Gateway>,
@@ -69,7 +69,7 @@ async fn admit(
 ) -> Result<TransactionId, Problem> {
     let body = body.map_err(|rejection| match rejection.status() {
         StatusCode::PAYLOAD_TOO_LARGE => {
-            let detail = format!("a request body may have {BODY_MAX_BYTES} bytes at most");
+            let detail = format!("a request body may have at most {BODY_MAX_BYTES} bytes");
             Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "TooLarge", detail)
         }
         _ => Problem::bad_request(rejection.body_text()),
@@ -82,7 +82,7 @@ async fn admit(
         Some((Some(id), Ok(()))) => Ok(id),
         Some((_, Err(rejection))) => Err(Problem::from(&rejection)),
         Some((None, Ok(()))) | None => {
-            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "the node gave no answer"))
+            Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "Unavailable", "the node returned no result"))
         }
     }
 }
@@ -119,12 +119,12 @@ pub(super) struct TransactionBody {
     transaction: Option<String>,
 }
 
-/// The receipt of a final transaction.
+/// Get the receipt of a finalized transaction.
 #[utoipa::path(
     get,
     path = "/v1/transactions/{id}",
     params(("id" = String, Path, description = "64 hex digits"), TransactionQuery),
-    responses((status = 200, description = "Its receipt", body = TransactionBody), Problem),
+    responses((status = 200, description = "The receipt", body = TransactionBody), Problem),
 )]
 pub(super) async fn transaction(
     State(gateway): State<Gateway>,
@@ -153,13 +153,13 @@ pub(super) struct AccountBody {
     address: String,
     balance: String,
     nonce: u64,
-    /// What to sign the next transaction with; left out for a height in the past.
+    /// The nonce to use for the next transaction. Omitted if a height was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_nonce: Option<u64>,
     height: u64,
 }
 
-/// `?height=`: the executed height to answer for; the last one by default.
+/// `?height=`: the executed height to query. Defaults to the latest.
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -172,12 +172,12 @@ fn height(query: Result<Query<HeightQuery>, QueryRejection>) -> Result<Option<u6
     Ok(height)
 }
 
-/// Balance and nonces of an account. One that was never paid has nothing.
+/// Get the balance and nonces of an account. An account that never received funds has a balance of zero.
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}",
     params(("address" = String, Path, description = "64 hex digits"), HeightQuery),
-    responses((status = 200, description = "The account at the height that the answer names", body = AccountBody), Problem),
+    responses((status = 200, description = "The account at the height given in the response", body = AccountBody), Problem),
 )]
 pub(super) async fn account(
     State(gateway): State<Gateway>,
@@ -192,12 +192,12 @@ pub(super) async fn account(
     Ok(Json(AccountBody { address: address.to_string(), balance, nonce: account.nonce, next_nonce, height }))
 }
 
-/// Proves that a transaction was executed, against the receipts root of a checkpoint.
+/// Get the proof that a transaction was executed, against the receipts root of a checkpoint.
 #[utoipa::path(
     get,
     path = "/v1/transactions/{id}/proof",
     params(("id" = String, Path, description = "64 hex digits")),
-    responses((status = 200, description = "What proves that a block has the transaction", body = InclusionProof), Problem),
+    responses((status = 200, description = "The transaction's inclusion proof", body = InclusionProof), Problem),
 )]
 pub(super) async fn proof(
     State(gateway): State<Gateway>,
@@ -230,7 +230,7 @@ pub(super) struct UnbondingBody {
     amount: String,
 }
 
-/// What an account has at stake, and its validator.
+/// Get an account's stake and validator.
 #[utoipa::path(
     get,
     path = "/v1/validators/{owner}",
@@ -305,10 +305,10 @@ pub(super) fn number_or_latest(path: Result<Path<String>, PathRejection>, what: 
     if text == "latest" {
         return Ok(None);
     }
-    text.parse().map(Some).map_err(|_| Problem::bad_request(format!("{what} is a number or `latest`")))
+    text.parse().map(Some).map_err(|_| Problem::bad_request(format!("{what} must be a number or `latest`")))
 }
 
-/// Who validates in an epoch.
+/// Get the validator set of an epoch.
 #[utoipa::path(
     get,
     path = "/v1/validator-sets/{epoch}",
@@ -343,12 +343,12 @@ impl From<Checkpoint> for CheckpointBody {
     }
 }
 
-/// The commitment to the state at a height divisible by 16.
+/// Get the state commitment at a checkpoint height, which is a multiple of 16.
 #[utoipa::path(
     get,
     path = "/v1/checkpoints/{height}",
     params(("height" = String, Path, description = "A height, or `latest`")),
-    responses((status = 200, description = "What the ledger came to: roots of state and receipts", body = CheckpointBody), Problem),
+    responses((status = 200, description = "The state root and the receipts root", body = CheckpointBody), Problem),
 )]
 pub(super) async fn checkpoint(
     State(gateway): State<Gateway>,
@@ -378,7 +378,7 @@ pub(super) struct BlockBody {
     epoch: u64,
     checkpoint: CheckpointBody,
     next_validators: Option<String>,
-    /// Index among the epoch's validators.
+    /// Index of the proposer in the epoch's validator set.
     proposer: u16,
     proposed_view: u64,
 }
@@ -407,8 +407,8 @@ pub(super) struct BlocksBody {
     blocks: Vec<BlockBody>,
 }
 
-/// Consecutive final blocks; without `from` the last ones.
-#[utoipa::path(get, path = "/v1/blocks", params(BlocksQuery), responses((status = 200, description = "Finalised blocks", body = BlocksBody), Problem))]
+/// List consecutive finalized blocks. Without `from`, list the latest ones.
+#[utoipa::path(get, path = "/v1/blocks", params(BlocksQuery), responses((status = 200, description = "Finalized blocks", body = BlocksBody), Problem))]
 pub(super) async fn blocks(
     State(gateway): State<Gateway>,
     query: Result<Query<BlocksQuery>, QueryRejection>,
@@ -422,7 +422,7 @@ pub(super) async fn blocks(
     Ok(Json(BlocksBody { blocks }))
 }
 
-/// A final block.
+/// Get a finalized block.
 #[utoipa::path(
     get,
     path = "/v1/blocks/{height}",
@@ -435,12 +435,12 @@ pub(super) async fn block(
 ) -> Result<Json<BlockBody>, Problem> {
     let block = match number_or_latest(height, "a height")? {
         Some(height) => gateway.block(height).await?,
-        None => gateway.blocks(None, 1).await?.pop().ok_or(QueryError::NotFound("no block is finalised yet"))?,
+        None => gateway.blocks(None, 1).await?.pop().ok_or(QueryError::NotFound("no block is finalized yet"))?,
     };
     Ok(Json(block.into()))
 }
 
-/// Parameters of the ledger, as `bizra-proto` writes them.
+/// Parameters of the ledger.
 #[derive(ToSchema)]
 #[schema(rename_all = "camelCase")]
 #[allow(dead_code, reason = "describes a type of a crate without this library")]
@@ -465,8 +465,8 @@ pub(super) struct ChainBody {
     parameters: Parameters,
 }
 
-/// The chain, and how far this node is.
-#[utoipa::path(get, path = "/v1/chain", responses((status = 200, description = "Where the chain is", body = ChainBody), Problem))]
+/// Get the chain's identity and this node's finalized height.
+#[utoipa::path(get, path = "/v1/chain", responses((status = 200, description = "The status of the chain", body = ChainBody), Problem))]
 pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBody>, Problem> {
     let chain = gateway.chain().await?;
     Ok(Json(ChainBody {
@@ -482,5 +482,5 @@ pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBo
 
 pub(super) fn path_bytes(path: Result<Path<String>, PathRejection>, what: &str) -> Result<[u8; 32], Problem> {
     let Path(text) = path.map_err(|rejection| Problem::bad_request(rejection.body_text()))?;
-    hexadecimal::parse(&text).ok_or_else(|| Problem::bad_request(format!("{what} has 64 hex digits")))
+    hexadecimal::parse(&text).ok_or_else(|| Problem::bad_request(format!("{what} must be 64 hex digits")))
 }

@@ -31,11 +31,11 @@ const LAST_EVENT_ID: &str = "last-event-id";
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct EventsQuery {
-    /// Position of the first event, `HEIGHT:INDEX`; what comes next without it.
+    /// Position of the first event, `HEIGHT:INDEX`. Defaults to the next new event.
     from: Option<String>,
-    /// Names of types, with commas between.
+    /// Comma-separated event types to include.
     types: Option<String>,
-    /// Whether to wait for more at the end of the chain.
+    /// Whether to wait for new events at the head of the chain.
     #[serde(default = "follow")]
     follow: bool,
 }
@@ -44,11 +44,11 @@ fn follow() -> bool {
     true
 }
 
-/// Events as they become final, as server-sent events.
+/// Stream finalized events as server-sent events.
 #[utoipa::path(
     get,
     path = "/v1/events",
-    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Go on behind this event")),
+    params(EventsQuery, ("last-event-id" = Option<String>, Header, description = "Resume after this event")),
     responses((status = 200, description = "Events, each with its cursor as id", body = String, content_type = "text/event-stream"), Problem),
 )]
 pub(super) async fn events(

@@ -48,7 +48,7 @@ impl Gateway {
                     match gateway.blocks.header_naming(Height(checkpoint), Height(oldest))? {
                         Some(height) => height,
                         None if checkpoint < oldest => return Ok(Err(QueryError::Pruned { oldest })),
-                        None => return Ok(Err(QueryError::NotFound("no finalised header names this checkpoint"))),
+                        None => return Ok(Err(QueryError::NotFound("no finalized header names this checkpoint"))),
                     }
                 }
             };
@@ -56,7 +56,7 @@ impl Gateway {
             let missing = if from.0 < oldest {
                 QueryError::Pruned { oldest }
             } else {
-                QueryError::NotFound("no finalization is near enough to this header")
+                QueryError::NotFound("no finalization certificate is close enough to this header")
             };
             Ok::<_, StorageError>(headers.ok_or(missing))
         })
@@ -64,7 +64,7 @@ impl Gateway {
     }
 }
 
-/// A link, decoded as far as people look at it; the bytes are what counts.
+/// An epoch link. The decoded fields are informational; only the encoded link is authoritative.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LinkBody {
@@ -72,7 +72,7 @@ pub(super) struct LinkBody {
     height: u64,
     hash: String,
     next_validators: usize,
-    /// Canonical bytes, hex.
+    /// Canonical encoding, in hex.
     link: String,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct HeadersBody {
     from: u64,
     to: u64,
     hash: String,
-    /// Canonical bytes, hex.
+    /// Canonical encoding, in hex.
     headers: String,
 }
 
@@ -112,12 +112,12 @@ fn link_body(bytes: Bytes) -> Result<LinkBody, Problem> {
     })
 }
 
-/// The link from an epoch that has ended to the next.
+/// Get the link from a completed epoch to the next.
 #[utoipa::path(
     get,
     path = "/v1/epochs/{epoch}",
     params(("epoch" = u64, Path)),
-    responses((status = 200, description = "What leads from one validator set to the next", body = LinkBody), Problem),
+    responses((status = 200, description = "The link between the two validator sets", body = LinkBody), Problem),
 )]
 pub(super) async fn epoch(
     State(gateway): State<Gateway>,
@@ -129,8 +129,8 @@ pub(super) async fn epoch(
     Ok(Json(link_body(link)?))
 }
 
-/// Consecutive links between epochs.
-#[utoipa::path(get, path = "/v1/epochs", params(PageQuery), responses((status = 200, description = "What leads from one validator set to the next, epoch by epoch", body = LinksBody), Problem))]
+/// List consecutive epoch links.
+#[utoipa::path(get, path = "/v1/epochs", params(PageQuery), responses((status = 200, description = "One link for each epoch", body = LinksBody), Problem))]
 pub(super) async fn epochs(
     State(gateway): State<Gateway>,
     query: Result<Query<PageQuery>, QueryRejection>,
@@ -147,7 +147,7 @@ pub(super) async fn epochs(
 async fn answer(gateway: &Gateway, wanted: Wanted) -> Result<Json<HeadersBody>, Problem> {
     let headers = gateway.headers(wanted).await?;
     let ends = headers.blocks.first().zip(headers.blocks.last());
-    let (first, last) = ends.ok_or(QueryError::NotFound("no header is finalised yet"))?;
+    let (first, last) = ends.ok_or(QueryError::NotFound("no header is finalized yet"))?;
     Ok(Json(HeadersBody {
         from: first.height.0,
         to: last.height.0,
@@ -156,12 +156,12 @@ async fn answer(gateway: &Gateway, wanted: Wanted) -> Result<Json<HeadersBody>, 
     }))
 }
 
-/// A header and those up to the next finalization.
+/// Get a header and its successors up to the next finalization certificate.
 #[utoipa::path(
     get,
     path = "/v1/headers/{height}",
     params(("height" = String, Path, description = "A height, or `latest`")),
-    responses((status = 200, description = "Headers that lead to the one asked for", body = HeadersBody), Problem),
+    responses((status = 200, description = "The headers that prove the requested one", body = HeadersBody), Problem),
 )]
 pub(super) async fn headers(
     State(gateway): State<Gateway>,
@@ -171,12 +171,12 @@ pub(super) async fn headers(
     answer(&gateway, wanted).await
 }
 
-/// The first header that names a checkpoint, and those up to the next finalization.
+/// Get the first header that names a checkpoint, and its successors up to the next finalization certificate.
 #[utoipa::path(
     get,
     path = "/v1/checkpoints/{height}/headers",
     params(("height" = u64, Path)),
-    responses((status = 200, description = "Headers that lead to the one asked for", body = HeadersBody), Problem),
+    responses((status = 200, description = "The headers that prove the requested one", body = HeadersBody), Problem),
 )]
 pub(super) async fn headers_naming(
     State(gateway): State<Gateway>,

@@ -27,13 +27,13 @@ impl GatewayMetrics {
             request_seconds: HistogramVec::new(
                 HistogramOpts::new(
                     "bizra_gateway_request_seconds",
-                    "Time until a request is answered, with what it asks to wait for; the method of REST is the route.",
+                    "Request duration, including any requested wait. For REST, the method label is the route.",
                 )
                 .buckets(REQUEST_SECONDS.to_vec()),
                 &["interface", "method"],
             )?,
-            streams: IntGauge::new("bizra_gateway_submit_streams", "Open streams of submissions.")?,
-            subscriptions: IntGauge::new("bizra_gateway_event_subscriptions", "Open subscriptions of events.")?,
+            streams: IntGauge::new("bizra_gateway_submit_streams", "Open submission streams.")?,
+            subscriptions: IntGauge::new("bizra_gateway_event_subscriptions", "Open event subscriptions.")?,
         };
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.request_seconds.clone()))?;

@@ -9,13 +9,13 @@ mod explorer;
 mod grpc;
 mod grpc_events;
 mod grpc_submissions;
-#[allow(unused_qualifications, reason = "of the library that describes the routes")]
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod history;
-#[allow(unused_qualifications, reason = "of the library that describes the routes")]
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod http;
-#[allow(unused_qualifications, reason = "of the library that describes the routes")]
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod http_events;
-#[allow(unused_qualifications, reason = "of the library that describes the routes")]
+#[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod light;
 mod metrics;
 mod problem;

@@ -14,7 +14,7 @@ use crate::mempool::Rejection;
 
 const CONTENT_TYPE: &str = "application/problem+json";
 
-/// An `application/problem+json` answer.
+/// An `application/problem+json` response.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Problem {
     #[serde(rename = "type")]
@@ -22,9 +22,9 @@ pub(super) struct Problem {
     /// Stable CamelCase reason.
     title: &'static str,
     status: u16,
-    /// A sentence for the reader.
+    /// Human-readable explanation.
     detail: String,
-    /// Whether the same request may succeed in a moment.
+    /// Whether the same request may succeed if retried shortly.
     retry: bool,
 }
 
@@ -49,7 +49,7 @@ impl IntoResponses for Problem {
         let content = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).build();
         let described =
             |what| RefOr::T(ResponseBuilder::new().description(what).content(CONTENT_TYPE, content.clone()).build());
-        [("4XX", "The request cannot be answered."), ("5XX", "The node cannot answer now.")]
+        [("4XX", "The request was rejected."), ("5XX", "The node cannot serve the request now.")]
             .map(|(status, what)| (status.to_owned(), described(what)))
             .into()
     }

@@ -26,21 +26,21 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 pub(super) enum QueryError {
     #[error("{0}")]
     NotFound(&'static str),
-    #[error("this node keeps heights from {oldest} on; ask one that keeps more")]
+    #[error("this node keeps heights from {oldest} on; query a node with longer retention")]
     Pruned { oldest: u64 },
-    #[error("the last executed height is {executed}; ask again later")]
+    #[error("the last executed height is {executed}; retry later")]
     Future { executed: u64 },
-    #[error("this node is at height {executed}, below {minimum}; ask again in a moment, or another node")]
+    #[error("this node is at height {executed}, below {minimum}; retry shortly, or query another node")]
     Behind { executed: u64, minimum: u64 },
-    #[error("too many requests are waiting; ask again in a moment")]
+    #[error("too many requests are waiting; retry shortly")]
     Busy,
     #[error("the node could not read its database")]
     Storage(#[from] StorageError),
     #[error("the node is stopping")]
     Stopping,
-    #[error("nodes keep no index of an account's transactions, and this one was told of no read model that does")]
+    #[error("account history is unavailable: this node is not configured with a read model")]
     NoHistory,
-    #[error("the read model that keeps the history of accounts does not answer; ask again in a moment")]
+    #[error("the account history read model is not responding; retry shortly")]
     HistoryAway,
 }
 
@@ -91,7 +91,7 @@ impl Gateway {
         };
         let result = tokio::task::spawn_blocking(move || read(&gateway)).await.map_err(|_| QueryError::Stopping)?;
         result.map_err(|error| {
-            tracing::error!(%error, "a request could not be answered");
+            tracing::error!(%error, "cannot read the database for a request");
             QueryError::Storage(error)
         })
     }
@@ -127,7 +127,7 @@ impl Gateway {
                 return Ok(found);
             }
         }
-        Err(QueryError::NotFound("no finalised transaction has this id"))
+        Err(QueryError::NotFound("no finalized transaction has this id"))
     }
 
     fn find_transaction(&self, id: TransactionId) -> Result<Option<FinalizedTransaction>, StorageError> {
@@ -198,7 +198,7 @@ impl Gateway {
             Ok(Some((proof, height, gateway.ledger.totals()?.height, gateway.ledger.oldest()?)))
         });
         match found.await? {
-            None => Err(QueryError::NotFound("no finalised transaction has this id")),
+            None => Err(QueryError::NotFound("no finalized transaction has this id")),
             Some((Some(proof), ..)) => Ok(proof),
             Some((None, height, executed, _)) if checkpoint_of(height) > executed => {
                 Err(QueryError::Future { executed })
@@ -251,7 +251,7 @@ impl Gateway {
         match found.await? {
             (Some(block), _) => Ok(block),
             (None, oldest) if height < oldest => Err(QueryError::Pruned { oldest }),
-            (None, _) => Err(QueryError::NotFound("no finalised block has this height")),
+            (None, _) => Err(QueryError::NotFound("no finalized block has this height")),
         }
     }
 

@@ -76,7 +76,8 @@ pub async fn serve_http(
 #[openapi(
     info(
         title = "BIZRA node",
-        description = "Amounts are decimal strings, bytes are hex. Any question takes `minHeight`, a height that its client has seen."
+        description = "Amounts are decimal strings and bytes are hex. Every query accepts `minHeight`, the lowest \
+         height at which it may be answered."
     ),
     components(schemas(Problem))
 )]
@@ -111,7 +112,7 @@ pub fn router(gateway: Gateway) -> Router {
         .merge(explorer::router())
         .fallback(elsewhere)
         .method_not_allowed_fallback(|| async {
-            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "this path has other methods")
+            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "this path does not allow this method")
         })
         .layer(axum::middleware::from_fn_with_state(gateway.clone(), reach))
         .layer(axum::middleware::from_fn(deadline))
@@ -159,8 +160,7 @@ async fn elsewhere(uri: Uri) -> Response {
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         return Redirect::permanent(&format!("{path}{query}")).into_response();
     }
-    Problem::new(StatusCode::NOT_FOUND, "NotFound", "there is nothing at this path; /v1 lists what there is")
-        .into_response()
+    Problem::new(StatusCode::NOT_FOUND, "NotFound", "unknown path; /v1 lists the available routes").into_response()
 }
 
 /// Takes `minHeight` out of any question, and waits until the node is there.
@@ -169,7 +169,7 @@ async fn reach(State(gateway): State<Gateway>, mut request: Request, next: Next)
     let (minimum, rest): (Vec<_>, Vec<_>) = query.split('&').partition(|part| part.starts_with(MIN_HEIGHT));
     if let Some(minimum) = minimum.first() {
         let height = minimum.trim_start_matches(MIN_HEIGHT).parse();
-        let height = height.map_err(|_| Problem::bad_request("minHeight is a height that you have seen"))?;
+        let height = height.map_err(|_| Problem::bad_request("minHeight must be a block height"))?;
         let uri = format!("{}?{}", request.uri().path(), rest.join("&")).parse();
         *request.uri_mut() = uri.map_err(|_| Problem::bad_request("the address is not valid"))?;
         gateway.reach(height).await?;

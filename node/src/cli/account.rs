@@ -15,19 +15,19 @@ use crate::hexadecimal;
 /// Show the balance and nonce of an account.
 #[derive(Args, Clone, Debug)]
 pub struct AccountCommand {
-    /// The account, 64 hex digits.
+    /// Address of the account, 64 hex digits.
     #[arg(required_unless_present = "key", conflicts_with = "key")]
     pub address: Option<String>,
-    /// Show the account of this key file instead.
+    /// Show the account that belongs to this key file instead.
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// As of this height; the last finalised one by default.
+    /// Query the state at this height. Defaults to the last finalized height.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub height: u64,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -63,5 +63,5 @@ impl AccountCommand {
 /// Reads an address as people type it.
 pub(super) fn parse_address(text: &str) -> Result<Address, CliError> {
     let address = hexadecimal::parse(text).map(Address);
-    address.ok_or_else(|| CliError::Failed(format!("{text:?} is not an address; it has 64 hex digits")))
+    address.ok_or_else(|| CliError::Failed(format!("{text:?} is not an address; expected 64 hex digits")))
 }

@@ -10,19 +10,19 @@ use super::client::{self, NodeArgs};
 use super::output::OutputArgs;
 use super::termination::CliError;
 
-/// List finalised blocks.
+/// List finalized blocks.
 #[derive(Args, Clone, Debug)]
 pub struct BlocksCommand {
-    /// First height; by default so that the list ends at the last finalised block.
+    /// First height to list. By default, the list ends at the last finalized block.
     #[arg(long, value_name = "HEIGHT")]
     pub from: Option<u64>,
-    /// How many.
+    /// Number of blocks to list.
     #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub limit: u64,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }

@@ -9,13 +9,13 @@ use super::termination::CliError;
 use crate::light::{Credentials, Remote, endpoint, no_answer, root_cause};
 
 /// What to write, in the words of error messages.
-const EXAMPLE: &str = "write the address of a node's gRPC port, as in http://127.0.0.1:7200";
+const EXAMPLE: &str = "use the address of a node's gRPC port, as in http://127.0.0.1:7200";
 
 /// The `--node` option.
 #[derive(Args, Clone, Debug)]
 pub struct NodeArgs {
-    /// gRPC address of a node; of several, with commas between them, the first that can be reached is asked. A gateway that asks who you
-    /// are takes the token in `BIZRA_TOKEN`.
+    /// gRPC address of a node. With a comma-separated list, the first reachable node is used. If a gateway requires
+    /// authentication, set `BIZRA_TOKEN`.
     #[arg(long, env = "BIZRA_NODE", value_name = "URL", default_value = "http://127.0.0.1:7200")]
     pub node: String,
 }
@@ -63,12 +63,13 @@ pub(super) fn url(address: &str) -> Result<String, CliError> {
     let protocol = match scheme.map(str::to_ascii_lowercase).as_deref() {
         None | Some("http") => "http",
         Some("https") => "https",
-        Some(_) => return Err(refuse("is no http:// URL")),
+        Some(_) => return Err(refuse("is not an http:// or https:// URL")),
     };
     // gRPC has its own paths.
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    let uri: Uri =
-        format!("{protocol}://{authority}").parse().map_err(|error| refuse(&format!("is no URL ({error})")))?;
+    let uri: Uri = format!("{protocol}://{authority}")
+        .parse()
+        .map_err(|error| refuse(&format!("is not a valid URL ({error})")))?;
     // A URL without a port means 80, a bare name the port that nodes have.
     let port = if scheme.is_none() && uri.port().is_none() { format!(":{}", port::GRPC) } else { String::new() };
     Ok(format!("{protocol}://{authority}{port}"))

@@ -17,7 +17,7 @@ pub struct CompletionsCommand {
 
 impl CompletionsCommand {
     /// Prints the script for `command`, the binary's whole command line.
-    #[allow(clippy::unused_async)] // Commands are all run alike.
+    #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
     pub async fn run(self, mut command: Command) -> Result<(), CliError> {
         let name = command.get_name().to_owned();
         // Into memory first: `generate` panics where it cannot write.

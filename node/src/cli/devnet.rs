@@ -28,41 +28,41 @@ const READY_TIMEOUT: Duration = Duration::from_mins(1);
 /// Run a whole network of validators on this machine.
 #[derive(Args, Clone, Debug)]
 pub struct Devnet {
-    /// Number of validators, each with power 1; four are the least that survive one fault.
+    /// Number of validators, each with power 1. At least four are needed to tolerate one fault.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=32))]
     pub validators: u16,
-    /// Nodes beside them that vote for nothing: they keep the chain, and take transactions and questions.
+    /// Number of additional full nodes. They store the chain and serve transactions and queries, but do not vote.
     #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=32))]
     pub full_nodes: u16,
-    /// Folder for keys, configuration, databases and logs; continued if it holds a devnet already.
-    #[arg(long, value_name = "FOLDER", default_value = "devnet")]
+    /// Directory for keys, configuration, databases and logs. An existing devnet in it is continued.
+    #[arg(long, value_name = "DIR", default_value = "devnet")]
     pub dir: PathBuf,
-    /// Stop after this many seconds; runs until Ctrl-C without it.
+    /// Stop after this many seconds. By default, run until Ctrl-C.
     #[arg(long, value_name = "SECONDS")]
     pub duration: Option<NonZeroU32>,
-    /// Submit this many signed transfers a second, for the given duration, or ten seconds of an endless devnet.
+    /// Submit this many signed transfers per second, for `--duration` or, if that is unset, for ten seconds.
     #[arg(long, value_name = "COUNT")]
     pub rate: Option<NonZeroU32>,
-    /// Accounts with money in a new devnet's genesis: the first ones of `load`.
+    /// Number of funded accounts in the genesis of a new devnet. They are the first accounts that `load` uses.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub accounts: u32,
-    /// Blocks of an epoch in a new devnet: a multiple of 16 between 32 and 1048576.
+    /// Blocks per epoch in a new devnet: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
-    /// Keep this many of the last blocks, never fewer than two epochs, and forget what is older; without it nothing is
-    /// forgotten.
+    /// Keep this many recent blocks and prune older ones. At least three epochs and 256 blocks are always kept. By
+    /// default, nothing is pruned.
     #[arg(long, value_name = "COUNT")]
     pub keep_blocks: Option<u64>,
-    /// Version of the protocol that a new devnet begins with; its nodes activate the latest one at the end of an epoch.
+    /// Initial protocol version of a new devnet. Its nodes activate the latest version at the end of an epoch.
     #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = clap::value_parser!(u32).range(1..=i64::from(Protocol::LATEST.version().0)))]
     pub protocol_version: u32,
-    /// First port; each node takes five of the ten from here on.
+    /// First port. Each node is assigned the next ten ports and uses five of them.
     #[arg(long, value_name = "PORT", default_value_t = 27100, value_parser = clap::value_parser!(u16).range(1024..=65000))]
     pub base_port: u16,
-    /// Let transactions count without a valid signature, to measure what signatures cost. A chain of its own name.
+    /// Accept transactions without a valid signature, to measure the cost of signatures. Uses a separate chain ID.
     #[arg(long)]
     pub opaque: bool,
-    /// Stop when standard input is closed, as it is when the parent process is gone.
+    /// Stop when standard input is closed, for example because the parent process exited.
     #[arg(long)]
     pub stop_on_stdin_close: bool,
 }

@@ -13,23 +13,23 @@ use super::termination::CliError;
 use crate::api::event_json;
 use crate::event_store::{Position, PositionError};
 
-/// Print the events of finalised blocks, each once, in order.
+/// Print the events of finalized blocks, in order and exactly once.
 #[derive(Args, Clone, Debug)]
 pub struct EventsCommand {
-    /// The first event, as HEIGHT:INDEX, or HEIGHT for the first of a block; 1 is the very first. By default the next that
-    /// happens, which needs --follow.
+    /// First event to print, as HEIGHT:INDEX, or HEIGHT for the first event of a block. Use 1 for the start of the
+    /// chain. Defaults to the next new event, which requires --follow.
     #[arg(long, value_name = "HEIGHT:INDEX", required_unless_present = "follow", value_parser = position)]
     pub from: Option<Position>,
-    /// Go on with events as they happen, until Ctrl-C.
+    /// Keep printing new events until Ctrl-C.
     #[arg(long)]
     pub follow: bool,
-    /// Print events of this type only; may be repeated.
+    /// Print only events of this type. May be repeated.
     #[arg(long = "type", value_name = "TYPE")]
     pub types: Vec<String>,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print: as lines of text, or as JSON, one event a line.
+    /// Output options: text or JSON, with one event per line.
     #[command(flatten)]
     pub output: OutputArgs,
 }

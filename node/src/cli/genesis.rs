@@ -23,31 +23,32 @@ const AHEAD_MAX: Duration = Duration::from_hours(365 * 24);
 /// What two clocks may differ by without a word.
 const CLOCKS_DIFFER: Duration = Duration::from_secs(10);
 
-/// Compose a genesis file from the key reports of `init-key`.
+/// Create a genesis file from the key reports of `init-key`.
 #[derive(Args, Clone, Debug)]
 pub struct GenesisCommand {
-    /// Name of the chain: 1 to 32 of a-z, 0-9 and '-'.
+    /// Chain ID: 1 to 32 characters of a-z, 0-9 and '-'.
     #[arg(long, value_name = "ID")]
     pub chain_id: String,
-    /// A validator, named as its key report's file without the ending. May be repeated; the order gives the indices.
+    /// Key report and power of a validator, which is named after the file without its extension. May be repeated; the
+    /// order determines the validator indices.
     #[arg(long = "validator", value_name = "REPORT.json:POWER", required = true)]
     pub validators: Vec<String>,
-    /// An account with money: public key in hex and balance. May be repeated.
+    /// A funded account: its public key in hex and its balance. May be repeated.
     #[arg(long = "account", value_name = "ADDRESS:BALANCE")]
     pub accounts: Vec<String>,
-    /// Owner of a validator, who may change it on chain: its name and an account. May be repeated.
+    /// Name of a validator and the account that owns it and may change it on chain. May be repeated.
     #[arg(long = "owner", value_name = "NAME:ADDRESS")]
     pub owners: Vec<String>,
-    /// Blocks of an epoch: a multiple of 16 between 32 and 1048576.
+    /// Blocks per epoch: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
-    /// Milliseconds since 1970 of the genesis block; now by default.
+    /// Time of the genesis block, in milliseconds since 1970. Defaults to now.
     #[arg(long, value_name = "MILLISECONDS")]
     pub time: Option<u64>,
-    /// Where to write it; an existing file is not overwritten.
+    /// Output file. An existing file is not overwritten.
     #[arg(long, value_name = "FILE", default_value = "genesis.json")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -86,7 +87,8 @@ fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     let ahead = Duration::from_millis(time.saturating_sub(now));
     let wrong = |what: &str| {
         CliError::Failed(format!(
-            "--time {time} {what}; it takes milliseconds since 1970, as `date +%s%3N` prints them; without the option it is now"
+            "--time {time} {what}; expected milliseconds since 1970, as printed by `date +%s%3N`; omit the option \
+         to use the current time"
         ))
     };
     if SECONDS.contains(&time) {
@@ -141,7 +143,7 @@ fn read_validator(text: &str) -> Result<GenesisValidator, CliError> {
     let (report, validator) = read_key_report(text)?;
     if let Some(pinned) = &report.genesis_hash {
         return Err(CliError::Failed(format!(
-            "--validator {text}: this node has pinned genesis {pinned} already; a new chain needs a new volume"
+            "--validator {text}: this node has already pinned genesis {pinned}; a new chain needs a new volume"
         )));
     }
     Ok(validator)
@@ -150,7 +152,7 @@ fn read_validator(text: &str) -> Result<GenesisValidator, CliError> {
 /// Reads `REPORT.json:POWER`; the file's name is the node's.
 pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator), CliError> {
     let failed = |what: String| CliError::Failed(format!("--validator {text}: {what}"));
-    let (path, power) = text.rsplit_once(':').ok_or_else(|| failed("write REPORT.json:POWER".to_owned()))?;
+    let (path, power) = text.rsplit_once(':').ok_or_else(|| failed("expected REPORT.json:POWER".to_owned()))?;
     let path = Path::new(path);
     let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let report: KeyReport =
@@ -162,7 +164,7 @@ pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator
 /// Sets what `NAME:ADDRESS` says.
 pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Result<(), CliError> {
     let failed = |what: &str| CliError::Failed(format!("--owner {text}: {what}"));
-    let (name, owner) = text.split_once(':').ok_or_else(|| failed("write NAME:ADDRESS"))?;
+    let (name, owner) = text.split_once(':').ok_or_else(|| failed("expected NAME:ADDRESS"))?;
     let mut named = validators.iter_mut().filter(|validator| validator.name == name);
     named.next().ok_or_else(|| failed("no --validator has this name"))?.owner = Some(parse_address(owner)?.to_string());
     Ok(())
@@ -170,7 +172,7 @@ pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Resu
 
 fn read_account(text: &str) -> Result<GenesisAccount, CliError> {
     let (address, balance) =
-        text.split_once(':').ok_or_else(|| CliError::Failed(format!("--account {text}: write ADDRESS:BALANCE")))?;
+        text.split_once(':').ok_or_else(|| CliError::Failed(format!("--account {text}: expected ADDRESS:BALANCE")))?;
     Ok(GenesisAccount { address: parse_address(address)?.to_string(), balance: balance.trim().to_owned() })
 }
 

@@ -20,27 +20,27 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often waiting is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Make or find the node's keys and report them, as JSON, on standard output and as termination message; to the file in
-/// `BIZRA_TERMINATION_LOG` alone if that is set.
+/// Create or load the node's keys and report them as JSON, on standard output and as the termination message. If
+/// `BIZRA_TERMINATION_LOG` is set, write the report only to that file.
 #[derive(Args, Clone, Debug)]
 pub struct InitKey {
-    /// Folder of the node's data; keys go to `signer/` inside.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node. Keys are stored in its `signer/` subdirectory.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Chain the key is to validate on.
+    /// ID of the chain that the key will validate.
     #[arg(long, value_name = "ID")]
     pub chain_id: String,
     /// Name of the node.
     #[arg(long, value_name = "NAME")]
     pub node_name: String,
-    /// Identity of the volume; keys made on another volume are refused.
+    /// ID of the volume. Keys that were created on another volume are rejected.
     #[arg(long, value_name = "UID")]
     pub volume_id: String,
-    /// Set `signer/` aside and make new keys if no node can sign with what is in it: for this order, at most once, however
-    /// often the command is run with it.
+    /// If `signer/` cannot be used for signing, move it aside and create new keys. The value is an idempotency key: the
+    /// replacement runs at most once for each value.
     #[arg(long, value_name = "ORDER")]
     pub replace_refused: Option<String>,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -49,18 +49,23 @@ impl InitKey {
     /// Runs the command.
     pub fn run(self) -> Result<(), CliError> {
         if !is_chain_id(&self.chain_id) {
-            return Err(invalid(format!("--chain-id {:?}: 1 to 32 characters of a-z, 0-9 and '-'", self.chain_id)));
+            return Err(invalid(format!(
+                "--chain-id {:?}: expected 1 to 32 characters of a-z, 0-9 and '-'",
+                self.chain_id
+            )));
         }
         check_node_name(&self.node_name)?;
         if self.volume_id.is_empty() {
-            return Err(invalid("--volume-id is empty; give the uid of the volume claim".to_owned()));
+            return Err(invalid("--volume-id is empty; use the UID of the PVC".to_owned()));
         }
         if let Some(order) = &self.replace_refused {
             if !is_node_name(order) {
-                return Err(invalid(format!("--replace-refused {order:?}: 1 to 63 characters of a-z, 0-9 and '-'")));
+                return Err(invalid(format!(
+                    "--replace-refused {order:?}: expected 1 to 63 characters of a-z, 0-9 and '-'"
+                )));
             }
             if self.is_refused()? && SignerFolder::set_aside(&self.data_dir, order).map_err(CliError::stopped)? {
-                tracing::warn!(order, "the former keys are refused and set aside; the node gets new ones");
+                tracing::warn!(order, "the previous keys were rejected and moved aside; creating new keys");
             }
         }
         let folder = SignerFolder::open_or_create(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
@@ -101,17 +106,17 @@ impl InitKey {
     }
 }
 
-/// Wait for genesis and certificates, check them and pin the genesis.
+/// Wait for the genesis and certificates, check them, and pin the genesis.
 #[derive(Args, Clone, Debug)]
 pub struct InitGenesis {
-    /// Folder of the node's data.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Folder where `genesis.json` appears.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to wait for `genesis.json`.
+    #[arg(long, value_name = "DIR")]
     pub genesis_dir: PathBuf,
-    /// Folder where `<node-name>.crt`, `ca.crt` and `operator-ca.crt` appear.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to wait for `<node-name>.crt`, `ca.crt` and `operator-ca.crt`.
+    #[arg(long, value_name = "DIR")]
     pub certificates_dir: PathBuf,
     /// Name of the node.
     #[arg(long, value_name = "NAME")]
@@ -137,7 +142,7 @@ impl InitGenesis {
         let genesis_file = self.genesis_dir.join("genesis.json");
         let mut progress = Progress::new();
         while !is_filled(&genesis_file) {
-            progress.report(&format!("{} is not there yet", genesis_file.display()));
+            progress.report(&format!("{} does not exist yet", genesis_file.display()));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::stopped)?;
@@ -192,7 +197,7 @@ fn check_node_name(name: &str) -> Result<(), CliError> {
     if is_node_name(name) {
         return Ok(());
     }
-    Err(invalid(format!("--node-name {name:?}: a DNS label of 1 to 63 characters of a-z, 0-9 and '-'")))
+    Err(invalid(format!("--node-name {name:?}: expected a DNS label of 1 to 63 characters of a-z, 0-9 and '-'")))
 }
 
 fn invalid(message: String) -> CliError {

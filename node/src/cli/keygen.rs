@@ -9,13 +9,13 @@ use super::output::OutputArgs;
 use super::owner_key;
 use super::termination::CliError;
 
-/// Make the key of an account owner and print the account's address.
+/// Generate an account key and print the account's address.
 #[derive(Args, Clone, Debug)]
 pub struct KeygenCommand {
-    /// Where to write the key; an existing file is not overwritten.
+    /// Output file for the key. An existing file is not overwritten.
     #[arg(long, value_name = "FILE", default_value = "owner.key")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -28,7 +28,7 @@ struct Made {
 
 impl KeygenCommand {
     /// Runs the command.
-    #[allow(clippy::unused_async)] // Commands are all run alike.
+    #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
     pub async fn run(self) -> Result<(), CliError> {
         let key = owner_key::create(&self.out)?;
         let made = Made { address: owner_key::address(&key).to_string(), file: self.out };

@@ -26,27 +26,27 @@ const NODES_MAX: usize = 16;
 const FIRST_BLOCK_PATIENCE: Duration = Duration::from_secs(10);
 const FIRST_BLOCK_POLL: Duration = Duration::from_millis(100);
 
-/// Verify the end of the chain, and a transaction if asked to, trusting the genesis file and no node.
+/// Verify the head of the chain, and optionally a transaction, trusting only the genesis file.
 #[derive(Args, Clone, Debug)]
 pub struct LightCommand {
     /// The genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// Whom to ask, and where to start.
+    /// The nodes to query and the starting point.
     #[command(flatten)]
     pub light: LightArgs,
-    /// Prove that this transaction was executed, 64 hex digits.
+    /// Also prove that the transaction with this ID (64 hex digits) was executed.
     #[arg(long, value_name = "ID")]
     pub transaction: Option<String>,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// Whom a light client asks, and what it trusts beside the genesis.
+/// The nodes that a light client queries, and what it trusts in addition to the genesis.
 #[derive(Args, Clone, Debug)]
 pub struct LightArgs {
-    /// gRPC address of a node; give several, and one that lies or is behind is passed by.
+    /// gRPC address of a node. If several are given, nodes that are behind or return invalid data are skipped.
     #[arg(
         long = "node",
         env = "BIZRA_NODE",
@@ -55,16 +55,17 @@ pub struct LightArgs {
         default_value = "http://127.0.0.1:7200"
     )]
     pub nodes: Vec<String>,
-    /// File to keep what was verified in; the next run goes on from there.
+    /// File that stores the verified state. The next run resumes from it.
     #[arg(long, value_name = "FILE")]
     pub trust: Option<PathBuf>,
-    /// Start from the boundary block with this digest, the last of this epoch, which somebody you trust says is recent.
+    /// Start from the last block of this epoch, which must have this digest. Get a recent one from a source you trust.
     #[arg(long, value_name = "EPOCH:DIGEST", value_parser = parse_anchor)]
     pub anchor: Option<(u64, [u8; 32])>,
-    /// The document of a restart by the owners of the network, trusted as the genesis is; of several, the oldest first.
+    /// A restart document from the network's owners, trusted like the genesis. May be repeated, oldest first.
     #[arg(long = "restart", value_name = "FILE")]
     pub restarts: Vec<PathBuf>,
-    /// How many seconds the unbonding period of this chain lasts at the least; by default as short as blocks can be.
+    /// Minimum duration of this chain's unbonding period, in seconds. The default assumes the fastest possible block
+    /// rate.
     #[arg(long, value_name = "SECONDS")]
     pub trust_period: Option<u64>,
 }
@@ -74,7 +75,7 @@ fn parse_anchor(text: &str) -> Result<(u64, [u8; 32]), String> {
         let (epoch, digest) = text.split_once(':')?;
         Some((epoch.trim().parse().ok()?, hexadecimal::parse(digest)?))
     };
-    read().ok_or_else(|| "an anchor is an epoch, a colon, and 64 hex digits".to_owned())
+    read().ok_or_else(|| "expected an epoch, a colon, and 64 hex digits".to_owned())
 }
 
 #[derive(Serialize)]
@@ -162,7 +163,7 @@ impl LightArgs {
     pub(super) async fn sync(&self, genesis: &Path) -> Result<(LightClient, Head), CliError> {
         let genesis = LoadedGenesis::load(genesis).map_err(CliError::failed)?;
         if self.nodes.len() > NODES_MAX {
-            return Err(CliError::Failed(format!("at most {NODES_MAX} nodes can be asked")));
+            return Err(CliError::Failed(format!("at most {NODES_MAX} nodes can be queried")));
         }
         let sources = self.nodes.iter().map(|address| Source::new(&client::url(address)?).map_err(CliError::Failed));
         let sources = sources.collect::<Result<Vec<_>, _>>()?;

@@ -7,7 +7,7 @@ use clap::Args;
 use super::output::is_read;
 use super::termination::CliError;
 
-/// List the metrics of a node, as a table in Markdown.
+/// List the node's metrics as a Markdown table.
 #[derive(Args, Clone, Debug)]
 pub struct MetricsCommand {}
 

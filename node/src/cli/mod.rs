@@ -1,4 +1,4 @@
-//! The commands of the binary, one a file.
+//! The command line of `bizra-node`, with one module per command.
 
 pub mod account;
 pub mod blocks;
@@ -36,33 +36,78 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 use termination::CliError;
 
-/// The whole program.
+/// The entry point of the binary.
 pub fn main() -> ExitCode {
-    // Memory goes back to the system on a thread of the allocator's own. Not every build of it does that unasked.
+    // Return memory to the system on jemalloc's background thread. Not every build enables it by default.
     let _ = tikv_jemalloc_ctl::background_thread::write(true);
     let command_line = CommandLine::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
     bizra_monitoring::logging::start(command_line.log_format);
     termination::finish(command_line.run())
 }
 
-/// Seconds that `--wait` waits if it is given none.
+/// Default of `--wait` without a value, in seconds.
 const WAIT_SECONDS: &str = "60";
 
-/// A node of a BIZRA network, and the tools to work with one.
+const EXAMPLES: &str = "\
+Examples:
+  bizra-node devnet
+  bizra-node blocks --node http://127.0.0.1:27101 --limit 3
+  bizra-node run --config node.toml";
+
+const DEVNET_EXAMPLES: &str = "\
+Examples:
+  # Run four validators until Ctrl-C
+  bizra-node devnet
+
+  # Run seven validators for a minute at 1,000 transfers per second
+  bizra-node devnet --dir devnet-7 --validators 7 --duration 60 --rate 1000";
+
+const GENESIS_EXAMPLES: &str = "\
+Examples:
+  # Two validators with power 1 each, and one funded account
+  bizra-node genesis --chain-id demo-1 --validator v0.json:1 --validator v1.json:1 --account ADDRESS:1000000";
+
+const TRANSACTION_EXAMPLES: &str = "\
+Examples:
+  # Send 250 base units and wait for finality
+  bizra-node tx send --key owner.key --to ADDRESS --amount 250 --wait
+
+  # Show the receipt as JSON
+  bizra-node tx get ID --output json";
+
+const EVENTS_EXAMPLES: &str = "\
+Examples:
+  # Print all events, then follow new ones
+  bizra-node events --from 1 --follow
+
+  # Follow transfers only
+  bizra-node events --follow --type Transferred";
+
+const LIGHT_EXAMPLES: &str = "\
+Examples:
+  # Verify the head of a devnet and store the result for the next run
+  bizra-node light --node http://127.0.0.1:27101 --genesis devnet/genesis.json --trust trust.json";
+
+const LOAD_EXAMPLES: &str = "\
+Examples:
+  # Submit 2,000 transfers per second to a devnet for 30 seconds
+  bizra-node load --target http://127.0.0.1:27101 --rate 2000 --duration 30";
+
+/// Run a BIZRA node, or work with a BIZRA network.
 #[derive(Parser, Clone, Debug)]
-#[command(name = "bizra-node", version, propagate_version = true)]
+#[command(name = "bizra-node", version, propagate_version = true, after_help = EXAMPLES)]
 pub struct CommandLine {
-    /// Form of log lines on standard error. The filter is in the environment variable `BIZRA_LOG`.
+    /// Format of log lines on standard error. Set the log filter with the environment variable `BIZRA_LOG`.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub log_format: LogFormat,
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }
 
 impl CommandLine {
-    /// Reads a command line. After an error it is read once more with a `--wait` that takes no seconds: in `tx get --wait ID` it
-    /// took the id.
+    /// Parses a command line. On an error, retries with the default value attached to `--wait`, because in `tx get
+    /// --wait ID` the option consumes the ID.
     pub fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let mut arguments: Vec<OsString> = arguments.into_iter().collect();
         Self::try_parse_from(&arguments).or_else(|error| {
@@ -73,9 +118,10 @@ impl CommandLine {
         })
     }
 
-    /// Runs the command. Not `async`: an `async` function is compiled again, with all that it calls, in every program that awaits it.
+    /// Runs the command. This is not `async`, because an `async` function and everything it calls is recompiled in
+    /// every binary that awaits it.
     pub fn run(self) -> Result<(), CliError> {
-        // Two threads: a node's own work is on the consensus, verifier and admission threads.
+        // Two threads suffice: a node's heavy work runs on the consensus, verifier and admission threads.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         runtime.map_err(CliError::failed)?.block_on(self.command.run())
     }
@@ -84,21 +130,25 @@ impl CommandLine {
 /// The commands.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Run a node until it is told to stop.
+    /// Run a node until it receives SIGTERM or Ctrl-C.
     Run(run::RunCommand),
     /// Run a whole network on this machine, without Kubernetes.
+    #[command(after_help = DEVNET_EXAMPLES)]
     Devnet(devnet::Devnet),
-    /// Make the key of an account.
+    /// Generate an account key.
     Keygen(keygen::KeygenCommand),
-    /// Compose a genesis from key reports.
+    /// Create a genesis file from key reports.
+    #[command(after_help = GENESIS_EXAMPLES)]
     Genesis(genesis::GenesisCommand),
-    /// Send a transaction, or look at one.
+    /// Send, sign or show a transaction.
+    #[command(after_help = TRANSACTION_EXAMPLES)]
     Tx(transaction::TransactionCommand),
-    /// Look at an account.
+    /// Show the balance and nonce of an account.
     Account(account::AccountCommand),
-    /// Look at finalised blocks.
+    /// List finalized blocks.
     Blocks(blocks::BlocksCommand),
-    /// Print the events of finalised blocks, as they were and as they come.
+    /// Print or follow the events of finalized blocks.
+    #[command(after_help = EVENTS_EXAMPLES)]
     Events(events::EventsCommand),
     /// Manage the stake of an account.
     #[command(subcommand)]
@@ -106,26 +156,28 @@ pub enum Command {
     /// Manage an account's validator.
     #[command(subcommand)]
     Validator(Box<validator::ValidatorCommand>),
-    /// Verify the end of the chain, and a transaction, trusting the genesis and no node.
+    /// Verify the head of the chain, and optionally a transaction, trusting only the genesis file.
+    #[command(after_help = LIGHT_EXAMPLES)]
     Light(light::LightCommand),
     /// Fetch or check the proof that a transaction was executed.
     Proof(proof::ProofCommand),
-    /// Execute a stopped node's blocks again and compare what they lead to.
+    /// Re-execute a stopped node's blocks and compare the results with its database.
     Replay(replay::ReplayCommand),
-    /// Check everything in a stopped node's database.
+    /// Check the integrity of a stopped node's whole database.
     Verify(verify::VerifyCommand),
-    /// Restart a chain that has lost a third of its power for good.
+    /// Restart a chain that has permanently lost a third or more of its voting power.
     #[command(subcommand)]
     Recover(Box<recover::RecoverCommand>),
-    /// Set a stopped node's database aside, to make it anew from peers.
+    /// Move a stopped node's database aside, so that the next start rebuilds it from peers.
     ResetDatabase(reset::ResetDatabaseCommand),
     /// Submit signed transfers at a fixed rate and measure the time to finality.
+    #[command(after_help = LOAD_EXAMPLES)]
     Load(Box<load::LoadCommand>),
-    /// Make or find the node's keys and report them; the first init container of a Pod.
+    /// Create or load the node's keys and report them (the first init container of a Pod).
     InitKey(init::InitKey),
-    /// Wait for genesis and certificates and pin the genesis; the second init container of a Pod.
+    /// Wait for the genesis and certificates, then pin the genesis (the second init container of a Pod).
     InitGenesis(init::InitGenesis),
-    /// List the metrics of a node, as a table in Markdown.
+    /// List the node's metrics as a Markdown table.
     Metrics(metrics::MetricsCommand),
     /// Print a completion script for a shell.
     Completions(completions::CompletionsCommand),
@@ -171,12 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_command_line_definition_is_valid() {
         CommandLine::command().debug_assert();
     }
 
     #[test]
-    fn wait_leaves_the_argument_behind_it_to_the_command() {
+    fn wait_does_not_consume_a_positional_argument() {
         for (line, seconds) in [
             ("tx get ab", None),
             ("tx get ab --wait", Some(60)),

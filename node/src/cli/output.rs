@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use super::termination::CliError;
 
-/// Form of what a command prints.
+/// Output format of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// Lines for people.
+    /// Human-readable text.
     #[default]
     Text,
     /// One JSON document.
@@ -20,7 +20,7 @@ pub enum OutputFormat {
 /// The `--output` option.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OutputArgs {
-    /// Form of the output.
+    /// Output format.
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: OutputFormat,
 }
@@ -35,10 +35,10 @@ impl OutputArgs {
     }
 }
 
-/// The `--output` option of a command that prints a document for other commands: scripts may give it everywhere.
+/// The `--output` option of a command that prints only JSON. It exists so that scripts can pass it to every command.
 #[derive(Args, Clone, Debug)]
 pub struct JsonArgs {
-    /// Form of the output.
+    /// Output format.
     #[arg(long, short, value_parser = ["json"], default_value = "json", value_name = "FORMAT")]
     pub output: String,
 }

@@ -37,7 +37,7 @@ impl OwnerKey {
             |error: &dyn std::fmt::Display| CliError::Failed(format!("cannot use key {}: {error}", path.display()));
         let file = File::open(path).map_err(|error| match error.kind() {
             std::io::ErrorKind::NotFound => {
-                fail(&"there is no such file; name yours with --key, or make one with `keygen`")
+                fail(&"no such file; specify a key with --key, or create one with `keygen`")
             }
             _ => fail(&error),
         })?;
@@ -48,7 +48,7 @@ impl OwnerKey {
         let secret = decode_hex::<32>(text.trim()).map(Zeroizing::new).ok_or_else(|| fail(&mistake(text.trim())))?;
         if is_needlessly_readable(path, &file) {
             let path = path.display();
-            progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` makes it yours alone"));
+            progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` restricts it to you"));
         }
         Ok(Self { key: SigningKey::from(*secret), file })
     }
@@ -63,8 +63,8 @@ impl OwnerKey {
                 Err(TryLockError::WouldBlock) => {
                     let seconds = TURN_PATIENCE.as_secs();
                     return Err(CliError::Failed(format!(
-                        "nothing was sent: for {seconds} s other commands have been sending with this key; try again, or \
-                         give the --nonce"
+                        "nothing was sent: other commands have been using this key for {seconds} s; try again, or \
+         specify --nonce"
                     )));
                 }
                 // Some file systems have no locks. Then a nonce may be taken twice, which is noticed later.
@@ -100,13 +100,13 @@ pub(super) fn address(key: &SigningKey) -> Address {
 fn mistake(text: &str) -> &'static str {
     let is_hex = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if text.strip_prefix("0x").is_some_and(is_hex) {
-        "it begins with 0x; take that away"
+        "it begins with 0x; remove the prefix"
     } else if is_hex(text) {
         "it has digits in upper case; write them in lower case"
     } else if text.len() == 88 && text.ends_with('=') {
-        "it is in base64, as a Secret is shown; decode it with `base64 -d`"
+        "it is base64-encoded, as in a Secret; decode it with `base64 -d`"
     } else {
-        "it does not hold 64 lower-case hex digits, as `keygen` writes them"
+        "it does not contain 64 lower-case hex digits, as written by `keygen`"
     }
 }
 

@@ -27,29 +27,29 @@ const CHECKPOINT_POLL: Duration = Duration::from_millis(250);
 /// Fetch or check the proof that a transaction was executed.
 #[derive(Args, Clone, Debug)]
 pub struct ProofCommand {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub action: ProofAction,
 }
 
-/// What to do with proofs.
+/// Subcommands of `proof`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ProofAction {
-    /// Print the proof of a finalised transaction, as JSON.
+    /// Print the proof of a finalized transaction, as JSON.
     Get(GetArgs),
-    /// Check a proof: against a header that is verified from the genesis, or, without a node, against a receipts root.
+    /// Check a proof against a header verified from the genesis, or offline against a receipts root.
     Check(CheckArgs),
 }
 
 /// Arguments of `proof get`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArgs {
-    /// The transaction, 64 hex digits.
+    /// Transaction ID, 64 hex digits.
     pub id: String,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -57,18 +57,18 @@ pub struct GetArgs {
 /// Arguments of `proof check`.
 #[derive(Args, Clone, Debug)]
 pub struct CheckArgs {
-    /// The proof, as `proof get` prints it.
+    /// Proof file, as printed by `proof get`.
     pub file: PathBuf,
     /// Receipts root of the proof's checkpoint, 64 hex digits, from a header you trust.
     #[arg(long, value_name = "DIGEST", conflicts_with = "genesis", required_unless_present = "genesis")]
     pub receipts: Option<String>,
-    /// The genesis file of the chain: the header is fetched and verified from there.
+    /// Genesis file of the chain. The header is fetched and verified starting from it.
     #[arg(long, value_name = "FILE")]
     pub genesis: Option<PathBuf>,
-    /// Whom to ask for the header.
+    /// The nodes to query for the header.
     #[command(flatten)]
     pub light: LightArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -161,14 +161,16 @@ impl CheckArgs {
     async fn run(self) -> Result<(), CliError> {
         let proof: InclusionProof = files::read_json(&self.file, "a proof of `proof get`")?;
         let Some(receipts) = self.receipts else {
-            let genesis = self.genesis.ok_or_else(|| CliError::Failed("give --genesis or --receipts".to_owned()))?;
+            let genesis = self
+                .genesis
+                .ok_or_else(|| CliError::Failed("either --genesis or --receipts is required".to_owned()))?;
             let (mut client, _) = self.light.sync(&genesis).await?;
             let proven = ShownTransaction::from(client.check(proof).await.map_err(CliError::failed)?);
             return self.output.print(&proven, ToString::to_string);
         };
         let receipts = hexadecimal::parse(&receipts)
             .map(Digest)
-            .ok_or_else(|| CliError::Failed("--receipts has 64 hex digits".to_owned()))?;
+            .ok_or_else(|| CliError::Failed("--receipts must be 64 hex digits".to_owned()))?;
         let failure = proof.verify(receipts).map_err(CliError::failed)?;
         self.output.print(&Checked::new(proof, failure), ToString::to_string)
     }

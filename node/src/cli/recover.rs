@@ -20,33 +20,34 @@ use crate::hexadecimal;
 use crate::recovery::{self, Applied, CheckedRestart, Draft, Report, RestartDocument};
 use shown::{shown, text};
 
-/// Restart a chain that has lost a third of its power for good. Every step is a person's; none needs a running node.
+/// Restart a chain that has permanently lost a third or more of its voting power. Every step is manual, and none needs
+/// a running node.
 #[derive(Subcommand, Clone, Debug)]
 pub enum RecoverCommand {
-    /// Report what a stopped survivor knows. Reads only.
+    /// Write a report of a stopped surviving node. Does not modify the node.
     Report(ReportArgs),
-    /// Make the document of a restart from the reports of all survivors.
+    /// Draft a restart document from the reports of all surviving nodes.
     Draft(DraftArgs),
-    /// Show a document, check everything it says of itself, and weigh its signatures by a survivor's report.
+    /// Show and validate a restart document, and total its signers' power using a survivor's report.
     Show(ShowArgs),
-    /// Sign a document with the key of an owner.
+    /// Sign a restart document with an owner's key.
     Sign(SignArgs),
-    /// Put the signatures of several copies of one document together.
+    /// Merge the signatures of several copies of one restart document.
     Join(JoinArgs),
-    /// Apply a signed document to a stopped node: a survivor's volume, or a new one.
+    /// Apply a signed restart document to a stopped node, either a survivor or one with a new volume.
     Apply(ApplyArgs),
 }
 
 /// Arguments of `recover report`.
 #[derive(Args, Clone, Debug)]
 pub struct ReportArgs {
-    /// The node's configuration.
+    /// Configuration file of the node (`node.toml`).
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Where to write the report; `-` prints it, and nothing else.
+    /// Output file for the report. With `-`, print only the report to standard output.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -57,22 +58,24 @@ pub struct DraftArgs {
     /// Reports of all survivors.
     #[arg(required = true, value_name = "REPORT")]
     pub reports: Vec<PathBuf>,
-    /// The chain's genesis.
+    /// Genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// A validator of the new set: the key report of its node (`init-key`), named after it, and its power.
+    /// A validator of the new set: its node's key report from `init-key`, in a file named after the node, and its
+    /// power.
     #[arg(long = "validator", required = true, value_name = "NAME.json:POWER")]
     pub validators: Vec<String>,
-    /// The owner of a validator; without one, that of the lost set's validator of the same name.
+    /// The owner of a validator. Defaults to the owner of the validator with the same name in the lost set.
     #[arg(long = "owner", value_name = "NAME:ADDRESS")]
     pub owners: Vec<String>,
-    /// Go on although blocks above the best one may have been final. Every owner signs this with the document.
+    /// Continue even though blocks above the best reported block may have been final. This choice is part of the
+    /// document that every owner signs.
     #[arg(long)]
     pub may_lose_finality: bool,
-    /// Where to write the document.
+    /// Output file for the document.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -80,16 +83,16 @@ pub struct DraftArgs {
 /// Arguments of `recover show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// The document.
+    /// The restart document.
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
-    /// The chain's genesis.
+    /// Genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// A survivor's report, for the power of the owners that have signed.
+    /// A survivor's report, used to compute the power of the owners that have signed.
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -97,19 +100,20 @@ pub struct ShowArgs {
 /// Arguments of `recover sign`.
 #[derive(Args, Clone, Debug)]
 pub struct SignArgs {
-    /// The document; the signature is added to it.
+    /// The restart document. The signature is added to this file.
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
-    /// The chain's genesis.
+    /// Genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// The owner's key.
+    /// Key file of the owner.
     #[arg(long, value_name = "FILE")]
     pub key: PathBuf,
-    /// The document's hash, as its owners have agreed on it, read out to each other; nothing else is signed.
+    /// The document hash that the owners agreed on by reading it out to each other. A document with a different hash is
+    /// not signed.
     #[arg(long, value_name = "HASH")]
     pub hash: String,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -120,13 +124,13 @@ pub struct JoinArgs {
     /// Copies of one document, each with signatures.
     #[arg(required = true, value_name = "DOCUMENT")]
     pub documents: Vec<PathBuf>,
-    /// The chain's genesis.
+    /// Genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// Where to write the document with all of them.
+    /// Output file for the merged document.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -134,13 +138,13 @@ pub struct JoinArgs {
 /// Arguments of `recover apply`.
 #[derive(Args, Clone, Debug)]
 pub struct ApplyArgs {
-    /// The document, signed by owners of more than two thirds of the power.
+    /// The restart document, signed by owners of more than two thirds of the voting power.
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
-    /// The node's configuration.
+    /// Configuration file of the node (`node.toml`).
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -269,7 +273,7 @@ impl SignArgs {
         if hexadecimal::parse(&self.hash) != Some(checked.hash.0) {
             let found = checked.hash;
             return Err(CliError::Failed(format!(
-                "the document has hash {found}, not the one given: it is another one"
+                "the document has hash {found}, not the one given with --hash; it is a different document"
             )));
         }
         let key = owner_key::read(&self.key)?;

@@ -9,7 +9,7 @@ use super::termination::CliError;
 use super::verify::DatabaseArgs;
 use crate::replay::{Depth, ReplayReport};
 
-/// Execute a stopped node's blocks again into a temporary database; compare state, receipts and events at every step.
+/// Re-execute a stopped node's blocks into a temporary database, and compare state, receipts and events at every step.
 #[derive(Args, Clone, Debug)]
 pub struct ReplayCommand {
     #[command(flatten)]

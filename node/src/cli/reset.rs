@@ -10,23 +10,24 @@ use super::termination::CliError;
 use crate::snapshot::{DatabaseFolders, Obeyed, ResetWhen};
 use crate::storage::{Database, StorageError};
 
-/// Set a stopped node's database aside; the next start makes it anew from peers. Keys and signing record stay as they are.
+/// Move a stopped node's database aside, so that the next start rebuilds it from peers. The keys and the signing record
+/// are not changed.
 #[derive(Args, Clone, Debug)]
 pub struct ResetDatabaseCommand {
-    /// The node's data folder; `database/` is inside.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node, which contains `database/`.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Remove the database instead of keeping it under another name.
+    /// Delete the database instead of renaming it.
     #[arg(long, conflicts_with = "order")]
     pub remove: bool,
-    /// Do it for this order: at most once, however often the command is run with it. Of databases set aside for orders
-    /// only the last is kept.
+    /// Idempotency key: the reset runs at most once for each value. Of the databases moved aside with this option, only
+    /// the latest is kept.
     #[arg(long, value_name = "ORDER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub order: Option<String>,
-    /// With an order: only if the node has stopped because it found this database damaged.
+    /// Reset only if the node stopped because it found this database corrupt. Requires --order.
     #[arg(long, requires = "order")]
     pub if_corrupt: bool,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -36,11 +37,11 @@ impl ResetDatabaseCommand {
     pub fn run(self) -> Result<(), CliError> {
         if !self.data_dir.join("signer").is_dir() {
             let folder = self.data_dir.display();
-            return Err(CliError::failed(format!("{folder} holds no `signer/`: it is not the data folder of a node")));
+            return Err(CliError::failed(format!("{folder} has no `signer/`, so it is not a node's data directory")));
         }
         let folders = DatabaseFolders::new(&self.data_dir);
         if Database::is_in_use(&folders.database()).map_err(storage)? {
-            return Err(CliError::failed("the node runs on this database; stop it first"));
+            return Err(CliError::failed("a running node is using this database; stop it first"));
         }
         if let Some(order) = &self.order {
             let when = if self.if_corrupt { ResetWhen::FoundCorrupt } else { ResetWhen::Always };

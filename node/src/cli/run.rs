@@ -10,20 +10,21 @@ use super::termination::CliError;
 use crate::configuration::Configuration;
 use crate::node::Node;
 
-/// Run a node until it is told to stop.
+/// Run a node until it receives SIGTERM or Ctrl-C.
 #[derive(Args, Clone, Debug)]
 pub struct RunCommand {
-    /// The node's configuration.
+    /// Configuration file of the node (`node.toml`).
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// gRPC address of a `bizra-projection postgres`, such as `http://projection:7200`: then clients and the explorer get the history of accounts.
+    /// gRPC address of a `bizra-projection postgres`, such as `http://projection:7200`. Enables account history for
+    /// clients and the explorer.
     #[arg(long, value_name = "URL", env = "BIZRA_HISTORY")]
     pub history: Option<String>,
-    /// OTLP address (gRPC) of a collector of traces, such as `http://collector:4317`: it gets the spans of blocks, and of transactions whose
-    /// `traceparent` header asks for it.
+    /// OTLP/gRPC address of a trace collector, such as `http://collector:4317`. It receives spans of blocks, and of
+    /// transactions whose `traceparent` header requests sampling.
     #[arg(long, value_name = "URL", env = "BIZRA_TRACES")]
     pub traces: Option<String>,
-    /// Stop when standard input is closed, as it is when the parent process is gone.
+    /// Stop when standard input is closed, for example because the parent process exited.
     #[arg(long)]
     pub stop_on_stdin_close: bool,
 }
@@ -34,7 +35,7 @@ impl RunCommand {
         if cfg!(feature = "planted") && std::env::var_os("BIZRA_PLANTED").is_none() {
             // `--all-features` would make it, too.
             let reason =
-                "this build can plant bugs and is for tests alone; build the node without the feature `planted`";
+                "this build can inject bugs and is only for tests; build the node without the feature `planted`";
             return Err(CliError::Failed(reason.to_owned()));
         }
         raise_file_limit();
@@ -51,6 +52,6 @@ impl RunCommand {
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        tracing::warn!(%error, ?limit, "the limit of open files cannot be raised");
+        tracing::warn!(%error, ?limit, "cannot raise the open file limit");
     }
 }

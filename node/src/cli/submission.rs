@@ -30,25 +30,25 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How a transaction is signed and submitted.
 #[derive(Args, Clone, Debug)]
 pub struct SubmissionArgs {
-    /// Fee, base units.
+    /// Fee, in base units.
     #[arg(long, default_value_t = 0)]
     pub fee: u64,
     /// Key file of the sender.
     #[arg(long, value_name = "FILE", default_value = "owner.key")]
     pub key: PathBuf,
-    /// The sender's nonce; read from the chain by default. Of several transactions with one nonce only one can be executed.
+    /// Nonce of the sender. By default, it is read from the chain. Only one transaction can be executed for each nonce.
     #[arg(long)]
     pub nonce: Option<u64>,
-    /// How many blocks it may wait for its turn, at most.
+    /// Maximum number of blocks until the transaction expires.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub expiry_blocks: u64,
-    /// Wait until it is finalised, up to this many seconds, and show where.
+    /// Wait up to this many seconds for the transaction to be finalized, and show its height.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = super::WAIT_SECONDS)]
     pub wait: Option<u64>,
-    /// Where to submit.
+    /// The node to submit to.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -111,7 +111,7 @@ impl SubmissionArgs {
     ) -> Result<Outcome, CliError> {
         let chain = client::chain(client).await?;
         let chain_id = ChainId::new(&chain.chain_id)
-            .ok_or_else(|| CliError::Failed(format!("the node names an impossible chain {:?}", chain.chain_id)))?;
+            .ok_or_else(|| CliError::Failed(format!("the node returned an invalid chain ID {:?}", chain.chain_id)))?;
         let (nonce, expiry_blocks) = if let Some(nonce) = self.nonce {
             (nonce, self.expiry_blocks)
         } else {
@@ -125,13 +125,13 @@ impl SubmissionArgs {
         let id = TransactionId::of(&encoded);
         let unsure = |what: &str, error: CliError| {
             CliError::Failed(format!(
-                "{what} ({error}). It may still be executed: `tx get {id} --wait` tells. To send it again, give `--nonce \
-                 {nonce}`: then it cannot be executed twice"
+                "{what} ({error}). It may still be executed; check with `tx get {id} --wait`. To retry, use \
+         `--nonce {nonce}`, so that it cannot be executed twice"
             ))
         };
         let submitted = client.submit(v1::SubmitRequest { transactions: vec![encoded] }).await;
         let submitted =
-            submitted.map_err(|status| unsure("nobody said what became of the transaction", refused(status)))?;
+            submitted.map_err(|status| unsure("the outcome of the submission is unknown", refused(status)))?;
         let admission = submitted.into_inner().admissions.into_iter().next().unwrap_or_default();
         if !admission.rejection.is_empty() {
             return Ok(Outcome::Rejected(admission));
@@ -147,7 +147,7 @@ impl SubmissionArgs {
             Ok(receipt) => Ok(Outcome::Accepted(receipt)),
             Err(error) => {
                 Receipt::admitted(id).print(self.output)?;
-                Err(unsure("the transaction is admitted, and not known to be final", error))
+                Err(unsure("the transaction is admitted but not known to be final", error))
             }
         }
     }

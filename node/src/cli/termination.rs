@@ -63,7 +63,7 @@ pub fn finish(result: Result<(), CliError>) -> ExitCode {
 pub fn stop(termination: &Termination) -> ExitCode {
     tracing::error!(reason = %termination.reason, "stopped: {}", termination.message);
     if let Err(error) = write(termination) {
-        tracing::warn!(%error, "the termination message cannot be written");
+        tracing::warn!(%error, "cannot write the termination message");
     }
     ExitCode::from(termination.reason.code())
 }
@@ -75,7 +75,7 @@ pub fn write(document: &impl serde::Serialize) -> std::io::Result<()> {
     let Some(path) = chosen_file().or_else(kubernetes) else { return Ok(()) };
     let text = serde_json::to_string(document)?;
     if text.len() > MESSAGE_MAX_BYTES {
-        tracing::warn!(bytes = text.len(), "the termination message is longer than Kubernetes keeps");
+        tracing::warn!(bytes = text.len(), "the termination message exceeds the Kubernetes size limit");
     }
     OpenOptions::new().write(true).create(true).truncate(true).open(path)?.write_all(text.as_bytes())
 }

@@ -18,35 +18,35 @@ use super::submission::SubmissionArgs;
 use super::termination::CliError;
 use crate::hexadecimal;
 
-/// Send a transaction, or look at one.
+/// Send, sign or show a transaction.
 #[derive(Args, Clone, Debug)]
 pub struct TransactionCommand {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub action: TransactionAction,
 }
 
-/// What to do with transactions.
+/// Subcommands of `tx`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum TransactionAction {
     /// Sign a transfer and submit it.
     Send(SendArgs),
-    /// Sign a transfer and print it, without a node: what `POST /v1/transactions` takes.
+    /// Sign a transfer offline and print it in the form that `POST /v1/transactions` accepts.
     Sign(SignArgs),
-    /// Show a finalised transaction.
+    /// Show a finalized transaction.
     Get(GetArgs),
 }
 
-/// What is transferred.
+/// The transfer.
 #[derive(Args, Clone, Debug)]
 pub struct TransferArgs {
-    /// Recipient, 64 hex digits.
+    /// Address of the recipient, 64 hex digits.
     #[arg(long, value_name = "ADDRESS")]
     pub to: String,
-    /// How much, base units.
+    /// Amount, in base units.
     #[arg(long)]
     pub amount: u64,
-    /// Text that goes with it, at most 512 bytes.
+    /// Text attached to the transfer, at most 512 bytes.
     #[arg(long, default_value = "")]
     pub memo: String,
 }
@@ -54,25 +54,25 @@ pub struct TransferArgs {
 /// Arguments of `tx sign`.
 #[derive(Args, Clone, Debug)]
 pub struct SignArgs {
-    /// What is transferred.
+    /// The transfer.
     #[command(flatten)]
     pub transfer: TransferArgs,
-    /// Name of the chain, `chainId` of `/v1/chain`.
+    /// Chain ID, as returned in `chainId` by `/v1/chain`.
     #[arg(long, value_name = "NAME")]
     pub chain_id: String,
-    /// `nextNonce` of the sender's account.
+    /// Nonce of the transaction. Use `nextNonce` of the sender's account.
     #[arg(long)]
     pub nonce: u64,
-    /// The last height at which it may be executed, at most 100,000 above the chain's.
+    /// Last height at which the transaction may be executed, at most 100,000 above the current height.
     #[arg(long, value_name = "HEIGHT")]
     pub expiry_height: u64,
-    /// Fee, base units.
+    /// Fee, in base units.
     #[arg(long, default_value_t = 0)]
     pub fee: u64,
     /// Key file of the sender.
     #[arg(long, value_name = "FILE", default_value = "owner.key")]
     pub key: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -86,10 +86,10 @@ struct Signed {
 /// Arguments of `tx send`.
 #[derive(Args, Clone, Debug)]
 pub struct SendArgs {
-    /// What is transferred.
+    /// The transfer.
     #[command(flatten)]
     pub transfer: TransferArgs,
-    /// How to submit.
+    /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
 }
@@ -97,15 +97,15 @@ pub struct SendArgs {
 /// Arguments of `tx get`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArgs {
-    /// The transaction, 64 hex digits.
+    /// Transaction ID, 64 hex digits.
     pub id: String,
-    /// Wait until it is finalised, up to this many seconds.
+    /// Wait up to this many seconds for the transaction to be finalized.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = super::WAIT_SECONDS)]
     pub wait: Option<u64>,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -142,7 +142,7 @@ impl SignArgs {
     fn run(self) -> Result<(), CliError> {
         let Self { nonce, fee, expiry_height, .. } = self;
         let chain = ChainId::new(&self.chain_id)
-            .ok_or_else(|| CliError::Failed(format!("{:?} is no name of a chain", self.chain_id)))?;
+            .ok_or_else(|| CliError::Failed(format!("{:?} is not a valid chain ID", self.chain_id)))?;
         let key = owner_key::read(&self.key)?;
         let signed = self.transfer.signer()?(Terms { chain, nonce, fee, expiry_height }, &key);
         let transaction = hex::encode(signed.map_err(CliError::failed)?);
@@ -161,5 +161,5 @@ impl GetArgs {
 /// Reads a transaction id.
 pub(super) fn transaction_id(text: &str) -> Result<TransactionId, CliError> {
     let id = hexadecimal::parse(text).map(TransactionId);
-    id.ok_or_else(|| CliError::Failed(format!("{text:?} is not a transaction id; it has 64 hex digits")))
+    id.ok_or_else(|| CliError::Failed(format!("{text:?} is not a transaction id; expected 64 hex digits")))
 }

@@ -22,18 +22,18 @@ use crate::identity::SignerFolder;
 /// Manage the stake of an account.
 #[derive(Subcommand, Clone, Debug)]
 pub enum StakeCommand {
-    /// Move money from the balance to the stake.
+    /// Move funds from the balance to the stake.
     Reserve(AmountArgs),
-    /// Start the unbonding of stake, and collect what has unbonded; 0 only collects.
+    /// Start unbonding stake, and collect stake that has finished unbonding. An amount of 0 only collects.
     Release(AmountArgs),
 }
 
 /// An amount of stake.
 #[derive(Args, Clone, Debug)]
 pub struct AmountArgs {
-    /// Base units.
+    /// Amount, in base units.
     pub amount: u64,
-    /// How to submit.
+    /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
 }
@@ -45,15 +45,16 @@ pub enum ValidatorCommand {
     Register(RegisterArgs),
     /// Remove the validator from the registry.
     Deregister(SubmissionArgs),
-    /// Make a node's consensus key sign that it belongs to an owner; on the node's volume.
+    /// Sign a proof that a node's consensus key belongs to an owner. Requires access to the node's volume.
     ProveKey(ProveKeyArgs),
     /// Queue the validator for the next set.
     Activate(KeyArgs),
-    /// Queue the validator for leaving the set.
+    /// Queue the validator for removal from the set.
     Deactivate(SubmissionArgs),
     /// Queue a new consensus key.
     RotateKey(KeyArgs),
-    /// Approve parameters of the ledger. They hold from the next cut-off with more than two thirds of the power.
+    /// Approve new ledger parameters. They take effect at the next cut-off at which more than two thirds of the voting
+    /// power has approved them.
     ApproveParameters(ParametersArgs),
     /// Show an owner's validator and stake.
     Show(ShowArgs),
@@ -64,9 +65,9 @@ pub enum ValidatorCommand {
 /// Arguments of `validator register`.
 #[derive(Args, Clone, Debug)]
 pub struct RegisterArgs {
-    /// Name of its node.
+    /// Name of the validator's node.
     pub name: String,
-    /// How to submit.
+    /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
 }
@@ -74,19 +75,19 @@ pub struct RegisterArgs {
 /// Arguments of `validator prove-key`.
 #[derive(Args, Clone, Debug)]
 pub struct ProveKeyArgs {
-    /// The node's data folder; `signer/` is inside.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node, which contains `signer/`.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Identity of its volume.
+    /// ID of the node's volume.
     #[arg(long, value_name = "ID")]
     pub volume_id: String,
-    /// The owner, 64 hex digits.
+    /// Address of the owner, 64 hex digits.
     #[arg(long, value_name = "ADDRESS")]
     pub owner: String,
-    /// The node itself, for a recent header; the proof holds for 100 blocks.
+    /// The node to query for a recent header. The proof is valid for 100 blocks.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -94,10 +95,10 @@ pub struct ProveKeyArgs {
 /// A key proof and how to submit it.
 #[derive(Args, Clone, Debug)]
 pub struct KeyArgs {
-    /// What `validator prove-key` printed.
+    /// Key proof file, as printed by `validator prove-key`.
     #[arg(long, value_name = "FILE")]
     pub proof: PathBuf,
-    /// How to submit.
+    /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
 }
@@ -105,10 +106,10 @@ pub struct KeyArgs {
 /// Arguments of `validator approve-parameters`.
 #[derive(Args, Clone, Debug)]
 pub struct ParametersArgs {
-    /// The parameters, as JSON like in a genesis; absent ones stay as they are.
+    /// JSON file with parameters in the genesis format. Omitted parameters keep their current values.
     #[arg(long, value_name = "FILE")]
     pub file: PathBuf,
-    /// How to submit.
+    /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
 }
@@ -116,15 +117,15 @@ pub struct ParametersArgs {
 /// Arguments of `validator show`.
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// The owner, 64 hex digits.
+    /// Address of the owner, 64 hex digits.
     pub owner: String,
-    /// As of this height; the last finalised one by default.
+    /// Query the state at this height. Defaults to the last finalized height.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub height: u64,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -132,13 +133,13 @@ pub struct ShowArgs {
 /// Arguments of `validator set`.
 #[derive(Args, Clone, Debug)]
 pub struct SetArgs {
-    /// The epoch; the set computed last by default.
+    /// Epoch to show. Defaults to the most recently computed set.
     #[arg(long)]
     pub epoch: Option<u64>,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -266,7 +267,7 @@ impl ProveKeyArgs {
         let owner = parse_address(&self.owner)?;
         let chain = client::chain(&mut self.node.connect().await?).await?;
         let block = chain.finalized_hash.try_into().map(Digest);
-        let block = block.map_err(|_| CliError::Failed("the node names an impossible block".to_owned()))?;
+        let block = block.map_err(|_| CliError::Failed("the node returned an invalid block hash".to_owned()))?;
         let folder = SignerFolder::open(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
         let key = folder.consensus_key().map_err(CliError::stopped)?;
         let proof = ProofFile {

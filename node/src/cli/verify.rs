@@ -18,18 +18,18 @@ use crate::storage::{Database, StorageError, check_files};
 /// Blocks between two lines of progress.
 const PROGRESS_BLOCKS: u64 = 10_000;
 
-/// Where a stopped node's database is.
+/// Location of a stopped node's database.
 #[derive(Args, Clone, Debug)]
 pub struct DatabaseArgs {
-    /// The node's data folder; `database/` is inside. The node must be stopped.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node, which contains `database/`. The node must be stopped.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// The chain's genesis.
+    /// Genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// Folder for the temporary database, which grows as large as the node's state and history; by default the
-    /// system's for temporary files.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory for the temporary database, which grows as large as the node's state and history. Defaults to the
+    /// system's temporary directory.
+    #[arg(long, value_name = "DIR")]
     pub work_dir: Option<PathBuf>,
 }
 
@@ -39,7 +39,7 @@ impl DatabaseArgs {
         if directory.join("CURRENT").exists() {
             return Ok(directory);
         }
-        Err(CliError::failed(format!("{} holds no database", directory.display())))
+        Err(CliError::failed(format!("{} contains no database", directory.display())))
     }
 
     /// The restarts that the volume has pinned; none if only a database is there. Refuses another genesis than the pinned one,
@@ -89,7 +89,7 @@ impl WorkFolder {
         let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
         let folder = parent.join(format!("bizra-replay-{}", std::process::id()));
         std::fs::create_dir(&folder)
-            .map_err(|error| std::io::Error::other(format!("cannot make {}: {error}", folder.display())))?;
+            .map_err(|error| std::io::Error::other(format!("cannot create {}: {error}", folder.display())))?;
         Ok(Self(folder))
     }
 }
@@ -97,13 +97,13 @@ impl WorkFolder {
 impl Drop for WorkFolder {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(%error, folder = %self.0.display(), "a temporary folder could not be removed");
+            tracing::warn!(%error, folder = %self.0.display(), "cannot remove a temporary directory");
         }
     }
 }
 
-/// Check everything in a stopped node's database: files, hashes, certificates, signatures, indexes; and, by executing
-/// the blocks again, state, history, receipts and events; and conservation of money.
+/// Check a stopped node's whole database: files, hashes, certificates, signatures and indexes. Re-execute the blocks to
+/// check state, history, receipts and events, and check that funds are conserved.
 #[derive(Args, Clone, Debug)]
 pub struct VerifyCommand {
     #[command(flatten)]

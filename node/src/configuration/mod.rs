@@ -63,7 +63,7 @@ pub enum ConfigurationError {
         source: std::io::Error,
     },
     /// The genesis is not one.
-    #[error("the genesis file {path} is refused: {source}. {}", EXACT_GENESIS)]
+    #[error("the genesis file {path} is invalid: {source}. {}", EXACT_GENESIS)]
     Genesis {
         /// The file.
         path: PathBuf,
@@ -112,13 +112,13 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
         return field("node_name", node_name_rule(&configuration.node_name));
     }
     if configuration.volume_id.is_empty() {
-        return field("volume_id", "is empty; give the uid of the volume claim, or any fixed text".to_owned());
+        return field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
     }
     check_listen(&configuration.listen)?;
     if let Some(origin) = configuration.allowed_origins.iter().find(|origin| !is_origin(origin)) {
         return field(
             "allowed_origins",
-            format!("lists {origin:?}; write `https://wallet.example`, without a path, or `*`"),
+            format!("lists {origin:?}; use an origin such as `https://wallet.example`, without a path, or `*`"),
         );
     }
     if configuration.sync.serve_bytes_per_second < SERVE_BYTES_MIN {
@@ -144,7 +144,7 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
             return field(&name, format!("repeats {:?}; list each peer once", peer.name));
         }
         if !is_host_and_port(&peer.address) {
-            let what = format!("is {:?}; write host:port, as in demo-v1.demo-nodes:7100", peer.address);
+            let what = format!("is {:?}; expected host:port, as in demo-v1.demo-nodes:7100", peer.address);
             return field(&format!("peers[{index}].address"), what);
         }
     }
@@ -165,7 +165,7 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
         if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
             return Err(ConfigurationError::Field {
                 field: format!("listen.{name}"),
-                what: format!("is {address}, whose port listen.{other} has already; give each its own port"),
+                what: format!("is {address}, but listen.{other} already uses that port; use a different port for each"),
             });
         }
         taken.push((name, address));
@@ -174,7 +174,10 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
 }
 
 fn node_name_rule(name: &str) -> String {
-    format!("is {name:?}; a node name has 1 to {NODE_NAME_MAX_BYTES} characters of a-z, 0-9 and '-', not '-' at an end")
+    format!(
+        "is {name:?}; a node name has 1 to {NODE_NAME_MAX_BYTES} characters of a-z, 0-9 and '-', and \
+         does not start or end with '-'"
+    )
 }
 
 /// As browsers send it: scheme, host and port.

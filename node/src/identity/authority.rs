@@ -35,7 +35,7 @@ impl Authority {
             let certificate_pem = parameters.self_signed(&key)?.pem();
             Ok(Self { issuer: Issuer::new(parameters, key), certificate_pem })
         };
-        make().map_err(|error: rcgen::Error| certificate_error("make a certificate authority", &error))
+        make().map_err(|error: rcgen::Error| certificate_error("create a CA", &error))
     }
 
     /// The authority's own certificate, in PEM.

@@ -67,7 +67,7 @@ impl Certificates {
             return Err(unusable(format!("does not name {node_name:?} among its DNS names")));
         }
         let Some(signer) = authorities.iter().find(|authority| signed_by(&own, authority)) else {
-            return Err(unusable(format!("is not signed by an authority in {}", files.ca_file.display())));
+            return Err(unusable(format!("is not signed by a CA in {}", files.ca_file.display())));
         };
         let (from, until) = (own.validity().not_before.timestamp(), own.validity().not_after.timestamp());
         let now = seconds_since_1970();
@@ -75,7 +75,7 @@ impl Certificates {
             return Err(unusable(format!("is valid only from {}; check the clock", own.validity().not_before)));
         }
         if now > until {
-            return Err(unusable(format!("expired at {}; have a new one signed", own.validity().not_after)));
+            return Err(unusable(format!("expired at {}; issue a new one", own.validity().not_after)));
         }
         let certificate_authority = fingerprint(signer);
         let trusted_authorities = authorities.iter().chain(&operators).map(fingerprint).collect();
@@ -127,7 +127,7 @@ fn parse_pem(path: &Path, text: &str) -> Result<Vec<CertificateDer<'static>>, Id
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| unusable(format!("is not PEM: {error}")))?;
     if certificates.is_empty() {
-        return Err(unusable("holds no certificate".to_owned()));
+        return Err(unusable("contains no certificate".to_owned()));
     }
     Ok(certificates)
 }

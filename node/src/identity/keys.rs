@@ -92,7 +92,7 @@ impl TlsKey {
     /// Makes a fresh key.
     pub fn generate() -> Result<Self, IdentityError> {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
-            .map_err(|error| certificate_error("make a TLS key", &error))?;
+            .map_err(|error| certificate_error("generate a TLS key", &error))?;
         let pem = Zeroizing::new(pair.serialize_pem());
         Ok(Self { pair, pem })
     }
@@ -131,7 +131,7 @@ impl TlsKey {
             parameters.distinguished_name.push(DnType::CommonName, node_name);
             parameters.serialize_request(&self.pair)?.pem()
         };
-        request().map_err(|error: rcgen::Error| certificate_error("make a certificate request", &error))
+        request().map_err(|error: rcgen::Error| certificate_error("create a certificate request", &error))
     }
 }
 

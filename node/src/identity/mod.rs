@@ -21,8 +21,8 @@ pub use keys::{ConsensusKey, TlsKey};
 pub use volume::SignerFolder;
 
 /// For whoever has a genesis file that is not the one of the chain: mostly it went through an editor, a shell or `jq`.
-pub const EXACT_GENESIS: &str = "A chain is named by the SHA-256 of the exact bytes of its genesis file, whitespace \
-    included: copy the file as it was made, from a node or with `kubectl get configmap NETWORK-genesis -o \
+pub const EXACT_GENESIS: &str = "A chain is identified by the SHA-256 of the exact bytes of its genesis file, \
+         including whitespace: copy the original file from a node or with `kubectl get configmap NETWORK-genesis -o \
     jsonpath='{.data.genesis\\.json}' > genesis.json`";
 
 /// What can be wrong with keys, their folder or certificates.
@@ -39,7 +39,9 @@ pub enum IdentityError {
         source: std::io::Error,
     },
     /// Others than the owner may read or write a secret.
-    #[error("{path} has mode {mode:04o}: others may read this secret; make it 0600 and rotate the key if it was seen")]
+    #[error(
+        "{path} has mode {mode:04o}: others may read this secret; set mode 0600, and rotate the key if it was exposed"
+    )]
     Permissions {
         /// The secret.
         path: PathBuf,
@@ -47,7 +49,7 @@ pub enum IdentityError {
         mode: u32,
     },
     /// A file of the signer folder is not what was written there.
-    #[error("{path} is damaged: {what}; restore the volume, or delete the node and its claim to start with a new key")]
+    #[error("{path} is damaged: {what}; restore the volume, or delete the node and its PVC to start with a new key")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -56,8 +58,8 @@ pub enum IdentityError {
     },
     /// Some files of the signer folder are there and some are not.
     #[error(
-        "{path} holds {present} but not {missing}: part of it was lost, so this key must not sign; restore the volume, \
-         or delete the node and its claim to start with a new key"
+        "{path} contains {present} but not {missing}: part of it was lost, so this key must not sign; restore the volume, \
+         or delete the node and its PVC to start with a new key"
     )]
     Incomplete {
         /// The signer folder.
@@ -68,12 +70,12 @@ pub enum IdentityError {
         missing: String,
     },
     /// The folder has no keys yet.
-    #[error("{0} holds no keys yet; run `bizra-node init-key` first")]
+    #[error("{0} contains no keys yet; run `bizra-node init-key` first")]
     Missing(PathBuf),
     /// The folder was made on another volume.
     #[error(
-        "the keys in {path} were made on volume {recorded}, and this is volume {given}: a copied key could sign twice; \
-         give the node back its own volume, or delete the node and its claim to start with a new key"
+        "the keys in {path} were created on volume {recorded}, but this is volume {given}: a copied key could \
+         double-sign; reattach the node's original volume, or delete the node and its PVC to start with a new key"
     )]
     OtherVolume {
         /// The signer folder.
@@ -86,7 +88,7 @@ pub enum IdentityError {
     /// The folder has pinned another genesis.
     #[error(
         "this volume belongs to the chain with genesis {pinned}, and the genesis given has hash {given}: give the node \
-         the genesis of its own chain, or delete its claim to start it on the new chain with a new key. {}",
+         the genesis of its own chain, or delete its PVC to start it on the new chain with a new key. {}",
         EXACT_GENESIS
     )]
     OtherGenesis {

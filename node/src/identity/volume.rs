@@ -157,9 +157,10 @@ impl SignerFolder {
             return Ok(None);
         }
         let text = file::read_text(&path)?;
-        decode_hex(text.trim_end())
-            .map(|hash| Some(Digest(hash)))
-            .ok_or_else(|| IdentityError::Damaged { path, what: "it does not hold a hash of 64 hex digits".to_owned() })
+        decode_hex(text.trim_end()).map(|hash| Some(Digest(hash))).ok_or_else(|| IdentityError::Damaged {
+            path,
+            what: "it does not contain a hash of 64 hex digits".to_owned(),
+        })
     }
 
     /// Pins this genesis for ever, durably; refuses if another one is pinned.

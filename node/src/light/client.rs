@@ -24,10 +24,10 @@ const ROUNDS_MAX: usize = 8;
 pub enum LightClientError {
     /// The validators that are trusted may have nothing at stake any more.
     #[error(
-        "epoch {epoch} was last seen to be the present one {age_seconds} s ago, and the unbonding period may be as short \
-         as {period_seconds} s: its validators may have nothing to lose by a lie. Give the digest of a recent boundary \
-         block from somebody you trust with --anchor EPOCH:DIGEST, or say with --trust-period how many seconds the \
-         unbonding period of this chain lasts at the least"
+        "epoch {epoch} was last known to be current {age_seconds} s ago, and the unbonding period may be as short \
+         as {period_seconds} s, so its validators may have nothing at stake. Pass a recent boundary block from a \
+         trusted source with --anchor EPOCH:DIGEST, or set the chain's minimum unbonding period in seconds with \
+         --trust-period"
     )]
     TooOld {
         /// The trusted epoch.
@@ -39,9 +39,9 @@ pub enum LightClientError {
     },
     /// The chain has gone further than the unbonding period.
     #[error(
-        "the chain is past epoch {reached}, more than the unbonding period of {period} epochs after epoch {epoch}, which \
-         is trusted: its validators may have nothing to lose by a lie. Give the digest of a recent boundary block from \
-         somebody you trust with --anchor EPOCH:DIGEST"
+        "the chain is past epoch {reached}, more than the unbonding period of {period} epochs after the \
+         trusted epoch {epoch}, whose validators may have nothing at stake. Pass a recent boundary block from a \
+         trusted source with --anchor EPOCH:DIGEST"
     )]
     TooFar {
         /// The trusted epoch.
@@ -55,12 +55,12 @@ pub enum LightClientError {
     #[error(transparent)]
     Fork(#[from] Box<Fork>),
     /// No node gave what was asked for.
-    #[error("no node helped:{}", listed(.0))]
+    #[error("no node returned usable data:{}", listed(.0))]
     NoHelp(Vec<(String, Fault)>),
     /// The proof is from an epoch this client did not walk through, or too long ago.
     #[error(
-        "the proof rests on a header of epoch {0}, which is not among the epochs that this client walked through within the \
-         unbonding period"
+        "the proof depends on a header of epoch {0}, which is not among the epochs that this client verified within \
+         the unbonding period"
     )]
     OutOfReach(Epoch),
     /// The proof does not lead to what the header names.
@@ -74,8 +74,9 @@ pub enum LightClientError {
 /// Two blocks at one height that a quorum finalised: what the protocol excludes below a third of Byzantine power.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{first} and {second} each show a block at height {height} that a quorum of epoch {epoch} has finalised, {first_digest} \
-     and {second_digest}: a third or more of the power is Byzantine. Trust neither; tell the owners of the network"
+    "{first} and {second} each show a block at height {height} that a quorum of epoch {epoch} has finalized, \
+         {first_digest} and {second_digest}: a third or more of the power is Byzantine. Trust neither, and notify the \
+         network's owners"
 )]
 pub struct Fork {
     /// A node.
@@ -267,8 +268,8 @@ impl LightClient {
                 return Err(Fault::Lacks(format!("it is in epoch {}, behind epoch {present}", last.epoch)).into());
             }
         }
-        let what = "it names headers of later epochs and does not show the way there; if the owners of this network have \
-                    restarted the chain, which they would have told you, give their document with --restart";
+        let what = "it serves headers of later epochs without the links to them; if the network's owners have \
+         announced a restart of the chain, pass their document with --restart";
         Err(lied(what).into())
     }
 
@@ -387,7 +388,7 @@ impl LightClient {
         if named.0 == checkpoint {
             return Ok(header);
         }
-        Err(lied(format_args!("asked for a header that names checkpoint {checkpoint}, it gave one that names {named}"))
+        Err(lied(format_args!("it returned a header that names checkpoint {named} instead of checkpoint {checkpoint}"))
             .into())
     }
 
@@ -400,7 +401,7 @@ impl LightClient {
         let out_of_reach = || Stop::Refused(Box::new(LightClientError::OutOfReach(epoch)));
         if epoch > present {
             return Err(Fault::Lacks(format!(
-                "the proof is of epoch {epoch}, which began during this walk; ask again"
+                "the proof is of epoch {epoch}, which began during this sync; try again"
             ))
             .into());
         }
@@ -456,7 +457,7 @@ async fn one_link(source: &mut Source, epoch: Epoch) -> Result<Link, Fault> {
 }
 
 fn no_help(sources: &[Source]) -> LightClientError {
-    let silent = Fault::Lacks("it gave nothing".to_owned());
+    let silent = Fault::Lacks("it returned nothing".to_owned());
     let fault = |source: &Source| (source.url().to_owned(), source.fault().cloned().unwrap_or_else(|| silent.clone()));
     LightClientError::NoHelp(sources.iter().map(fault).collect())
 }

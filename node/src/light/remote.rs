@@ -36,7 +36,7 @@ impl Credentials {
         let token = token.strip_prefix("Bearer ").unwrap_or(token);
         let mut value: MetadataValue<Ascii> = format!("Bearer {token}")
             .parse()
-            .map_err(|_| format!("this is no token, which has three parts of letters and digits; see {TOKEN}"))?;
+            .map_err(|_| format!("invalid token: expected three parts of letters and digits; check {TOKEN}"))?;
         value.set_sensitive(true);
         Ok(Self(Some(value)))
     }

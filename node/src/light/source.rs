@@ -21,10 +21,10 @@ const NO_GRPC: &str = "protocol error";
 pub(crate) fn no_answer(status: &tonic::Status) -> Option<String> {
     let cause = match status.source() {
         Some(error) => root_cause(error),
-        None if status.message().starts_with(NO_GRPC) => "what answers there speaks no gRPC".to_owned(),
+        None if status.message().starts_with(NO_GRPC) => "the server at this address does not speak gRPC".to_owned(),
         None => return None,
     };
-    Some(format!("{cause}; give the address of a node's gRPC port, as in http://127.0.0.1:{}", port::GRPC))
+    Some(format!("{cause}; use the address of a node's gRPC port, as in http://127.0.0.1:{}", port::GRPC))
 }
 
 /// The innermost error says what happened; the outer ones only that a transport failed.
@@ -52,9 +52,9 @@ pub enum Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreachable(why) => write!(formatter, "could not be asked: {why}"),
-            Self::AnotherChain(genesis) => write!(formatter, "is of another chain: its genesis has hash {genesis}"),
-            Self::Lacks(what) => write!(formatter, "does not help: {what}"),
+            Self::Unreachable(why) => write!(formatter, "could not be queried: {why}"),
+            Self::AnotherChain(genesis) => write!(formatter, "is on another chain: its genesis has hash {genesis}"),
+            Self::Lacks(what) => write!(formatter, "lacks the requested data: {what}"),
             Self::Lied(what) => write!(formatter, "LIED: {what}"),
         }
     }

@@ -40,7 +40,7 @@ pub enum TrustError {
         what: String,
     },
     /// It is about another chain.
-    #[error("the trust file {path} is of the chain with genesis hash {found}, not {wanted}; name another file")]
+    #[error("the trust file {path} belongs to the chain with genesis hash {found}, not {wanted}; use another file")]
     AnotherChain {
         /// The file.
         path: PathBuf,
@@ -142,7 +142,7 @@ impl Trust {
         let TrustFile { epoch, seen_milliseconds, boundary, validators, boundaries, .. } = file;
         let digest = |(epoch, text): (u64, String)| Some((epoch, Digest(decode_hex(&text)?)));
         let boundaries: Option<BTreeMap<u64, Digest>> = boundaries.into_iter().map(digest).collect();
-        let boundaries = boundaries.ok_or("a boundary is not a digest")?;
+        let boundaries = boundaries.ok_or("a boundary is not a valid digest")?;
         let trusted = match boundary {
             None => genesis_epoch(genesis).map_err(|error| error.to_string())?,
             Some(boundary) => {
@@ -156,7 +156,7 @@ impl Trust {
                     Some(Member { key: PublicKey(key), power: Power(power), reputation })
                 };
                 let next: Option<Vec<Member>> = validators.into_iter().map(member).collect();
-                let next = next.ok_or("a validator is not a key, a power and a reputation")?;
+                let next = next.ok_or("a validator has an invalid key, power or reputation")?;
                 // The digest is kept twice, so that a changed block does not pass for the trusted one.
                 let trusted = boundaries.get(&block.epoch.0).copied().ok_or("its own boundary is missing")?;
                 TrustedEpoch::anchor(chain_rules(genesis), trusted, block, next).map_err(|error| error.to_string())?
@@ -199,7 +199,7 @@ impl Trust {
             OpenOptions::new().write(true).create(true).truncate(true).open(&aside).map_err(io("create", &aside))?;
         out.write_all(&text).and_then(|()| out.sync_all()).map_err(io("write", &aside))?;
         fs::rename(&aside, path).map_err(io("replace", path))?;
-        crate::folder::sync_parent(path).map_err(io("sync the folder of", path))
+        crate::folder::sync_parent(path).map_err(io("sync the directory of", path))
     }
 }
 

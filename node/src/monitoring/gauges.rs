@@ -11,10 +11,10 @@ type Read = fn(&NodeStatus) -> u64;
 
 /// Name, help and value of each gauge without labels.
 const GAUGES: [(&str, &str, Read); 12] = [
-    ("bizra_finalized_height", "Height of the latest finalised block.", |status| status.finalized_height),
+    ("bizra_finalized_height", "Height of the latest finalized block.", |status| status.finalized_height),
     (
         "bizra_network_height",
-        "Highest finalised height that more than a third of the voting power has reported.",
+        "Highest finalized height that more than a third of the voting power has reported.",
         |status| status.network_height,
     ),
     ("bizra_view", "Current view.", |status| status.view),
@@ -26,9 +26,9 @@ const GAUGES: [(&str, &str, Read); 12] = [
     ("bizra_ready", "1 if the node is in sync and, for a validator, able to vote.", |status| {
         u64::from(readiness(status).is_ok())
     }),
-    ("bizra_power", "Voting power of the node in the present epoch; 0 for a full node.", |status| status.power),
-    ("bizra_total_power", "Voting power of all validators in the present epoch.", |status| status.total_power),
-    ("bizra_certificate_not_after_seconds", "End of the certificate's validity, seconds since 1970.", |status| {
+    ("bizra_power", "Voting power of the node in the current epoch; 0 for a full node.", |status| status.power),
+    ("bizra_total_power", "Voting power of all validators in the current epoch.", |status| status.total_power),
+    ("bizra_certificate_not_after_seconds", "Expiry of the node's certificate, in seconds since 1970.", |status| {
         u64::try_from(status.certificate_not_after_seconds).unwrap_or(0)
     }),
     ("bizra_volume_total_bytes", "Size of the volume that holds the database.", |status| status.volume_total_bytes),
@@ -59,8 +59,8 @@ impl StatusGauges {
             Ok((gauge, read))
         };
         let gauges = GAUGES.into_iter().map(gauge).collect::<Result<_, prometheus::Error>>()?;
-        let help = "1 for what the node may do with its key: Allowed, Locked until a quorum says what the key signed last, Fenced by order, \
-                    Refused since the key is in use elsewhere, NotAValidator.";
+        let help = "1 for the current signing state: Allowed, Locked (until a quorum reports what the key last signed), \
+         Fenced (by configuration), Refused (the key is in use elsewhere) or NotAValidator.";
         let signing = IntGaugeVec::new(Opts::new("bizra_signing_state", help), &["state"])?;
         registry.register(Box::new(signing.clone()))?;
         let build = IntGaugeVec::new(Opts::new("bizra_build_info", "1 for the version of the binary."), &["version"])?;

@@ -35,7 +35,7 @@ pub enum MonitoringError {
         source: std::io::Error,
     },
     /// Traces cannot be sent there.
-    #[error("{0:?} is no address of a collector of traces, such as http://collector:4317")]
+    #[error("{0:?} is not a valid trace collector address; expected a URL such as http://collector:4317")]
     Collector(String),
     /// A metric of that name exists already.
     #[error("cannot register the metrics of the node: {0}")]

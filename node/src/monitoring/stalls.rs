@@ -13,7 +13,7 @@ const LOOK: Duration = Duration::from_secs(1);
 
 /// Registers the counter.
 pub(super) fn stalled_seconds(registry: &Registry) -> Result<Counter, prometheus::Error> {
-    let help = "Seconds without a new finalised height anywhere in the network, but for the first 3 of each pause.";
+    let help = "Seconds without a new finalized block in the network, excluding the first 3 seconds of each pause.";
     let counter = Counter::new("bizra_consensus_stalled_seconds_total", help)?;
     registry.register(Box::new(counter.clone()))?;
     Ok(counter)
@@ -64,7 +64,7 @@ mod tests {
             (1, 34, 0),
             (1, 35, 1),
             (1, 41, 6),
-            (2, 60, 0), // it goes on
+            (2, 60, 0), // resumed
             (2, 63, 0),
             (2, 70, 7),
         ];

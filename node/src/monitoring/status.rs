@@ -82,7 +82,9 @@ impl StatusHandle {
     /// Alive unless the driver has begun and then stopped taking turns.
     pub fn liveness(&self) -> Result<(), String> {
         match self.sender.borrow().last_update.map(|update| update.elapsed()) {
-            Some(silent) if silent > STALLED_AFTER => Err(format!("no turn of the driver for {} s", silent.as_secs())),
+            Some(silent) if silent > STALLED_AFTER => {
+                Err(format!("the driver has been stuck for {} s", silent.as_secs()))
+            }
             _ => Ok(()),
         }
     }
@@ -106,9 +108,9 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
         SigningState::Allowed | SigningState::NotAValidator => Ok(()),
         // Who would not vote anyway is as it should be.
         SigningState::Fenced if status.power == 0 => Ok(()),
-        SigningState::Fenced => Err("fenced: the configuration says that this key signs nothing".to_owned()),
+        SigningState::Fenced => Err("fenced: signing is disabled in the configuration".to_owned()),
         SigningState::Locked | SigningState::Unspecified => {
-            Err("waiting for a quorum to say which view this key signed last".to_owned())
+            Err("waiting for a quorum to report the last view that this key signed".to_owned())
         }
         SigningState::Refused => Err("this key was seen signing elsewhere and must be rotated".to_owned()),
     }

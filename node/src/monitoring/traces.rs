@@ -115,7 +115,8 @@ impl Expectations {
 
 /// Registers the counter of spans that were lost.
 pub(super) fn dropped_spans(registry: &Registry) -> Result<IntCounter, prometheus::Error> {
-    let counter = IntCounter::new("bizra_traces_dropped_total", "Spans that the collector of traces did not get.")?;
+    let counter =
+        IntCounter::new("bizra_traces_dropped_total", "Spans that were not delivered to the trace collector.")?;
     registry.register(Box::new(counter.clone()))?;
     Ok(counter)
 }
@@ -270,7 +271,7 @@ async fn send(
                 dropped.inc_by(count);
                 // Once for each time that it goes away.
                 if std::mem::take(&mut is_heard) {
-                    tracing::warn!(%status, "the collector of traces does not take spans; they are dropped");
+                    tracing::warn!(%status, "cannot export to the trace collector; dropping spans");
                 }
             }
         }

@@ -76,8 +76,8 @@ fn check_record(record: Option<&SigningRecord>, restart: &CheckedRestart) -> Res
         && !restart.document.may_lose_finality
     {
         return Err(RecoveryError::Contradicts(format!(
-            "this key has signed a finalize in view {} of epoch {}, above the document's block: that one may be final; draft it \
-             again with the report of this node",
+            "this key has signed a finalize vote in view {} of epoch {}, above the document's block, so a later \
+         block may be final; draft it again with the report of this node",
             vote.view, vote.epoch
         )));
     }
@@ -110,7 +110,7 @@ fn check_certificate(volume: &Volume, restart: &CheckedRestart, set: &ValidatorS
     let (epoch, voters) = (restart.consensus.block.epoch, set.voters());
     let wrong = |what: &str| Err(RecoveryError::Contradicts(format!("the document's certificate {what}")));
     let Ok(powers) = ValidatorSet::new(set.members.iter().map(|member| Power(member.power)).collect()) else {
-        return wrong("is of validators that are no set");
+        return wrong("belongs to an invalid validator set");
     };
     if !certificate.is_well_formed(epoch, &powers) {
         return wrong("carries no quorum");
@@ -122,7 +122,7 @@ fn check_certificate(volume: &Volume, restart: &CheckedRestart, set: &ValidatorS
     };
     let checks: Option<Vec<_>> = certificate.signatures.iter().map(check).collect();
     if !checks.is_some_and(|checks| NodeKeys::are_valid(&checks)) {
-        return wrong("holds a signature that is not valid");
+        return wrong("contains a signature that is not valid");
     }
     Ok(())
 }

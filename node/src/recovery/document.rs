@@ -167,10 +167,10 @@ pub(super) fn decode_pair(block: &str, certificate: &str) -> Result<(Block, Cert
     let certificate = decode("certificate", certificate, Reader::certificate)?;
     let vote = certificate.vote;
     if vote.digest != block.digest() || vote.epoch != block.epoch {
-        return Err(field("certificate", "is about another block"));
+        return Err(field("certificate", "is for another block"));
     }
     if !matches!(vote.kind, VoteKind::Notarize | VoteKind::Finalize) {
-        return Err(field("certificate", "is no notarization and no finalization"));
+        return Err(field("certificate", "is neither a notarization nor a finalization"));
     }
     Ok((block, certificate))
 }
@@ -203,7 +203,7 @@ impl RestartDocument {
         }
         if self.chain_id != genesis.genesis.chain_id || hash_of("genesisHash", &self.genesis_hash)? != genesis.hash {
             let (chain, ours) = (&self.chain_id, genesis.hash);
-            let what = format!("is of chain {chain}, and not {ours}, that of the genesis given. {EXACT_GENESIS}");
+            let what = format!("is for chain {chain} and does not match the given genesis {ours}. {EXACT_GENESIS}");
             return Err(field("genesisHash", what));
         }
         let previous = hash_of("previous", &self.previous)?;
@@ -213,7 +213,7 @@ impl RestartDocument {
         let (block, certificate) = decode_pair(&self.block, &self.certificate)?;
         let block_hash = block.digest();
         if (block.height.0, block_hash) != (self.height, hash_of("blockHash", &self.block_hash)?) {
-            return Err(field("block", "is not the one of its height and hash"));
+            return Err(field("block", "does not match its height and hash"));
         }
         let epochs = self.epoch.saturating_sub(block.epoch.0);
         if !(RESTART_EPOCHS..=EPOCHS_AHEAD_MAX).contains(&epochs) {
@@ -252,7 +252,8 @@ impl RestartDocument {
             let name = Some(&validator.name).filter(|name| is_node_name(name))?.clone();
             Some(Member { owner, name, consensus_key, power: validator.power()?, conduct: Conduct::default() })
         };
-        let wrong = |name: &str| field("validators", format!("name {name:?} without an owner, or not as a DNS label"));
+        let wrong =
+            |name: &str| field("validators", format!("include {name:?}, which has no owner or is not a DNS label"));
         self.validators.iter().map(|validator| member(validator).ok_or_else(|| wrong(&validator.name))).collect()
     }
 
@@ -290,7 +291,7 @@ impl RestartDocument {
             put(&member.consensus_key);
             put(&member.power.to_be_bytes());
             let proof = decode_hex::<64>(&validator.proof_of_possession);
-            put(&proof.ok_or_else(|| field("validators", "hold a proof that is no signature"))?);
+            put(&proof.ok_or_else(|| field("validators", "contain a proof that is not a signature"))?);
         }
         Ok(Digest(Sha256::digest(&bytes).into()))
     }
@@ -299,9 +300,10 @@ impl RestartDocument {
         let mut signers = BTreeSet::new();
         for OwnerSignature { owner, signature } in &self.signatures {
             let wrong = |what| DocumentError::Signature { owner: owner.clone(), what };
-            let account = decode_hex::<32>(owner).ok_or_else(|| wrong("names no account"))?;
+            let account = decode_hex::<32>(owner).ok_or_else(|| wrong("has an invalid owner address"))?;
             let signature = decode_hex::<64>(signature).ok_or_else(|| wrong("is not 128 lower-case hex digits"))?;
-            let key = VerificationKey::try_from(account).map_err(|_| wrong("is of an account that is no key"))?;
+            let key =
+                VerificationKey::try_from(account).map_err(|_| wrong("is from an account that is not a valid key"))?;
             key.verify(&Signature::from(signature), &signed_message(hash))
                 .map_err(|_| wrong("is not valid for this document"))?;
             if !signers.insert(Address(account)) {
@@ -360,7 +362,7 @@ impl CheckedRestart {
             return wrong("its block is not above the one of that restart");
         }
         if self.consensus.epoch.0 < last.epoch.0.saturating_add(RESTART_EPOCHS) {
-            return wrong("its epoch is too near to the one of that restart");
+            return wrong("its epoch is too close to the epoch of that restart");
         }
         Ok(())
     }

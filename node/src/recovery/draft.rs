@@ -34,8 +34,8 @@ pub enum DraftError {
     },
     /// Nobody can rule out that more was final.
     #[error(
-        "{what}: blocks above height {height} may have been final, and clients may hold receipts of them. Find more survivors \
-         and draft again; if there are none, give --may-lose-finality, which every owner then signs"
+        "{what}: blocks above height {height} may have been final, and clients may hold receipts for them. Find \
+         more survivors and draft again; if there are none, use --may-lose-finality, which every owner then signs"
     )]
     MayLoseFinality {
         /// Why.
@@ -57,12 +57,12 @@ fn of(report: &Report, what: impl Into<String>) -> DraftError {
 
 fn read(report: &Report) -> Result<Read<'_>, DraftError> {
     if report.version != Report::VERSION {
-        return Err(of(report, format!("version {} is not known here", report.version)));
+        return Err(of(report, format!("version {} is not supported", report.version)));
     }
     let (block, certificate) = decode_pair(&report.block, &report.certificate)
         .map_err(|error: DocumentError| of(report, error.to_string()))?;
     if block.height.0 != report.height {
-        return Err(of(report, "its block is not of its height"));
+        return Err(of(report, "its block does not match its height"));
     }
     Ok(Read { report, block, certificate })
 }
@@ -85,7 +85,7 @@ pub fn draft(
     keys.sort_unstable();
     if let Some(twice) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
         let report = reports.iter().find(|report| report.public_key == twice[0]).unwrap_or(best.report);
-        return Err(of(report, "its key reports twice; give one report of each node"));
+        return Err(of(report, "its key appears in two reports; pass one report per node"));
     }
     let chosen = ReportedVote { epoch: best.block.epoch.0, view: best.certificate.view().0 };
     let power = |reporting: bool| {
@@ -99,11 +99,11 @@ pub fn draft(
     let above = |vote: &ReportedFinalize| vote.at > chosen && vote.block != hash;
     let voted_above = reports.iter().find(|report| report.latest_finalize.as_ref().is_some_and(above));
     let doubt = if 3 * u128::from(reporting) < u128::from(total) {
-        Some(format!("the reports are of validators with {reporting} of a power of {total}, less than a third"))
+        Some(format!("the reporting validators have power {reporting} of {total}, less than a third"))
     } else {
         voted_above.map(|report| {
             format!(
-                "{} has signed a finalize above the best block, and its database does not hold it",
+                "{} has signed a finalize vote above the best block, but its database lacks that block",
                 report.node_name
             )
         })
@@ -135,11 +135,14 @@ pub fn draft(
 fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
     let (a, b) = (best.report, other.report);
     if (&a.chain_id, &a.genesis_hash) != (&b.chain_id, &b.genesis_hash) {
-        return Err(of(b, format!("it is of another chain than that of {}", a.node_name)));
+        return Err(of(b, format!("it is for a different chain than the report of {}", a.node_name)));
     }
     if (a.restarts, &a.previous) != (b.restarts, &b.previous) {
         let (here, there) = (b.restarts, a.restarts);
-        return Err(of(b, format!("it has pinned {here} restarts, and {} has {there}, or others", a.node_name)));
+        return Err(of(
+            b,
+            format!("its {here} pinned restarts differ from those of {}, which has {there}", a.node_name),
+        ));
     }
     // What it holds as final must be below the best block, as far as that one's own report reaches down.
     let above = b.finalized_height.checked_sub(a.finalized_height);
@@ -152,11 +155,14 @@ fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
         let height = b.finalized_height;
         return Err(of(
             b,
-            format!("its final block at height {height} is not below the best block, of {}", a.node_name),
+            format!(
+                "its final block at height {height} is not an ancestor of the best block, reported by {}",
+                a.node_name
+            ),
         ));
     }
     if a.height == b.height && a.block == b.block && a.state_commitment != b.state_commitment {
-        return Err(of(b, format!("it computes another state after block {} than {}", a.height, a.node_name)));
+        return Err(of(b, format!("it computes a different state after block {} than {}", a.height, a.node_name)));
     }
     Ok(())
 }

@@ -51,15 +51,13 @@ pub enum RecoveryError {
     #[error(transparent)]
     Restart(#[from] RestartError),
     /// The node runs.
-    #[error("the node runs on this database; stop it first")]
+    #[error("a running node is using this database; stop it first")]
     Running,
     /// There is nothing to report of.
-    #[error("{0} holds no executed chain: this node is no survivor, and has nothing to report")]
+    #[error("{0} holds no executed chain: this node is not a survivor and has nothing to report")]
     NoChain(String),
     /// This volume has pinned another document with the same number.
-    #[error(
-        "another document of restart {number} is pinned on this volume: {pinned}, not {given}; a volume follows one, for ever"
-    )]
+    #[error("another document of restart {number} is pinned on this volume: {pinned}, not {given}; a pin is permanent")]
     AnotherPinned {
         /// The number.
         number: u64,
@@ -69,7 +67,7 @@ pub enum RecoveryError {
         given: String,
     },
     /// The document does not come after what is pinned.
-    #[error("the document is restart {given}, and this volume has pinned {pinned}: apply every restart in its order")]
+    #[error("the document is restart {given}, and this volume has pinned {pinned}: apply the restarts in order")]
     OutOfOrder {
         /// Its number.
         given: u64,

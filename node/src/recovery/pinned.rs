@@ -101,9 +101,9 @@ impl PinnedRestarts {
             };
             if let Some(other) = other {
                 return Err(RecoveryError::Contradicts(format!(
-                    "restart {number} is after block {} at height {}, and this node holds block {other} as final at or above \
-                     it: it has seen more than those who reported, or another chain; keep its volume, ask for a new draft with \
-                     its report, or `reset-database` if its blocks are given up",
+                    "restart {number} is after block {} at height {}, and this node has finalized block {other} at \
+         or above it: it is ahead of the reporting nodes, or on another chain; keep its volume and request a \
+         new draft with its report, or run `reset-database` to discard its blocks",
                     last.digest(),
                     last.height
                 )));

@@ -87,15 +87,15 @@ impl Volume {
         let Some((database, blocks)) = self.blocks()? else { return Ok(None) };
         let (finalized, Some(certificate)) = blocks.anchor()? else { return Ok(None) };
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
-            .map_err(|error| StorageError::Failed(format!("metrics cannot be made: {error}")))?;
+            .map_err(|error| StorageError::Failed(format!("cannot create metrics: {error}")))?;
         let ledger = Ledger::open(database.clone(), &self.genesis.genesis, self.genesis.hash, metrics)?;
         let mut ledger = ledger.with_restarts(self.pinned.ledger());
         // Never committed.
         let mut writes = database.writes();
         let missing = |height: Height| {
             RecoveryError::Contradicts(format!(
-                "block {height} is final here, and a body that it orders is missing: this node was catching up; start it once \
-                 more beside another survivor, or report without it"
+                "block {height} is final, but one of its batches is missing because this node was catching up; start \
+         it again alongside another survivor, or proceed without its report"
             ))
         };
         for height in ledger.executed().0 + 1..=finalized.height().0 {

@@ -119,7 +119,7 @@ impl Relay {
         let set = tokio::task::spawn_blocking(move || ledger.validator_set(None)).await;
         let members = match set {
             Ok(Ok(set)) => set.map(|set| set.members).unwrap_or_default(),
-            Ok(Err(error)) => return tracing::error!(%error, "it cannot be read who validates"),
+            Ok(Err(error)) => return tracing::error!(%error, "cannot read the validator set"),
             Err(_) => return,
         };
         let reached = self.network.peers().into_iter().filter(|peer| peer.connected).filter_map(|peer| peer.public_key);
@@ -142,11 +142,7 @@ impl Relay {
             LinkEvent::Ended(reason) => {
                 // One of a version that takes nothing from others would say so again and again.
                 if self.warning.allows() {
-                    tracing::warn!(
-                        public_key = hex::encode(from),
-                        reason,
-                        "a validator takes no transactions from this node"
-                    );
+                    tracing::warn!(public_key = hex::encode(from), reason, "cannot relay transactions to a validator");
                 }
                 self.links.remove(&from);
                 self.runs.lose(from, now);
@@ -219,7 +215,7 @@ async fn talk(
     loop {
         match answers.message().await {
             Ok(Some(answer)) => answered(answer),
-            Ok(None) => return "it has ended the stream".to_owned(),
+            Ok(None) => return "the validator closed the stream".to_owned(),
             Err(status) => return status.message().to_owned(),
         }
     }

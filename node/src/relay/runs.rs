@@ -255,7 +255,7 @@ mod tests {
         assert_eq!(runs.take().1, [(outgoing(0).id, Ok(()))]);
         runs.lose(holders[0], now);
         runs.add(outgoing(3), now);
-        assert_eq!(sent(&mut runs), (vec![], vec![]), "not while nobody has the run");
+        assert_eq!(sent(&mut runs), (vec![], vec![]), "nothing is sent while no validator holds the run");
         runs.turn(now + PAUSE_MAX);
         let (next, nonces) = sent(&mut runs);
         assert_eq!(nonces, [0, 1, 2, 3]);

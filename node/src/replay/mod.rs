@@ -79,7 +79,7 @@ pub enum ReplayError {
     Events(u64, EventError),
     /// Too little is kept to begin anywhere.
     #[error(
-        "blocks from {oldest} to {executed} are kept, of which no state can be rebuilt yet; let the node run to height {base}"
+        "blocks from {oldest} to {executed} are kept, too few to rebuild a state; let the node run to height {base}"
     )]
     TooShort {
         /// The oldest height.
@@ -124,7 +124,7 @@ pub fn replay(
         rebuild(source, target, base, since(&events, base, executed)?, &restarts.ledger())?;
     }
     let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
-        .map_err(|error| StorageError::Failed(format!("metrics cannot be made: {error}")))?;
+        .map_err(|error| StorageError::Failed(format!("cannot create metrics: {error}")))?;
     let mut ledger =
         Ledger::open(target.clone(), &genesis.genesis, genesis.hash, metrics)?.with_restarts(restarts.ledger());
     let parent = (oldest == 0).then_some(genesis_block);
@@ -158,14 +158,14 @@ pub fn replay(
         let record = event_store::BlockRecord::of(&outcome);
         let stored = event_store::stored_record(source, height)?;
         if stored != Some(record.encode()) && stored != Some(record.of_earlier_versions().encode()) {
-            return Err(ReplayError::Block { height, what: "it leads to other events than are stored" });
+            return Err(ReplayError::Block { height, what: "its events differ from the stored events" });
         }
         report.blocks += 1;
         report.transactions += outcome.receipts.len() as u64;
         report.events += events.count(height).map_err(|error| ReplayError::Events(height, error))?;
         if height.is_multiple_of(CHECKPOINT_INTERVAL) {
             if ledger.checkpoint(height)? != reader.checkpoint(height)? {
-                return Err(ReplayError::Block { height, what: "it leads to another commitment than is stored" });
+                return Err(ReplayError::Block { height, what: "its commitment differs from the stored one" });
             }
             report.checkpoints += 1;
         }
@@ -225,7 +225,7 @@ fn since(events: &EventLog, base: u64, executed: u64) -> Result<Since, ReplayErr
 fn compare_header(reader: &LedgerReader, block: &Block) -> Result<(), ReplayError> {
     let named = block.checkpoint;
     if reader.checkpoint(named.height.0)? != Some(named) {
-        let what = "its header names another commitment than is stored";
+        let what = "its header names a commitment that differs from the stored one";
         return Err(ReplayError::Block { height: block.height.0, what });
     }
     Ok(())

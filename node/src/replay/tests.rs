@@ -203,7 +203,7 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
             match content(folder.path()) {
                 Err(_) => *found += 1,
                 Ok(read) => {
-                    assert!(read == sound, "byte {at} of {} changes what is read, and nobody says so", path.display());
+                    assert!(read == sound, "byte {at} of {} changes what is read, without an error", path.display());
                     *harmless += 1;
                 }
             }

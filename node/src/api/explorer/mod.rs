@@ -219,7 +219,7 @@ impl Gateway {
 }
 
 fn bytes(text: &str, what: &str) -> Result<[u8; 32], Missing> {
-    hexadecimal::parse(text).ok_or_else(|| Missing(StatusCode::BAD_REQUEST, format!("{what} has 64 hex digits")))
+    hexadecimal::parse(text).ok_or_else(|| Missing(StatusCode::BAD_REQUEST, format!("{what} must be 64 hex digits")))
 }
 
 async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, PathRejection>) -> Page {
@@ -329,7 +329,7 @@ async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Sea
         let kind = if is_transaction { "transactions" } else { "accounts" };
         return Redirect::to(&format!("/explorer/{kind}/{}", hex::encode(id))).into_response();
     }
-    let why = "Search for a height, the id of a transaction or the address of an account: a number, or 64 hex digits.";
+    let why = "Search for a block height (a number), or for a transaction ID or account address (64 hex digits).";
     let content = async { Err(Missing(StatusCode::BAD_REQUEST, why.to_owned())) };
     gateway.page("Search", content).await.into_response()
 }

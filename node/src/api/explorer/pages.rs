@@ -100,7 +100,7 @@ pub(super) fn overview(blocks: &[FinalizedBlock], sets: &Sets, is_past: bool) ->
         h1 { @if is_past { "Earlier blocks" } @else { "Latest blocks" } }
         div .scroll {
             table {
-                thead { tr { th { "Height" } th { "Made" } th { "By" } th .number { "Transactions" } th { "Digest" } } }
+                thead { tr { th { "Height" } th { "Time" } th { "Proposer" } th .number { "Transactions" } th { "Digest" } } }
                 tbody {
                     @for found in blocks {
                         tr {
@@ -135,7 +135,7 @@ pub(super) fn block(found: &FinalizedBlock, member: Option<&Member>, listed: &[L
     html! {
         h1 { "Block " (header.height) }
         dl {
-            dt { "Made" } dd { (age(header.time_milliseconds)) " by " (proposer(found, member)) }
+            dt { "Proposed" } dd { (age(header.time_milliseconds)) " by " (proposer(found, member)) }
             dt { "Digest" } dd { code { (found.block.hash) } }
             dt { "Parent" } dd {
                 @if header.height.0 > 1 { a href={ "/explorer/blocks/" (header.height.0 - 1) } { code { (header.parent) } } }
@@ -201,7 +201,7 @@ pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
             }
         }
         @if decoded.is_none() {
-            p .quiet { "This node keeps the outcome, and no longer what the transaction said. A node that keeps everything has it." }
+            p .quiet { "This node has the receipt but has pruned the transaction. An archive node has both." }
         }
     }
 }
@@ -300,7 +300,7 @@ pub(super) fn validators(epoch: Epoch, view: u64, voters: &[Voter]) -> Markup {
                 }
             }
         }
-        p .quiet { "A certificate needs more than two thirds of the power: the slowest are often not in it." }
+        p .quiet { "A certificate needs more than two thirds of the power, so the slowest validators are often missing." }
     }
 }
 
@@ -312,9 +312,9 @@ pub(super) fn parameters(chain: &Chain) -> Markup {
             dt { "Chain" } dd { (chain.id) }
             dt { "Genesis" } dd { code { (chain.genesis_hash) } }
             dt { "Protocol version" } dd { (parameters.protocol_version) }
-            dt { "Blocks of an epoch" } dd { (parameters.epoch_blocks) }
+            dt { "Blocks per epoch" } dd { (parameters.epoch_blocks) }
             dt { "Unbonding" } dd { (parameters.unbonding_epochs) " epochs" }
-            dt { "Stake for a unit of power" } dd { (parameters.stake_per_power) }
+            dt { "Stake per unit of power" } dd { (parameters.stake_per_power) }
             dt { "Slashed for equivocation" } dd { (parameters.slash_per_mille) " ‰" }
             dt { "Kept by this node" } dd { @if chain.oldest > 1 { "blocks from " (chain.oldest) " on" } @else { "everything" } }
         }

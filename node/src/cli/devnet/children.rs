@@ -149,7 +149,7 @@ impl Node {
             || format!("see {}", self.log_file.display()),
             |termination| format!("{}: {}", termination.reason, termination.message),
         );
-        Err(CliError::Failed(format!("{} stopped by itself with {status}; {reason}", self.name)))
+        Err(CliError::Failed(format!("{} exited unexpectedly with {status}; {reason}", self.name)))
     }
 }
 
@@ -198,7 +198,7 @@ impl Load {
     /// Until it has ended.
     pub(super) async fn finish(mut self) -> Result<(), CliError> {
         let status = self.0.wait().await.map_err(CliError::failed)?;
-        if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load ended with {status}"))) }
+        if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load exited with {status}"))) }
     }
 }
 

@@ -201,14 +201,14 @@ fn check_same_network(
     let (earlier, now) = (genesis.validators.len(), reports.len());
     if genesis.genesis.chain_id != chain_id {
         return Err(CliError::Failed(format!(
-            "{} holds a devnet of chain {}, not {chain_id}; use another `--dir`",
+            "{} contains a devnet of chain {}, not {chain_id}; use another `--dir`",
             dir.display(),
             genesis.genesis.chain_id
         )));
     }
     if earlier != now {
         return Err(CliError::Failed(format!(
-            "{} holds a devnet of {earlier} validators, not {now}; use `--validators {earlier}` or another `--dir`",
+            "{} contains a devnet of {earlier} validators, not {now}; use `--validators {earlier}` or another `--dir`",
             dir.display()
         )));
     }
@@ -216,7 +216,7 @@ fn check_same_network(
     if same {
         return Ok(());
     }
-    Err(CliError::Failed(format!("the keys in {} are not those of its genesis; use another `--dir`", dir.display())))
+    Err(CliError::Failed(format!("the keys in {} do not match its genesis; use another `--dir`", dir.display())))
 }
 
 /// The authorities live as long as this call: certificates are made anew at every start.
@@ -241,7 +241,7 @@ fn listen(base_port: u16, index: u16) -> Result<ListenConfiguration, CliError> {
     let first = index.checked_mul(PORTS_PER_NODE).and_then(|offset| base_port.checked_add(offset));
     let first = first
         .filter(|first| first.checked_add(PORTS_PER_NODE).is_some())
-        .ok_or_else(|| CliError::Failed("the ports end above 65535; choose a lower `--base-port`".to_owned()))?;
+        .ok_or_else(|| CliError::Failed("the port range exceeds 65535; choose a lower `--base-port`".to_owned()))?;
     let address = |offset: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, first + offset));
     Ok(ListenConfiguration {
         peer: address(0),
@@ -293,7 +293,7 @@ mod tests {
         let first = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
         let second = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
         assert_eq!(first.genesis_hash, second.genesis_hash);
-        assert_eq!((first.accounts, second.accounts), (0, 0), "the load may not use the account for people");
+        assert_eq!((first.accounts, second.accounts), (0, 0), "the load may not use the account for manual payments");
         let refusal = Layout::prepare(&options(dir.path(), 5), Vec::new()).err().unwrap();
         assert!(refusal.to_string().contains("--validators 4"), "{refusal}");
     }

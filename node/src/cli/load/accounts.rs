@@ -19,16 +19,16 @@ const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 /// Arguments of `load accounts`.
 #[derive(Args, Clone, Debug)]
 pub struct AccountsArgs {
-    /// How many.
+    /// Number of accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub count: NonZeroU32,
-    /// Balance of each, base units.
+    /// Balance of each account, in base units.
     #[arg(long, default_value_t = 1_000_000)]
     pub balance: u64,
-    /// The keys are derived from this.
+    /// Seed from which the keys are derived.
     #[arg(long, value_name = "TEXT", default_value = DEFAULT_SEED)]
     pub keys_seed: String,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }

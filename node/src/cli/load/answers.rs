@@ -78,7 +78,7 @@ impl Answers {
             Self::ByNumber(stream) => stream.message().await?.map(of_progress),
             Self::ById(stream) => stream.message().await?.map(|told| told.event.map(of_event).into_iter().collect()),
         };
-        answers.ok_or_else(|| Status::aborted("the node has ended the stream"))
+        answers.ok_or_else(|| Status::aborted("the node closed the stream"))
     }
 }
 

@@ -38,7 +38,8 @@ pub(super) async fn prepare(
     if !poor.is_empty() {
         let Some(sponsor) = sponsor else {
             return Err(CliError::Failed(format!(
-                "{} of {} accounts hold less than {needed}; put `load accounts` into the genesis, or give a --sponsor-key",
+                "{} of {} accounts hold less than {needed}; add the output of `load accounts` to the genesis, or \
+         use --sponsor-key",
                 poor.len(),
                 keys.len()
             )));

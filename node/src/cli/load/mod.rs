@@ -35,49 +35,50 @@ pub use report::{Latency, Minute, Summary};
 #[derive(Args, Clone, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct LoadCommand {
-    /// Something else than running the load.
+    /// A subcommand to run instead of the load.
     #[command(subcommand)]
     pub action: Option<LoadAction>,
-    /// How to run it.
+    /// Options of the run.
     #[command(flatten)]
     pub run: RunArgs,
 }
 
-/// What else `load` can do.
+/// Subcommands of `load`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoadAction {
-    /// Print the accounts of a load as JSON for the `accounts` of a genesis.
+    /// Print the load's accounts as JSON, for the `accounts` field of a genesis.
     Accounts(AccountsArgs),
 }
 
 /// Arguments of a run.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
-    /// gRPC address of a validator; give several, and accounts are spread over all.
+    /// gRPC address of a validator. If several are given, the accounts are spread over them.
     #[arg(long = "target", value_name = "URL", required = true, value_delimiter = ',')]
     pub targets: Vec<String>,
-    /// File with a token on each line for a gateway that asks who you are: targets take them in turn, so that each is another user.
+    /// File with one token per line, for a gateway that requires authentication. Tokens are assigned to the targets
+    /// round-robin, so that each target acts as a different user.
     #[arg(long, value_name = "FILE")]
     pub tokens: Option<PathBuf>,
-    /// Transactions a second.
+    /// Transactions per second.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub rate: NonZeroU32,
-    /// How long, in seconds.
+    /// Duration of the run, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "10", conflicts_with = "count")]
     pub duration: NonZeroU32,
-    /// Exactly this many transactions instead.
+    /// Submit exactly this many transactions instead of running for a duration.
     #[arg(long, value_name = "COUNT")]
     pub count: Option<NonZeroU32>,
-    /// How many accounts send.
+    /// Number of sending accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub accounts: NonZeroU32,
-    /// The accounts' keys are derived from this; not a secret to rely on.
+    /// Seed from which the account keys are derived. Do not rely on it as a secret.
     #[arg(long, value_name = "TEXT", default_value = accounts::DEFAULT_SEED)]
     pub keys_seed: String,
-    /// Key file of an account that first funds those that cannot pay.
+    /// Key file of an account that funds underfunded accounts before the run.
     #[arg(long, value_name = "FILE")]
     pub sponsor_key: Option<PathBuf>,
-    /// Seconds of the schedule that are signed before it begins, and held in memory; the rest is signed on the way.
+    /// Seconds of the schedule to sign in advance and hold in memory. The rest is signed during the run.
     #[arg(
         long,
         value_name = "SECONDS",
@@ -85,13 +86,13 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(1..=plan::FIRST_SECONDS_MAX)
     )]
     pub sign_ahead: u64,
-    /// How long to wait for receipts after the last submit, in seconds.
+    /// Seconds to wait for receipts after the last submission.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub drain: u64,
     /// Fail unless every transaction was applied.
     #[arg(long)]
     pub require_all: bool,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -137,7 +138,7 @@ impl RunArgs {
             clients.push(client::channel(target, tokens.next()).await?);
         }
         let Some(remote) = clients.first().cloned() else {
-            return Err(CliError::Failed("give at least one --target".to_owned()));
+            return Err(CliError::Failed("at least one --target is required".to_owned()));
         };
         let mut first = LedgerClient::new(remote.clone());
         let chain = client::chain(&mut first).await?;

@@ -167,7 +167,7 @@ fn sign_all(slots: &[Slot], sign: &(impl Fn(&Slot) -> Option<Scheduled> + Sync))
 /// The chain a node named.
 pub(super) fn chain_id(chain: &GetChainResponse) -> Result<ChainId, CliError> {
     ChainId::new(&chain.chain_id)
-        .ok_or_else(|| CliError::Failed(format!("the node names an impossible chain {:?}", chain.chain_id)))
+        .ok_or_else(|| CliError::Failed(format!("the node returned an invalid chain ID {:?}", chain.chain_id)))
 }
 
 #[cfg(test)]

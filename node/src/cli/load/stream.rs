@@ -68,7 +68,7 @@ impl Outcome {
     pub(super) fn complaints(&self) -> String {
         let counted = self.rejected.iter().chain(&self.failed).map(|(reason, count)| format!("{count} {reason}"));
         let all: Vec<_> = counted.chain(self.error.clone()).collect();
-        if all.is_empty() { "the others are not finalised yet".to_owned() } else { all.join(", ") }
+        if all.is_empty() { "the others are not finalized yet".to_owned() } else { all.join(", ") }
     }
 
     fn take(&mut self, answer: Answer, due: &Due, start: Instant, now: Instant) {
