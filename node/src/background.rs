@@ -1,7 +1,8 @@
-//! Threads that have time: they sort, flush and compact what is safe already, or read what happened long ago.
+//! Low-priority threads, which sort, flush and compact data that is already durable, or read old history.
 //!
-//! Votes go first. But a thread that gets next to nothing never ends while processors are short, and once the write buffers are full
-//! everybody waits for it. So they are nice, and not as nice as can be, which is what RocksDB's own switch does.
+//! Voting takes priority. However, a thread with minimal priority never finishes while the CPU is saturated, and once
+//! the write buffers are full, everything waits for it. These threads therefore use a moderate nice value instead of
+//! the maximum that RocksDB's own option sets.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
@@ -9,15 +10,15 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use rustix::process::{Pid, setpriority_process};
 use tokio::sync::oneshot;
 
-/// A tenth of what others get.
+/// Gives a thread about a tenth of the CPU share of a normal one.
 const NICENESS: i32 = 10;
 
-/// Lets others go before the calling thread. Without the right to do so, things stay as they are.
+/// Lowers the priority of the calling thread. Does nothing if that is not permitted.
 pub(crate) fn yield_here() {
     let _ = setpriority_process(None, NICENESS);
 }
 
-/// The same for RocksDB's threads, which begin when the first database is opened.
+/// Lowers the priority of RocksDB's threads, which start when the first database is opened.
 pub(crate) fn yield_rocksdb() {
     for task in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         let is_rocksdb =
@@ -31,12 +32,12 @@ pub(crate) fn yield_rocksdb() {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Such threads with a queue. They end with the last handle.
+/// A pool of low-priority threads with a job queue. The threads exit when the last handle is dropped.
 #[derive(Clone)]
 pub(crate) struct Background(mpsc::Sender<Job>);
 
 impl Background {
-    /// Starts so many threads.
+    /// Starts `threads` threads.
     pub(crate) fn start(name: &str, threads: usize) -> io::Result<Self> {
         let (sender, jobs) = mpsc::channel::<Job>();
         let jobs = Arc::new(Mutex::new(jobs));
@@ -54,11 +55,11 @@ impl Background {
         Ok(Self(sender))
     }
 
-    /// Has a job done; none if it panicked.
+    /// Runs a job. Returns `None` if it panicked.
     pub(crate) async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let (sender, result) = oneshot::channel();
         let job = move || {
-            // Nobody may wait for it any more.
+            // The caller may have stopped waiting.
             let _ = sender.send(job());
         };
         self.0.send(Box::new(job)).ok()?;

@@ -1,5 +1,5 @@
-//! A chain for tests: real blocks, batches, certificates and epochs on a real database, made by hand instead of by
-//! consensus. Every kind of event happens on it within 220 blocks.
+//! A chain for tests: real blocks, batches, certificates and epochs on a real database, built directly instead of by
+//! consensus. Every kind of event occurs within its first 220 blocks.
 
 #![allow(clippy::unwrap_used)]
 
@@ -63,7 +63,7 @@ pub(crate) fn genesis() -> LoadedGenesis {
     LoadedGenesis { genesis, hash: GENESIS_HASH, validators: (1..=4).map(member).collect() }
 }
 
-/// See the module.
+/// A test chain with its database, block store and ledger.
 pub(crate) struct TestChain {
     pub(crate) database: Database,
     pub(crate) blocks: BlockStore,
@@ -74,11 +74,11 @@ pub(crate) struct TestChain {
     sequence: u64,
     nonces: [u64; 16],
     earlier: Option<Bytes>,
-    /// What the block of a height reports.
+    /// The equivocation that the block at each height reports.
     pub(crate) reports: BTreeMap<u64, Contradiction>,
-    /// The height whose block another than its leader makes.
+    /// The height whose block is proposed by a validator other than the leader.
     pub(crate) usurped: Option<u64>,
-    /// Not finalised yet.
+    /// Not finalized yet.
     pending: Vec<(Block, Vec<Batch>)>,
     pub(crate) folder: tempfile::TempDir,
 }
@@ -106,7 +106,7 @@ impl TestChain {
             sequence: 0,
             nonces: [0; 16],
             earlier: None,
-            // It would jail a third of the power: refused.
+            // This report would jail a third of the power, so it is rejected.
             reports: BTreeMap::from([(42, contradiction(0, 2))]),
             usurped: None,
             pending: Vec::new(),
@@ -118,8 +118,8 @@ impl TestChain {
         self.ledger.executed().0
     }
 
-    /// Closes the database and opens it again, as a restart does: what was in the log becomes tables. `lose` makes a turn
-    /// before that is never committed.
+    /// Closes and reopens the database as a restart does, which flushes the write-ahead log to tables. With `lose`,
+    /// first executes a block that is never committed.
     pub(crate) fn reopen(self, lose: bool) -> Self {
         let Self {
             database,
@@ -164,7 +164,7 @@ impl TestChain {
         }
     }
 
-    /// Makes and finalises blocks until this height is finalised and executed.
+    /// Makes and finalizes blocks until this height is finalized and executed.
     pub(crate) fn run_to(&mut self, height: u64) {
         while self.parent.height.0 < height {
             self.make_block(height);
@@ -183,7 +183,7 @@ impl TestChain {
         if self.parent.boundary.is_some() {
             self.view = 0;
         }
-        // One turn in ten comes to nothing.
+        // One view in ten produces no block.
         self.view += 1 + u64::from(height.0.is_multiple_of(10));
         let (view, set) = (View(self.view), self.ledger.validators_of_epoch(epoch.0).unwrap());
         let leader = set.validator_set().unwrap().leader(view);
@@ -219,7 +219,7 @@ impl TestChain {
         };
         self.parent = block.clone();
         self.pending.push((block, batches));
-        // Every seventh block is finalised by the one above it.
+        // Every seventh block is finalized by the one above it.
         if !height.0.is_multiple_of(7) || ends || height.0 == last {
             self.finalize();
         }
@@ -242,7 +242,7 @@ impl TestChain {
         let mut writes = self.database.writes();
         let bodies = pending.iter().flat_map(|(_, batches)| batches);
         let bodies: Vec<_> = bodies.map(|batch| (batch.digest(GENESIS_HASH), batch.clone())).collect();
-        // A chain has them in both places.
+        // A real chain stores batches both in segments and in the database.
         if last.height.0.is_multiple_of(5) {
             self.blocks.put_batches_in_segment(&mut writes, &bodies).unwrap();
         } else {
@@ -354,8 +354,8 @@ impl TestChain {
         }
     }
 
-    /// Adds what a running node has above its last finalised block: a proposal, its notarization, votes, evidence, and a
-    /// batch that nobody ordered.
+    /// Adds what a running node has above its last finalized block: a proposal, its notarization, votes, evidence, and
+    /// an unordered batch.
     pub(crate) fn add_unfinalized(&mut self) {
         let epoch = self.parent.epoch;
         self.view += 1;
@@ -381,7 +381,7 @@ impl TestChain {
     }
 }
 
-/// Two votes of one view that the validator of this index in the set of the genesis signed.
+/// Two conflicting votes in one view, signed by the genesis validator with this index.
 pub(crate) fn contradiction(epoch: u64, signer: u16) -> Contradiction {
     let Equivocation { first, second, .. } = equivocation(101 + signer as u8, epoch);
     let by_signer = |(vote, signature)| SignedVote { vote, signer: ValidatorIndex(signer), signature };

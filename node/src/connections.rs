@@ -1,5 +1,5 @@
-//! Connections of strangers: how many there may be at a time, in all and from one address, and for how long one may be silent. Without these bounds
-//! anybody who can reach a port could use up the files and the memory that consensus needs.
+//! Limits on connections from unauthenticated clients: total count, count per address, and idle time. Without them, any
+//! client that can reach a port could exhaust the file descriptors and memory that consensus needs.
 
 use std::collections::HashMap;
 use std::io;
@@ -17,17 +17,20 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::Connected;
 
-/// Connections of clients to one port, in all and from one address. Each may hold some hundred kilobytes of an unfinished request.
+/// Maximum client connections to one port, in total and per address. Each may hold a few hundred kilobytes of an
+/// incomplete request.
 const CLIENTS_MAX: usize = 1_024;
 const CLIENTS_PER_ADDRESS_MAX: usize = 256;
 
-/// A connection over which nothing has come or gone for so long is closed. Longer than any request may wait; streams have heartbeats.
-const SILENCE_MAX: Duration = Duration::from_secs(90);
+/// A connection that is idle for this long is closed. This exceeds the longest request wait, and streams send
+/// heartbeats.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// How long a new connection has until it says something.
-const FIRST_WORD_MAX: Duration = Duration::from_secs(10);
+/// Time allowed for a new connection to send its first bytes.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One household has 2^64 addresses of version 6, and may use a new one each time.
+/// Returns the address under which a client is counted. IPv6 addresses are reduced to their /64 prefix, because one
+/// client may control all 2^64 addresses in it.
 pub(crate) fn household(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
@@ -43,7 +46,7 @@ struct Taken {
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// A number of places, of which no address may take all.
+/// A pool of connection slots, with a total limit and a per-address limit.
 #[derive(Clone)]
 pub(crate) struct Places {
     max: usize,
@@ -51,7 +54,7 @@ pub(crate) struct Places {
     taken: Arc<Mutex<Taken>>,
 }
 
-/// A place that is free again when this is dropped.
+/// A connection slot, released on drop.
 pub(crate) struct Place {
     address: IpAddr,
     taken: Arc<Mutex<Taken>>,
@@ -62,7 +65,7 @@ impl Places {
         Self { max, per_address_max, taken: Arc::default() }
     }
 
-    /// A place for whoever comes from this address, if there is one.
+    /// Takes a slot for a client at this address, if one is available.
     pub(crate) fn take(&self, address: IpAddr) -> Option<Place> {
         let address = household(address);
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
@@ -89,12 +92,12 @@ impl Drop for Place {
     }
 }
 
-/// Counts connections that are turned away.
+/// Counts rejected connections.
 #[derive(Clone)]
 pub struct ConnectionMetrics(IntCounterVec);
 
 impl ConnectionMetrics {
-    /// Makes and registers the metric; fails if it is registered already.
+    /// Creates and registers the metric; fails if it is registered already.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let refused =
             Opts::new("bizra_connections_refused_total", "Client connections rejected by a connection limit, by port.");
@@ -104,20 +107,20 @@ impl ConnectionMetrics {
     }
 }
 
-/// Accepts the connections of clients to one port, within bounds.
+/// Accepts client connections on one port, within the connection limits.
 pub struct ClientListener {
     listener: TcpListener,
     places: Places,
     metrics: ConnectionMetrics,
     port: &'static str,
-    silence_max: Duration,
+    idle_timeout: Duration,
 }
 
 impl ClientListener {
     /// `port` is its name in the metrics.
     pub fn new(listener: TcpListener, port: &'static str, metrics: ConnectionMetrics) -> Self {
         let places = Places::new(CLIENTS_MAX, CLIENTS_PER_ADDRESS_MAX);
-        Self { listener, places, metrics, port, silence_max: SILENCE_MAX }
+        Self { listener, places, metrics, port, idle_timeout: IDLE_TIMEOUT }
     }
 
     /// The connections as a stream, for gRPC.
@@ -135,14 +138,14 @@ impl Listener for ClientListener {
 
     async fn accept(&mut self) -> (Self::Io, Self::Addr) {
         loop {
-            // Waits a while when the process is out of files.
+            // Backs off when the process is out of file descriptors.
             let (stream, address) = Listener::accept(&mut self.listener).await;
             if let Some(place) = self.places.take(address.ip()) {
-                // A connection that is gone already shows at its first read.
+                // If the connection is already closed, the first read reports it.
                 let _ = stream.set_nodelay(true);
-                let patience = Box::pin(tokio::time::sleep(FIRST_WORD_MAX.min(self.silence_max)));
-                let silence_max = self.silence_max;
-                return (ClientConnection { stream, patience, silence_max, last_word: None, _place: place }, address);
+                let timer = Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT.min(self.idle_timeout)));
+                let idle_timeout = self.idle_timeout;
+                return (ClientConnection { stream, timer, idle_timeout, last_activity: None, _place: place }, address);
             }
             self.metrics.0.with_label_values(&[self.port]).inc();
         }
@@ -153,31 +156,32 @@ impl Listener for ClientListener {
     }
 }
 
-/// A client's connection, which ends when it has been silent for too long.
+/// A client connection with an idle timeout.
 pub struct ClientConnection {
     stream: TcpStream,
-    patience: Pin<Box<Sleep>>,
-    silence_max: Duration,
-    last_word: Option<Instant>,
+    timer: Pin<Box<Sleep>>,
+    idle_timeout: Duration,
+    last_activity: Option<Instant>,
     _place: Place,
 }
 
 impl ClientConnection {
-    /// Ready when nothing has come or gone for too long.
-    fn poll_silence(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    /// Ready when the idle timeout has expired.
+    fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            ready!(self.patience.as_mut().poll(context));
-            // Moving the alarm with every word would cost more than looking at the clock when it rings.
-            match self.last_word.map(|last| last + self.silence_max).filter(|end| *end > Instant::now()) {
-                Some(end) => self.patience.as_mut().reset(end),
+            ready!(self.timer.as_mut().poll(context));
+            // Checking the last activity when the timer fires is cheaper than resetting the timer on every read and
+            // write.
+            match self.last_activity.map(|last| last + self.idle_timeout).filter(|end| *end > Instant::now()) {
+                Some(end) => self.timer.as_mut().reset(end),
                 None => return Poll::Ready(()),
             }
         }
     }
 
-    fn noted<T>(&mut self, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn record_activity<T>(&mut self, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if result.is_ready() {
-            self.last_word = Some(Instant::now());
+            self.last_activity = Some(Instant::now());
         }
         result
     }
@@ -190,17 +194,17 @@ impl AsyncRead for ClientConnection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        if read.is_pending() && self.poll_silence(context).is_ready() {
+        if read.is_pending() && self.poll_idle(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        self.noted(read)
+        self.record_activity(read)
     }
 }
 
 impl AsyncWrite for ClientConnection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.noted(written)
+        self.record_activity(written)
     }
 
     fn poll_write_vectored(
@@ -209,7 +213,7 @@ impl AsyncWrite for ClientConnection {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.noted(written)
+        self.record_activity(written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -239,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_takes_its_own_share_and_gives_it_back() {
+    fn slots_are_limited_per_address_and_released_on_drop() {
         let places = Places::new(5, 3);
         let address = |text: &str| text.parse::<IpAddr>().unwrap();
         let mine: Vec<Place> = (0..9).filter_map(|_| places.take(address("10.0.0.1"))).collect();
@@ -255,26 +259,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_connections_are_closed_and_their_places_are_free_again() {
+    async fn idle_connections_are_closed_and_release_their_slots() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut clients = ClientListener::new(listener, "http", ConnectionMetrics::new(&Registry::new()).unwrap());
-        clients.silence_max = Duration::from_secs(3);
+        clients.idle_timeout = Duration::from_secs(3);
         let mut client = TcpStream::connect(address).await.unwrap();
         let (mut connection, _) = clients.accept().await;
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let last_word = Instant::now();
+        let last_activity = Instant::now();
         client.write_all(b"a").await.unwrap();
         assert_eq!(connection.read_u8().await.unwrap(), b'a');
         let error = connection.read_u8().await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        assert!(last_word.elapsed() >= clients.silence_max, "{:?}", last_word.elapsed());
+        assert!(last_activity.elapsed() >= clients.idle_timeout, "{:?}", last_activity.elapsed());
         drop(connection);
         assert!(clients.places.taken.lock().unwrap().by_address.is_empty());
     }
 
     #[tokio::test]
-    async fn an_address_without_room_is_turned_away_and_counted() {
+    async fn a_connection_over_the_limit_is_rejected_and_counted() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let metrics = ConnectionMetrics::new(&Registry::new()).unwrap();

@@ -1,11 +1,11 @@
-//! A bounded cache that forgets what nobody touched for long.
+//! A bounded cache that evicts entries that were not used recently.
 
 use std::hash::Hash;
 
 use ahash::HashMap;
 
-/// Two generations: when the young one holds half of the bound it becomes the old one, and what was not asked for since
-/// the last change is forgotten.
+/// A cache with two generations. When the young generation reaches half of the limit, it replaces the old one. This
+/// evicts the entries that were not accessed since the previous rotation.
 pub(crate) struct Generations<K, V> {
     young: HashMap<K, V>,
     old: HashMap<K, V>,
@@ -18,7 +18,7 @@ impl<K: Copy + Eq + Hash, V: Copy> Generations<K, V> {
         Self { young: HashMap::default(), old: HashMap::default(), generation_max: entries_max / 2 }
     }
 
-    /// What is known under `key`; it counts as touched.
+    /// Returns the value for `key` and marks it as recently used.
     pub(crate) fn get(&mut self, key: &K) -> Option<V> {
         if let Some(value) = self.young.get(key) {
             return Some(*value);
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_untouched_is_forgotten_and_the_size_stays_bounded() {
+    fn unused_entries_are_evicted_and_the_size_stays_bounded() {
         let mut cache = Generations::new(4);
         cache.put(255_u8, 7);
         for number in 0..100_u8 {

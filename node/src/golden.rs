@@ -1,11 +1,13 @@
-//! Golden files: forms that nodes of different versions must agree on, kept beside the code that writes them.
+//! Golden files: encodings that nodes of different versions must agree on, stored next to the code that writes them.
 
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
 
-/// Compares with a file under `node/src`; Cargo runs tests in the folder of their package. With `BIZRA_WRITE_GOLDEN` set it is
-/// written instead, which is right only for a form that was never released: a released one gets a new version and a new file.
+/// Compares `now` with a file under `node/src`. Cargo runs tests in their package's directory.
+///
+/// If `BIZRA_WRITE_GOLDEN` is set, writes the file instead. Do that only for an encoding that was never released: a
+/// released one needs a new version and a new file.
 pub(crate) fn assert_golden(path: &str, now: &str) {
     let path = Path::new("src").join(path);
     if std::env::var_os("BIZRA_WRITE_GOLDEN").is_some() {

@@ -1,8 +1,9 @@
-//! Addresses, ids and hashes as people type and paste them.
+//! Lenient hex parsing for addresses, IDs and hashes that users type or paste.
 
 use bizra_proto::ceremony::decode_hex;
 
-/// Reads bytes in hex, in upper or lower case, with or without `0x`, and with whitespace around. Files hold one form only.
+/// Parses hex in either case, with an optional `0x` prefix and surrounding whitespace. Files use a single strict form
+/// instead.
 pub(crate) fn parse<const N: usize>(text: &str) -> Option<[u8; N]> {
     let text = text.trim().to_ascii_lowercase();
     decode_hex(text.strip_prefix("0x").unwrap_or(&text))
@@ -13,7 +14,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_write_the_same_bytes_is_read() {
+    fn all_hex_notations_are_accepted() {
         for text in ["01ab", "01AB", "0x01ab", "0X01AB", " 01ab\r\n"] {
             assert_eq!(parse(text), Some([1, 0xab]), "{text:?}");
         }

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-/// What one thread allocates another frees: batches, blocks, RocksDB's buffers. The C library's allocator keeps such memory in
-/// an arena for each thread and never gives it back. Replaces `malloc` for RocksDB too.
+/// Batches, blocks and RocksDB's buffers are allocated on one thread and freed on another. The C library's allocator
+/// keeps such memory in per-thread arenas and never returns it. jemalloc also replaces `malloc` for RocksDB.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,4 +1,4 @@
-//! The metrics of all contexts, for who wants to know them without a running node.
+//! Lists the metrics of all components without running a node.
 
 use bizra_monitoring::Registry;
 
@@ -10,10 +10,10 @@ use crate::monitoring;
 use crate::p2p;
 use crate::state::LedgerMetrics;
 
-/// They say the same as `bizra_finalized_height` and `bizra_view`, and stay for who uses them.
-const SAID_TWICE: [&str; 2] = ["`bizra_consensus_finalized_height`", "`bizra_consensus_view`"];
+/// Duplicates of `bizra_finalized_height` and `bizra_view`, kept for compatibility.
+const DUPLICATES: [&str; 2] = ["`bizra_consensus_finalized_height`", "`bizra_consensus_view`"];
 
-/// A row of Markdown for each metric of a node.
+/// Returns a Markdown table with a row for each metric of a node.
 pub(crate) fn table() -> Result<String, prometheus::Error> {
     let registry = Registry::of_process()?;
     monitoring::register_metrics(&registry)?;
@@ -24,8 +24,8 @@ pub(crate) fn table() -> Result<String, prometheus::Error> {
     ConnectionMetrics::new(&registry)?;
     p2p::register_metrics(&registry)?;
     let table = registry.table();
-    let mut rows: Vec<&str> = table.lines().filter(|row| !SAID_TWICE.iter().any(|name| row.contains(name))).collect();
-    // An end for the last line, too.
+    let mut rows: Vec<&str> = table.lines().filter(|row| !DUPLICATES.iter().any(|name| row.contains(name))).collect();
+    // End the last line with a newline.
     rows.push("");
     Ok(rows.join("\n"))
 }

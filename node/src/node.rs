@@ -1,4 +1,4 @@
-//! A whole node in one process: every context, wired through its handle.
+//! A whole node in one process: starts every component and connects them through their handles.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -40,17 +40,17 @@ use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
 use crate::storage::{Database, StorageError};
 
-/// Frames of peers waiting for the driver; peers are pressed back beyond. Room for what one peer may have unconsumed in all
-/// its lanes, and as much again, so that a peer that floods does not take the others' places.
+/// Maximum peer frames queued for the driver before backpressure applies. This is twice what one peer may have
+/// unconsumed in all its lanes, so that a flooding peer cannot crowd out the others.
 const EVENTS_WAITING_MAX: usize = 8_192;
 
-/// How often the configuration file is looked at for new peers and for a fence.
+/// How often the configuration file is checked for changes to peers and fencing.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A volume with less free bytes is full.
+/// A volume with fewer free bytes counts as full.
 const FULL_BYTES: u64 = 16 << 20;
 
-/// Payloads waiting for the driver; submissions are told to come again beyond.
+/// Maximum payloads queued for the driver. Beyond this, clients must retry their submissions.
 const PAYLOADS_WAITING_MAX: usize = 64;
 
 /// The parts of a running node, in the order in which they stop.
@@ -65,18 +65,18 @@ pub struct Node {
     status: StatusHandle,
     pruner: Pruner,
     data_dir: PathBuf,
-    /// What the configuration file says of signing now.
+    /// The current signing mode in the configuration file.
     signing: watch::Receiver<SigningConfiguration>,
 }
 
 impl Node {
-    /// Checks everything, opens everything, and returns when the node takes part. Nothing is left running on an error. The
-    /// file is the one the configuration was read from; new peers in it are taken up while the node runs.
+    /// Validates and opens everything, and returns once the node participates in the network. On an error, nothing is
+    /// left running. `configuration_file` is the source of `configuration`, and is watched for new peers.
     pub async fn start(configuration: Configuration, configuration_file: &Path) -> Result<Self, Termination> {
         Self::start_supporting(configuration, configuration_file, Protocol::LATEST).await
     }
 
-    /// The same for a node that goes by no higher version of the protocol than `supported`, as one that was not upgraded.
+    /// Like [`Self::start`], but supports protocol versions only up to `supported`, like a node that was not upgraded.
     pub async fn start_supporting(
         configuration: Configuration,
         configuration_file: &Path,
@@ -109,7 +109,7 @@ impl Node {
         let traces = configuration.traces.as_deref().map(|address| Traces::start(address, names, &registry));
         let traces = traces.transpose()?.unwrap_or_default();
         let connections = ConnectionMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
-        // First of all, so that probes are answered while the database opens.
+        // Start this first, so that probes are answered while the database opens.
         let monitoring =
             MonitoringEndpoint::start(configuration.listen.monitoring, registry.clone(), status.clone(), &connections)
                 .await?;
@@ -124,7 +124,7 @@ impl Node {
         let data_dir = configuration.data_dir.clone();
         let rebuild = |error: StorageError| rebuild_hint(error.into(), &data_dir);
         folders.settle(&genesis_block)?;
-        // A snapshot on its way means that this database had nothing that it may not take the place of.
+        // An unfinished snapshot download means that this database has nothing that a snapshot may not replace.
         let unfinished = folders.joining().exists();
         let database = Database::open(&folders.database()).map_err(rebuild)?;
         let blocks = BlockStore::open(database.clone(), genesis_block).map_err(rebuild)?;
@@ -157,7 +157,7 @@ impl Node {
             SigningConfiguration::Allowed => Fence::Open,
             SigningConfiguration::Fenced => Fence::Closed,
         };
-        // Batches need a signature, too, of a key in the set: others join it, and leave it, while they run.
+        // Batches must be signed by a key in the validator set, and a node can join or leave the set while it runs.
         let role = follow(status.clone(), move |status| {
             let is_member = if status.total_power == 0 { is_validator } else { status.power > 0 };
             match readiness(status) {
@@ -225,14 +225,14 @@ impl Node {
         Ok(Self { shutdown, servers, relay, consensus, admin, network, monitoring, status, pruner, data_dir, signing })
     }
 
-    /// The node's picture of itself.
+    /// Returns the node's status.
     pub fn status(&self) -> &StatusHandle {
         &self.status
     }
 
-    /// Starts a node and runs it until `stop` resolves. When a snapshot from peers is ready it takes the place of the
-    /// database, and the node starts on it. A fence that is set or lifted in the configuration file is a new start, too, so
-    /// that a key which may sign again has asked its peers what it has signed (S5).
+    /// Starts a node and runs it until `stop` resolves. When a snapshot from peers is ready, it replaces the database
+    /// and the node restarts on it. Setting or lifting the fence in the configuration file also restarts the node, so
+    /// that an unfenced key first asks its peers what it has signed (S5).
     pub async fn run(
         configuration: Configuration,
         configuration_file: &Path,
@@ -240,8 +240,8 @@ impl Node {
     ) -> Result<(), Termination> {
         let data_dir = configuration.data_dir.clone();
         let folders = DatabaseFolders::new(&data_dir);
-        let result = Self::run_again(configuration, configuration_file, stop).await;
-        let result = result.map_err(|termination| tell_full_volume(termination, &data_dir));
+        let result = Self::run_with_restarts(configuration, configuration_file, stop).await;
+        let result = result.map_err(|termination| detect_full_volume(termination, &data_dir));
         if result.as_ref().is_err_and(|termination| termination.reason == ExitReason::DatabaseCorrupt)
             && let Err(error) = folders.mark_corrupt()
         {
@@ -250,7 +250,7 @@ impl Node {
         result
     }
 
-    async fn run_again(
+    async fn run_with_restarts(
         mut configuration: Configuration,
         configuration_file: &Path,
         stop: impl Future<Output = ()>,
@@ -258,26 +258,26 @@ impl Node {
         let mut stop = std::pin::pin!(stop);
         loop {
             let node = Self::start(configuration.clone(), configuration_file).await?;
-            let mut wish = node.signing.clone();
-            let mut told_to_stop = false;
+            let mut signing = node.signing.clone();
+            let mut stop_requested = false;
             let until = async {
                 tokio::select! {
-                    () = stop.as_mut() => told_to_stop = true,
-                    Ok(wish) = wish.wait_for(|wish| *wish != configuration.signing) => {
-                        tracing::warn!(signing = ?*wish, "signing mode changed in node.toml; restarting");
+                    () = stop.as_mut() => stop_requested = true,
+                    Ok(signing) = signing.wait_for(|signing| *signing != configuration.signing) => {
+                        tracing::warn!(signing = ?*signing, "signing mode changed in node.toml; restarting");
                     }
                 }
             };
             node.run_until(until).await?;
-            if told_to_stop {
+            if stop_requested {
                 return Ok(());
             }
-            configuration.signing = *wish.borrow();
+            configuration.signing = *signing.borrow();
         }
     }
 
-    /// Runs until `stop` resolves or consensus ends by itself, then stops everything in order: no new submissions, then
-    /// consensus after its turn, then the rest.
+    /// Runs until `stop` resolves or consensus exits. Then stops the components in order: new submissions, consensus
+    /// after its current iteration, and the rest.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<Ended, Termination> {
         tokio::select! {
             () = stop => tracing::info!("stopping"),
@@ -286,7 +286,7 @@ impl Node {
         self.shutdown.send_replace(true);
         let consensus = self.consensus;
         let pruner = self.pruner;
-        // Joining waits for the driver's turn, which may wait for a disk.
+        // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
             drop(pruner);
             consensus.stop()
@@ -297,7 +297,7 @@ impl Node {
                 tracing::warn!(%error, "a server did not stop cleanly");
             }
         }
-        // A panic of it was printed.
+        // If the relay panicked, the panic was already printed.
         let _ = self.relay.await;
         self.network.shutdown().await;
         self.admin.shutdown().await;
@@ -309,7 +309,7 @@ impl Node {
     }
 }
 
-/// What follows from the node's picture of itself, as a channel.
+/// Returns a channel that tracks a value derived from the node's status.
 fn follow<T: Copy + PartialEq + Send + Sync + 'static>(
     status: StatusHandle,
     read: impl Fn(&NodeStatus) -> T + Send + Sync + 'static,
@@ -330,7 +330,7 @@ async fn bind(purpose: &'static str, address: SocketAddr) -> Result<TcpListener,
     TcpListener::bind(on_this_host(address)).await.map_err(|source| NetworkError::Bind { purpose, address, source })
 }
 
-/// A chain without signatures is for measuring, on one machine.
+/// Rejects non-loopback addresses for a chain without signatures, which is only for benchmarks on one machine.
 fn refuse_unsigned_in_public(chain: &ChainId, listen: &ListenConfiguration) -> Result<(), Termination> {
     let ListenConfiguration { peer, grpc, http, admin, monitoring } = listen;
     if chain.is_signed() || [peer, grpc, http, admin, monitoring].into_iter().all(|address| address.ip().is_loopback())
@@ -353,8 +353,8 @@ fn metrics_error(error: &prometheus::Error) -> Termination {
     Termination { reason: ExitReason::InvalidConfiguration, message: format!("cannot register metrics: {error}") }
 }
 
-/// A write that failed on a volume with next to nothing left failed for that.
-fn tell_full_volume(termination: Termination, data_dir: &Path) -> Termination {
+/// Reports a storage failure on a nearly full volume as `VolumeFull`.
+fn detect_full_volume(termination: Termination, data_dir: &Path) -> Termination {
     let Ok(volume) = rustix::fs::statvfs(data_dir) else { return termination };
     let (total, free) =
         (volume.f_blocks.saturating_mul(volume.f_frsize), volume.f_bavail.saturating_mul(volume.f_frsize));
@@ -365,18 +365,18 @@ fn tell_full_volume(termination: Termination, data_dir: &Path) -> Termination {
     Termination { reason: ExitReason::VolumeFull, message }
 }
 
-/// A database writes files of megabytes at once, so it is stopped a little before the last byte.
+/// The database writes files of several megabytes, so writes fail shortly before the volume is completely full.
 fn is_full(total: u64, free: u64) -> bool {
     free < FULL_BYTES || free.saturating_mul(50) < total
 }
 
-/// Names the command that helps if the database is damaged.
+/// Adds the repair command to the message if the database is corrupt.
 fn rebuild_hint(termination: Termination, data_dir: &Path) -> Termination {
     let Termination { reason, message } = termination;
     let message = match reason {
         ExitReason::DatabaseCorrupt => format!(
             "{message}; `bizra-node reset-database --data-dir {}` moves the database aside, and the next start \
-         rebuilds it from peers; the keys and the signing record are kept",
+             rebuilds it from peers; the keys and the signing record are kept",
             data_dir.display()
         ),
         _ => message,
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_without_signatures_is_never_served_to_others() {
+    fn a_chain_without_signatures_listens_only_on_loopback() {
         let loopback: SocketAddr = "127.0.0.1:1".parse().unwrap();
         let private = ListenConfiguration {
             peer: loopback,

@@ -1,8 +1,8 @@
-//! Forgetting the past on a thread of its own, in small steps, off the way of consensus.
+//! Prunes old data in small steps on a dedicated thread, so that consensus is not delayed.
 //!
-//! A node keeps the configured number of blocks, never fewer than [`EPOCHS_MIN`] epochs, so that peers a boundary behind and
-//! those who begin at a snapshot find what they need. What is older goes: bodies, blocks, certificates, receipts, events and
-//! former values. The state never goes.
+//! A node keeps the configured number of blocks, but at least [`EPOCHS_MIN`] epochs, so that peers that are one
+//! boundary behind or start from a snapshot find what they need. Older bodies, blocks, certificates, receipts, events
+//! and historical values are removed. The current state is never pruned.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
@@ -16,30 +16,31 @@ use crate::event_store::prune_events;
 use crate::state::{LedgerReader, forget_history, prune_ledger};
 use crate::storage::{Database, StorageError};
 
-/// Time between two looks.
+/// Interval between checks for data to prune.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Blocks removed in one write: about as much as consensus writes in a second.
 const BLOCKS_PER_STEP: u64 = 64;
 
-/// Pause between two steps, so that a long way back does not fill the disk's queue.
+/// Pause between steps, so that a large backlog does not fill the disk's queue.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 
-/// Fewest epochs kept, counted in cut-offs below the last: who joins takes a snapshot that is up to two cut-offs old, and
-/// may need the length of another epoch to fetch it.
+/// Minimum epochs kept, counted in cut-offs below the last one. A joining node uses a snapshot that is up to two
+/// cut-offs old, and may need another epoch to fetch it.
 const EPOCHS_MIN: u64 = 3;
 
-/// Fewest blocks kept: key proofs and the recomputation of a checkpoint look back 116, from a height that a crash may set back by 15.
+/// Minimum blocks kept. Key proofs and checkpoint recomputation look back 116 blocks, from a height that a crash may
+/// roll back by 15.
 const BLOCKS_MIN: u64 = 256;
 
-/// The running thread; dropping it ends it after its step.
+/// The pruning thread. Dropping this stops the thread after its current step.
 pub struct Pruner {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Pruner {
-    /// Starts the thread; with `archive` there is none.
+    /// Starts the thread, unless `archive` is set.
     pub fn start(
         configuration: RetentionConfiguration,
         database: Database,
@@ -85,7 +86,7 @@ pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Resul
     let before = reader.oldest()?;
     let epoch_blocks = reader.parameters()?.epoch_blocks;
     let epochs = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
-    // An epoch that cannot end for long needs the snapshot before it still.
+    // An epoch that cannot end for a long time still needs the snapshot before it.
     let epochs = epochs.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
     // History of an earlier run is dropped by this run's compactions too.
     forget_history(database, before, epochs)?;
@@ -95,7 +96,7 @@ pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Resul
     }
     let oldest = wanted.min(before + BLOCKS_PER_STEP);
     let mut writes = database.writes();
-    // One more than was kept: a database that began at a snapshot also holds the block at its cut-off.
+    // Start one block lower: a database that started from a snapshot also holds the block at its cut-off.
     for height in before.saturating_sub(1).max(1)..oldest {
         blocks.prune(&mut writes, Height(height))?;
     }
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn old_blocks_go_in_steps_but_three_epochs_and_boundaries_stay() {
+    fn old_blocks_are_pruned_in_steps_but_three_epochs_and_boundaries_are_kept() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         let genesis_block = Block::genesis(Digest([1; 32]), 0);
@@ -190,7 +191,7 @@ mod tests {
         assert!(step(1, &database, &blocks).unwrap(), "one step does not do it all");
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), BLOCKS_PER_STEP);
         while step(1, &database, &blocks).unwrap() {}
-        // The last cut-off is at 640: three epochs stay, though one block was asked.
+        // The last cut-off is at 640. Three epochs are kept, although the configuration asks for one block.
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), 160);
         for (height, block) in (0..).zip(&chain).skip(1) {
             let body = blocks.batch(block.batches[0]).unwrap();
@@ -200,7 +201,7 @@ mod tests {
             assert_eq!(blocks.finalization(Height(height)).unwrap().is_some(), height >= 160 || boundary);
             assert_eq!(event_store::stored_record(&database, height).unwrap().is_some(), height >= 160);
         }
-        // What is left is enough to start from, and to go on.
+        // The remaining data is enough to restart and continue.
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
         drop(ledger);
         let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();

@@ -2,8 +2,8 @@
 
 use tokio::sync::watch;
 
-/// Resolves when the node is told to stop.
+/// Resolves when shutdown is requested.
 pub(crate) async fn stopped(mut stopping: watch::Receiver<bool>) {
-    // An error means the sender is gone, and the node with it.
+    // An error means that the sender was dropped, so the node is gone.
     let _ = stopping.wait_for(|stop| *stop).await;
 }

@@ -21,22 +21,22 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub struct Configuration {
     /// Name of this node, as in the genesis, in peers' configuration and in its certificate.
     pub node_name: String,
-    /// Folder of `signer/` and `database/`.
+    /// Directory that contains `signer/` and `database/`.
     pub data_dir: PathBuf,
-    /// Identity of the volume under `data_dir`; keys made on another volume are refused.
+    /// ID of the volume that holds `data_dir`. Keys that were created on another volume are rejected.
     pub volume_id: String,
     /// The genesis file.
     pub genesis_file: PathBuf,
-    /// Whether the node may sign votes and batches. Taken up while the node runs.
+    /// Whether the node may sign votes and batches. A change takes effect while the node runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub signing: SigningConfiguration,
-    /// Web pages that browsers let use the REST interface: origins such as `https://wallet.example`, or `*` for all.
+    /// Origins that may use the REST API from a browser (CORS), such as `https://wallet.example`, or `*` for all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed_origins: Vec<String>,
-    /// Where a read model answers for the history of accounts. Given when the node is started.
+    /// Address of the read model that serves account history. Set on the command line, not in the file.
     #[serde(skip)]
     pub history: Option<String>,
-    /// Where a collector takes traces. Given when the node is started.
+    /// Address of the trace collector. Set on the command line, not in the file.
     #[serde(skip)]
     pub traces: Option<String>,
     /// Certificates.
@@ -44,10 +44,10 @@ pub struct Configuration {
     /// Addresses to listen on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub listen: ListenConfiguration,
-    /// What is kept of the past.
+    /// How much history the node keeps.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retention: RetentionConfiguration,
-    /// How the node comes to know what it missed.
+    /// How the node catches up with the chain.
     #[serde(default, skip_serializing_if = "is_default")]
     pub sync: SyncConfiguration,
     /// The other nodes of the network.
@@ -59,14 +59,14 @@ pub struct Configuration {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SigningConfiguration {
-    /// As the validator set says.
+    /// The node signs whenever its key is in the validator set.
     #[default]
     Allowed,
-    /// Not at all: the node follows and serves the chain only.
+    /// The node never signs. It only follows and serves the chain.
     Fenced,
 }
 
-/// Section `[retention]`: how much of the past this node keeps. Peers and queries get what is kept.
+/// Section `[retention]`: how much history this node keeps. Only retained history is served to peers and clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetentionConfiguration {
@@ -82,17 +82,18 @@ impl Default for RetentionConfiguration {
     }
 }
 
-/// Section `[sync]`: how a node that has nothing, or is far behind, comes to the present, and what it gives to others.
+/// Section `[sync]`: how a new or lagging node catches up, and how fast it serves snapshots to others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SyncConfiguration {
-    /// Begin at a snapshot from peers if that is far ahead, instead of executing every block. An archive does so only while
-    /// its database is empty, and then keeps everything from there on; without this it replays from the genesis.
+    /// Start from a peer's snapshot if it is far ahead, instead of executing every block. An archive node does so only
+    /// while its database is empty, and keeps everything from that point. If disabled, the node replays from the
+    /// genesis.
     pub snapshot: bool,
-    /// How far ahead, in blocks, a snapshot must be to be worth it. One is taken all the same if no peer keeps the block that
-    /// is needed next.
+    /// Minimum number of blocks by which a snapshot must be ahead to be used. A closer snapshot is still used if no
+    /// peer has the next block that the node needs.
     pub snapshot_behind_blocks: u64,
-    /// Bytes of snapshots a second that one peer is served at most.
+    /// Maximum rate at which snapshots are served to one peer, in bytes per second.
     pub serve_bytes_per_second: u64,
 }
 
@@ -108,13 +109,13 @@ impl Default for SyncConfiguration {
 pub struct TlsConfiguration {
     /// The node's own certificate, PEM.
     pub certificate_file: PathBuf,
-    /// Authorities of nodes, PEM.
+    /// Certificates of the CAs that sign node certificates, PEM.
     pub ca_file: PathBuf,
-    /// Authorities of operators, PEM.
+    /// Certificates of the CAs that sign operator certificates, PEM.
     pub operator_ca_file: PathBuf,
 }
 
-/// Section `[listen]`. `[::]` is every address of the host, also of IPv4.
+/// Section `[listen]`. `[::]` means every address of the host, including IPv4 addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ListenConfiguration {

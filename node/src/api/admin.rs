@@ -1,5 +1,5 @@
-//! The admin server: what the node says of itself, what its consensus key proves, and what the ledger holds, to the operator's
-//! client certificate only.
+//! The admin server: serves the node's status, consensus key proofs and the ledger, only to clients with an operator
+//! certificate.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ pub struct AdminEndpoint {
 }
 
 impl AdminEndpoint {
-    /// Listens; callers need a certificate of the operators' authority.
+    /// Starts listening. Callers need a certificate signed by the operator CA.
     pub async fn start(
         listen: SocketAddr,
         tls: TlsMaterial,
@@ -71,17 +71,17 @@ impl AdminEndpoint {
         Ok(Self { local_address, ledger, stop, task })
     }
 
-    /// From now on operators may ask for the ledger, too, and submit transactions.
+    /// Enables ledger queries and transaction submission for operators.
     pub fn open_ledger(&self, ledger: LedgerEndpoint) {
         self.ledger.open(Routes::new(ledger));
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn local_address(&self) -> SocketAddr {
         self.local_address
     }
 
-    /// Lets running calls end, for two seconds at most.
+    /// Stops the server, giving calls in progress up to two seconds to finish.
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
         if tokio::time::timeout(SHUTDOWN_GRACE, &mut self.task).await.is_err() {
@@ -90,12 +90,12 @@ impl AdminEndpoint {
     }
 }
 
-/// What a status says of certificates and of the volume below `data_dir`.
+/// Returns a function that adds the certificate fields and the usage of the volume at `data_dir` to a status.
 pub fn look_at(tls: TlsMaterial, data_dir: PathBuf) -> impl Fn(&mut NodeStatus) + Send + Sync + 'static {
     move |status| {
         status.certificate_not_after_seconds = tls.not_after_seconds();
         (status.trusted_authorities, status.certificate_authority) = tls.authorities();
-        // Zero stands for unknown; the rest of the picture is worth more than an error.
+        // On an error, leave the sizes at zero (unknown), so that the rest of the status is still reported.
         if let Ok(volume) = rustix::fs::statvfs(&data_dir) {
             status.volume_total_bytes = volume.f_blocks.saturating_mul(volume.f_frsize);
             status.volume_free_bytes = volume.f_bavail.saturating_mul(volume.f_frsize);

@@ -1,4 +1,4 @@
-//! Events as JSON, made from their form for gRPC.
+//! Converts events from their gRPC form to JSON.
 
 use std::time::Duration;
 
@@ -7,20 +7,21 @@ use serde_json::{Map, Value};
 
 use super::http::MemberBody;
 
-/// Time between two signs of life on a stream: below the patience of usual proxies.
+/// Interval between heartbeats on a stream. It is shorter than common proxy idle timeouts.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Above it browsers round what they read as a number.
+/// The largest integer that JavaScript represents exactly.
 const EXACT_MAX: u64 = (1 << 53) - 1;
 
-/// A number; where it would be rounded, a decimal string.
+/// Returns a JSON number, or a decimal string if JavaScript would round the number.
 fn exact(number: u64) -> Value {
     if number > EXACT_MAX { number.to_string().into() } else { number.into() }
 }
 
-/// An event as JSON: camel-case names, bytes in lower-case hex, amounts as decimal strings, what is not set left out.
+/// Converts an event to JSON: camel-case names, bytes in lower-case hex, amounts as decimal strings. Unset fields are
+/// omitted.
 pub fn event_json(event: &v1::Event) -> Value {
-    // Named one by one, so that a field that is added must be put somewhere.
+    // Destructure exhaustively, so that a new field causes a compile error here.
     let v1::Event {
         height,
         index,

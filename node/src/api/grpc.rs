@@ -1,4 +1,4 @@
-//! gRPC: the Ledger service, health and reflection; Events and Submissions are beside.
+//! The gRPC server, with the Ledger, health and reflection services. Events and Submissions are in sibling modules.
 
 use std::future::Future;
 use std::time::Duration;
@@ -28,11 +28,11 @@ use crate::state::InclusionProof;
 
 /// Largest message: 1,024 transactions of the longest kind.
 const MESSAGE_MAX_BYTES: usize = 1024 * 1024;
-/// Largest request for events: a position and the names of all types, with room to spare.
+/// Maximum size of an events request: a position and all type names, plus a margin.
 const EVENTS_REQUEST_MAX_BYTES: usize = 4 * 1024;
-/// Most concurrent calls on one connection.
+/// Maximum concurrent calls on one connection.
 const CALLS_PER_CONNECTION_MAX: u32 = 256;
-/// A silent connection is asked whether it lives, and closed if it does not answer.
+/// An idle connection is pinged at this interval, and closed if it does not respond.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -44,7 +44,7 @@ pub fn ledger_endpoint(gateway: Gateway) -> LedgerEndpoint {
     LedgerServer::new(LedgerService { gateway }).max_decoding_message_size(MESSAGE_MAX_BYTES)
 }
 
-/// Serves gRPC until `shutdown`; calls still open two seconds later are cut. `ready` drives the health service.
+/// Serves gRPC until `shutdown`. Calls still open two seconds later are aborted. `ready` drives the health service.
 pub async fn serve_grpc(
     gateway: Gateway,
     listener: ClientListener,
@@ -52,7 +52,7 @@ pub async fn serve_grpc(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), GatewayError> {
     let (health, health_service) = tonic_health::server::health_reporter();
-    // Tools ask by either version. Other services of the node are on other ports.
+    // Tools use either version of the reflection protocol. The node's other services are on other ports.
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
@@ -81,7 +81,7 @@ pub async fn serve_grpc(
         .add_service(events)
         .add_service(submissions)
         .serve_with_incoming_shutdown(listener.into_stream(), async move {
-            // An error means the sender is gone: then there is nobody left to serve for either.
+            // An error means that the sender was dropped, which also means shutdown.
             let _ = stopped.wait_for(|&stopped| stopped).await;
         });
     let cut = async move {
@@ -112,16 +112,16 @@ pub async fn serve_grpc(
     }
 }
 
-/// Metadata of a question: the lowest height at which it may be answered. `minHeight` over REST.
+/// Request metadata key for the lowest height at which a query may be answered. The REST equivalent is `minHeight`.
 const MIN_HEIGHT: &str = "bizra-min-height";
 
-/// Answers from a gateway.
+/// Implements the Ledger service on top of a gateway.
 pub struct LedgerService {
     gateway: Gateway,
 }
 
 impl LedgerService {
-    /// Waits until the node is where the client has seen the chain.
+    /// Waits until the node has reached the request's minimum height.
     async fn reach<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let Some(text) = request.metadata().get(MIN_HEIGHT) else { return Ok(()) };
         let minimum = text.to_str().ok().and_then(|text| text.parse().ok());
@@ -135,7 +135,7 @@ impl LedgerService {
     }
 }
 
-/// The trace id of a request that brings so many transactions.
+/// Returns the trace ID of a request that submits `transactions` transactions.
 pub(super) fn trace_of<T>(gateway: &Gateway, request: &Request<T>, transactions: usize) -> TraceId {
     let header = request.metadata().get(TRACEPARENT);
     gateway.trace_id(header.map(tonic::metadata::MetadataValue::as_encoded_bytes), transactions)
@@ -355,7 +355,7 @@ impl From<QueryError> for Status {
             QueryError::Pruned { .. } | QueryError::Future { .. } => Self::out_of_range(message),
             QueryError::Busy => Self::resource_exhausted(message),
             QueryError::Storage(_) => Self::internal(message),
-            // Not `Unavailable`, which would have proxies put the node out for what a client asks.
+            // Not `Unavailable`: proxies would eject the node because of a client's request.
             QueryError::Behind { .. } | QueryError::HistoryAway => Self::failed_precondition(message),
             QueryError::NoHistory => Self::unimplemented(message),
             QueryError::Stopping => Self::unavailable(message),
@@ -373,7 +373,7 @@ fn checkpoint_message(checkpoint: Checkpoint) -> v1::GetCheckpointResponse {
 
 impl From<InclusionProof> for v1::GetProofResponse {
     fn from(proof: InclusionProof) -> Self {
-        // The proof was made here, so its hex is sound.
+        // This node built the proof, so its hex is valid.
         let bytes = |text: &String| hex::decode(text).unwrap_or_default();
         Self {
             transaction_id: bytes(&proof.transaction_id),
@@ -389,7 +389,7 @@ impl From<InclusionProof> for v1::GetProofResponse {
     }
 }
 
-/// The height of a request; 0 stands for the last one.
+/// Interprets a requested height, where 0 means the latest.
 fn wanted(height: u64) -> Option<u64> {
     (height > 0).then_some(height)
 }

@@ -14,7 +14,7 @@ use super::grpc::fixed;
 use super::metrics::OpenSubscription;
 use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
 
-/// Metadata with which a subscriber asks for signs of life: older ones would take them for events.
+/// Metadata key with which a subscriber opts in to heartbeats. Older subscribers would mistake them for events.
 const HEARTBEAT: &str = "bizra-heartbeat";
 
 pub(super) struct EventsService {
@@ -49,7 +49,7 @@ impl Events for EventsService {
     }
 }
 
-/// What the subscription brings, and what `heartbeat` makes whenever that is nothing for a while.
+/// Streams the subscription's messages, and the result of `heartbeat` whenever the subscription is idle.
 fn messages<T: Send + 'static>(
     subscription: Subscription<Vec<T>>,
     open: OpenSubscription,

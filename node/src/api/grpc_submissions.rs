@@ -1,4 +1,4 @@
-//! gRPC: streams of submissions, and the Submissions service with its short answers.
+//! gRPC submission streams, and the Submissions service with its compact responses.
 
 use std::pin::Pin;
 
@@ -12,7 +12,7 @@ use super::grpc::trace_of;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter};
 use crate::state::Receipt;
 
-/// What a stream hears.
+/// The response side of a stream.
 pub(super) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 pub(super) struct SubmissionsService {
@@ -32,7 +32,7 @@ impl Submissions for SubmissionsService {
     }
 }
 
-/// Hands a client's requests to the pool from now on.
+/// Starts forwarding a client's requests to the pool.
 pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitRequest>>, naming: Naming) -> StreamEvents {
     let (submitter, events) = gateway.pool.stream(trace_of(gateway, &request, usize::MAX), naming);
     let streams = gateway.metrics.streams.clone();
@@ -44,7 +44,7 @@ pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitReque
     events
 }
 
-/// Ends when the client has no more, breaks off, or no longer reads.
+/// Forwards requests until the client finishes, disconnects or stops reading.
 async fn forward(mut requests: Streaming<v1::SubmitRequest>, mut submitter: StreamSubmitter) {
     while let Ok(Some(request)) = requests.message().await {
         let mut transactions = request.transactions;
@@ -137,7 +137,7 @@ mod tests {
     use crate::state::Failure;
 
     #[test]
-    fn receipts_are_told_by_block_in_ranges_and_failures_one_by_one() {
+    fn receipts_are_reported_per_block_as_ranges_and_failures_individually() {
         let receipt = |height, failure| Receipt {
             id: TransactionId([0; 32]),
             height,

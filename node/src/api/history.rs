@@ -1,4 +1,5 @@
-//! What an account did. Nodes keep no index of it; a read model in PostgreSQL does, and a node that was told of one asks it.
+//! Account history. Nodes do not index transactions by account; a node configured with a PostgreSQL read model forwards
+//! these queries to it.
 
 use std::time::Duration;
 
@@ -18,17 +19,18 @@ use super::problem::Problem;
 use super::queries::QueryError;
 use crate::event_store::Position;
 
-/// A client waits no longer than this for any answer of a node.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Timeout for the read model, so that a client never waits longer than this for the node's response.
+const READ_MODEL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A way to the read model at an address, which is used once somebody asks.
+/// Returns a client for the read model at `address`. It connects on first use.
 pub fn history_client(address: &str) -> Result<HistoryClient<Channel>, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(address.to_owned())?.connect_timeout(PATIENCE).timeout(PATIENCE);
+    let endpoint =
+        Endpoint::from_shared(address.to_owned())?.connect_timeout(READ_MODEL_TIMEOUT).timeout(READ_MODEL_TIMEOUT);
     Ok(HistoryClient::new(endpoint.connect_lazy()))
 }
 
 impl Gateway {
-    /// Transactions of an account before a place, the newest first.
+    /// Returns an account's transactions before a position, newest first.
     pub(super) async fn history(
         &self,
         account: &Address,
@@ -45,7 +47,7 @@ impl Gateway {
     }
 }
 
-/// Place of a transaction as clients write it.
+/// Parses a transaction position, `HEIGHT:INDEX`.
 pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
     let wrong = |_| Problem::bad_request("before must be a transaction position, HEIGHT:INDEX");
     text.map(str::parse).transpose().map_err(wrong)
@@ -112,7 +114,7 @@ impl From<v1::AccountTransaction> for AccountTransactionBody {
     }
 }
 
-/// Where the next page of a list ends, if there is one.
+/// Returns the `before` value for the next page, if there is one.
 pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
     let last = page.transactions.last().filter(|_| page.has_more)?.place?;
     Some(format!("{}:{}", last.height, last.index))

@@ -1,4 +1,4 @@
-//! REST: what each route answers. Amounts are decimal strings, bytes are lower-case hex, errors are problem details.
+//! The REST handlers. Amounts are decimal strings, bytes are lower-case hex, and errors are problem details.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use crate::state::InclusionProof;
 
 /// Largest request body: the longest transaction in hex, and JSON around it.
 pub(super) const BODY_MAX_BYTES: usize = 4 * 1024;
-/// Most blocks in one answer.
+/// Maximum blocks in one response.
 const BLOCKS_MAX: u64 = 100;
 const BLOCKS_DEFAULT: u64 = 20;
 
@@ -42,7 +42,7 @@ struct Submitted {
 
 /// Submit a signed transaction. Retries are safe: the same bytes are applied at most once. With content type
 /// `application/octet-stream`, the body is the raw transaction.
-// Not described as a second kind of body: generators make something of that which does not run.
+// The raw form is not declared as a second request body, because client generators produce broken code for that.
 #[utoipa::path(
     post,
     path = "/v1/transactions",
@@ -87,7 +87,8 @@ async fn admit(
     }
 }
 
-/// The encoded transaction in a request's body: as it is, or in hex within JSON. The error tells the client what to send.
+/// Extracts the encoded transaction from a request body, which is either raw bytes or JSON with hex. The error
+/// describes the expected format.
 pub fn read_transaction(content_type: &[u8], body: Bytes) -> Result<Bytes, String> {
     if content_type == b"application/octet-stream" {
         return Ok(body);
@@ -278,9 +279,9 @@ pub(crate) struct MemberBody {
     pub(crate) node_name: String,
     pub(crate) consensus_key: String,
     pub(crate) power: String,
-    // In 1/1024.
+    // In units of 1/1024.
     pub(crate) reputation: u32,
-    // In the epoch before its cut-off.
+    // Counted in the epoch before the set's cut-off.
     pub(crate) turns_led: u64,
     pub(crate) turns_missed: u64,
 }

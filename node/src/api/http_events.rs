@@ -1,8 +1,8 @@
 //! Server-sent events: `GET /v1/events?from=HEIGHT:INDEX&types=A,B&follow=false`.
 //!
-//! An event's id is its position, so a client that comes back with `Last-Event-ID`, as browsers do by themselves, goes
-//! on behind it. When nothing happens a comment comes every [`HEARTBEAT_INTERVAL`]. An error after the beginning is a
-//! last event named `error`.
+//! An event's ID is its position, so a client that reconnects with `Last-Event-ID`, as browsers do automatically,
+//! resumes after that event. An idle stream sends a comment every [`HEARTBEAT_INTERVAL`]. An error after the stream has
+//! started is sent as a final event named `error`.
 
 use std::fmt::Write as _;
 
@@ -22,7 +22,7 @@ use super::events::{HEARTBEAT_INTERVAL, event_json};
 use super::problem::Problem;
 use crate::event_store::{Event, EventError, EventFilter, Position, Subscription, SubscriptionRequest};
 
-/// How long a client should wait before it comes back, in milliseconds.
+/// How long a client should wait before reconnecting, in milliseconds.
 const RETRY: &str = "retry: 1000\n\n";
 
 const LAST_EVENT_ID: &str = "last-event-id";
@@ -68,7 +68,7 @@ pub(super) async fn events(
             Err(_) => (": heartbeat\n\n".to_owned(), Some((subscription, open))),
             Ok(None) => return None,
             Ok(Some(Ok(text))) => (text, Some((subscription, open))),
-            Ok(Some(Err(error))) => (last_words(error), None),
+            Ok(Some(Err(error))) => (error_event(error), None),
         };
         Some((Ok(Bytes::from(text)), state))
     });
@@ -104,9 +104,9 @@ fn part(events: Vec<Event>) -> String {
     text
 }
 
-fn last_words(error: EventError) -> String {
+fn error_event(error: EventError) -> String {
     let problem = Problem::from(error);
-    // A problem always has a JSON form.
+    // Serializing a problem cannot fail.
     format!("event: error\ndata: {}\n\n", serde_json::to_string(&problem).unwrap_or_default())
 }
 

@@ -1,5 +1,5 @@
-//! What light clients read: links between epochs and finalised headers, in their canonical bytes. The node that serves
-//! them is not trusted with anything: whoever reads them checks them.
+//! The light client API: epoch links and finalized headers in their canonical encoding. Clients verify this data and
+//! need not trust the node that serves it.
 
 use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
@@ -16,13 +16,13 @@ use super::problem::Problem;
 use super::queries::QueryError;
 use crate::storage::StorageError;
 
-/// Most links in one answer. With 128 validators a link has 22 KB.
+/// Maximum links in one response. With 128 validators, a link is 22 KB.
 pub(super) const LINKS_MAX: usize = 32;
 
-/// Which headers are asked for.
+/// Selects the headers to return.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wanted {
-    /// The last finalised one.
+    /// The last finalized one.
     Latest,
     /// From this height to the next finalization.
     Height(u64),

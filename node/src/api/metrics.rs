@@ -1,13 +1,13 @@
-//! Metrics of the edge.
+//! Metrics of the client API.
 
 use bizra_monitoring::Registry;
 use prometheus::{HistogramOpts, HistogramTimer, HistogramVec, IntCounterVec, IntGauge, Opts};
 use tonic::{Code, Response, Status};
 
-/// From a read out of memory to a client that waits for finality, with the aims for P95 and P99 among them.
+/// Histogram buckets, from an in-memory read to a wait for finality. They include the P95 and P99 targets.
 const REQUEST_SECONDS: [f64; 10] = [0.001, 0.005, 0.025, 0.05, 0.1, 0.2, 0.5, 1.0, 3.0, 30.0];
 
-/// What the gateway counts.
+/// The gateway's metrics.
 #[derive(Clone)]
 pub struct GatewayMetrics {
     pub(super) requests: IntCounterVec,
@@ -17,7 +17,7 @@ pub struct GatewayMetrics {
 }
 
 impl GatewayMetrics {
-    /// Makes and registers the metrics; fails if they are registered already.
+    /// Creates and registers the metrics; fails if they are registered already.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let metrics = Self {
             requests: IntCounterVec::new(
@@ -42,7 +42,7 @@ impl GatewayMetrics {
         Ok(metrics)
     }
 
-    /// Times a request until the timer is dropped, which it also is when the client gives up.
+    /// Times a request until the timer is dropped, which also happens when the client cancels.
     pub(super) fn time(&self, interface: &str, method: &str) -> HistogramTimer {
         self.request_seconds.with_label_values(&[interface, method]).start_timer()
     }
@@ -52,7 +52,7 @@ impl GatewayMetrics {
     }
 }
 
-/// A gRPC call that is being answered.
+/// A gRPC call in progress.
 pub(super) struct Call<'a> {
     metrics: &'a GatewayMetrics,
     method: &'static str,

@@ -1,7 +1,7 @@
-//! The edge: signed transactions in; receipts, blocks, accounts and events out, over gRPC and REST.
+//! The client API, over gRPC and REST. Signed transactions enter; receipts, blocks, accounts and events leave.
 //!
-//! Every byte that arrives here is hostile until proven otherwise: bodies and messages are bounded, requests have
-//! deadlines, errors are typed, and nothing from outside stops the node. Owns no storage.
+//! All input is untrusted: bodies and messages are bounded, requests have deadlines, errors are typed, and no input can
+//! stop the node. This module owns no storage.
 
 pub mod admin;
 mod events;
@@ -52,10 +52,10 @@ pub use http::read_transaction;
 pub use metrics::GatewayMetrics;
 pub use routes::{router, serve_http};
 
-/// How long open requests may go on after the node was told to stop.
+/// How long open requests may continue after shutdown begins.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// Most reads of the database under way, each on a thread of its own; the others wait their turn.
+/// Maximum concurrent database reads, each on a separate thread. Further reads wait.
 const READS_AT_ONCE_MAX: usize = 16;
 
 /// The gateway could not be opened or stopped unexpectedly.
@@ -64,7 +64,7 @@ pub enum GatewayError {
     /// The gRPC server failed.
     #[error("the gRPC server failed: {0}")]
     Grpc(#[from] tonic::transport::Error),
-    /// The reflection service could not be made from the built-in descriptors.
+    /// The reflection service could not be built from the embedded descriptors.
     #[error("gRPC reflection cannot be served: {0}")]
     Reflection(#[from] tonic_reflection::server::Error),
     /// The HTTP server failed.
@@ -72,7 +72,7 @@ pub enum GatewayError {
     Http(#[from] std::io::Error),
 }
 
-/// Everything the edge reads from and submits to. Cheap to clone.
+/// Handles to everything that the client API reads from and submits to. Cheap to clone.
 #[derive(Clone)]
 pub struct Gateway {
     chain: ChainId,
@@ -88,7 +88,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// A gateway to one node's contexts.
+    /// Creates a gateway to one node's components.
     pub fn new(
         chain: ChainId,
         genesis_hash: Digest,
@@ -113,13 +113,13 @@ impl Gateway {
         }
     }
 
-    /// The same with a read model that knows the history of accounts, if there is one.
+    /// Sets the read model that serves account history, if any.
     #[must_use]
     pub fn with_history(self, history: Option<HistoryClient<Channel>>) -> Self {
         Self { history, ..self }
     }
 
-    /// The same for clients whose transactions are traced.
+    /// Enables tracing of clients' transactions.
     #[must_use]
     pub fn with_traces(self, traces: Traces) -> Self {
         Self { traces, ..self }

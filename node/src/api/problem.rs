@@ -86,9 +86,9 @@ impl From<QueryError> for Problem {
             QueryError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
             QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
-            // Not 503, for which proxies would put the node out: any client can ask for any height.
+            // Not 503, which would make proxies eject the node: any client can request any height.
             QueryError::Behind { .. } => (StatusCode::PRECONDITION_FAILED, "Behind"),
-            // Nor here: the node is well.
+            // Not 503 either, because the node itself is healthy.
             QueryError::HistoryAway => (StatusCode::FAILED_DEPENDENCY, "HistoryAway"),
             QueryError::NoHistory => (StatusCode::NOT_FOUND, "NoHistory"),
             QueryError::Busy => (StatusCode::TOO_MANY_REQUESTS, "Busy"),

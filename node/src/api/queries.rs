@@ -1,5 +1,4 @@
-//! Questions the edge answers, the same for gRPC and REST. Reads run off the asynchronous threads: a cold read may
-//! wait for the disk.
+//! Queries shared by gRPC and REST. Reads run on blocking threads, because a cold read may wait for the disk.
 
 use std::time::Duration;
 
@@ -15,13 +14,13 @@ use crate::block_store::BlockView;
 use crate::state::{Account, AtHeight, InclusionProof, Receipt, checkpoint_of};
 use crate::storage::StorageError;
 
-/// Longest wait for a height that a client has seen elsewhere; less than the deadline of a request.
+/// Maximum wait for the node to reach a client's minimum height. It is shorter than the request deadline.
 const BEHIND_MAX: Duration = Duration::from_secs(2);
 
 /// Longest wait for a receipt.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Why a question has no answer.
+/// The reason that a query failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum QueryError {
     #[error("{0}")]
@@ -44,14 +43,14 @@ pub(super) enum QueryError {
     HistoryAway,
 }
 
-/// A finalised transaction.
+/// A finalized transaction.
 pub(super) struct FinalizedTransaction {
     pub(super) receipt: Receipt,
     /// Its bytes; `None` if the batch that held it was pruned.
     pub(super) encoded: Option<Bytes>,
 }
 
-/// A finalised block and how many transactions it executed.
+/// A finalized block and how many transactions it executed.
 pub(super) struct FinalizedBlock {
     pub(super) block: BlockView,
     pub(super) transactions: u32,
@@ -65,11 +64,11 @@ pub(super) struct Chain {
     pub(super) hash: Digest,
     pub(super) transactions: u64,
     pub(super) oldest: u64,
-    /// Those in force.
+    /// The parameters currently in effect.
     pub(super) parameters: Parameters,
 }
 
-/// Turns a question about a height into its answer or the reason why there is none.
+/// Converts the result of a query at a height to its value or a [`QueryError`].
 fn at_height<T>(answer: AtHeight<T>) -> Result<(T, u64), QueryError> {
     match answer {
         AtHeight::Found(value, height) => Ok((value, height)),
@@ -83,10 +82,10 @@ impl Gateway {
         &self,
         read: impl FnOnce(&Self) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, QueryError> {
-        let room = self.reads.clone().acquire_owned().await.map_err(|_| QueryError::Stopping)?;
+        let permit = self.reads.clone().acquire_owned().await.map_err(|_| QueryError::Stopping)?;
         let gateway = self.clone();
         let read = move |gateway: &Self| {
-            let _room = room;
+            let _permit = permit;
             read(gateway)
         };
         let result = tokio::task::spawn_blocking(move || read(&gateway)).await.map_err(|_| QueryError::Stopping)?;
@@ -96,7 +95,7 @@ impl Gateway {
         })
     }
 
-    /// Waits, for a moment, until the node is where its client has seen the chain.
+    /// Waits briefly until the node has executed the `minimum` height.
     pub(super) async fn reach(&self, minimum: u64) -> Result<(), QueryError> {
         if tokio::time::timeout(BEHIND_MAX, self.pool.reach(minimum)).await.is_ok() {
             return Ok(());
@@ -105,13 +104,13 @@ impl Gateway {
         Err(QueryError::Behind { executed, minimum })
     }
 
-    /// A finalised transaction, waiting up to `wait` (at most [`WAIT_MAX`]) for it to become final.
+    /// A finalized transaction, waiting up to `wait` (at most [`WAIT_MAX`]) for it to become final.
     pub(super) async fn transaction(
         &self,
         id: TransactionId,
         wait: Duration,
     ) -> Result<FinalizedTransaction, QueryError> {
-        // Registered before the first look, so that finality between the two is not missed.
+        // Register before the first read, so that finalization between the read and the wait is not missed.
         let mut waiter = match wait {
             Duration::ZERO => None,
             _ => Some(self.pool.wait_for(id).ok_or(QueryError::Busy)?),
@@ -220,7 +219,7 @@ impl Gateway {
         Ok(Some(ids))
     }
 
-    /// At most `limit` finalised blocks from `from` upwards; from the end of the chain if `from` is `None`.
+    /// At most `limit` finalized blocks from `from` upwards; from the end of the chain if `from` is `None`.
     pub(super) async fn blocks(&self, from: Option<u64>, limit: u64) -> Result<Vec<FinalizedBlock>, QueryError> {
         self.read(move |gateway| {
             let (Height(last), _) = gateway.blocks.finalized();
@@ -245,7 +244,7 @@ impl Gateway {
         Ok(Some(FinalizedBlock { block, transactions }))
     }
 
-    /// The finalised block at a height.
+    /// The finalized block at a height.
     pub(super) async fn block(&self, height: u64) -> Result<FinalizedBlock, QueryError> {
         let found = self.read(move |gateway| Ok((gateway.find_block(height)?, gateway.ledger.oldest()?)));
         match found.await? {
@@ -255,7 +254,7 @@ impl Gateway {
         }
     }
 
-    /// The chain and where it is.
+    /// Returns the chain's identity and current position.
     pub(super) async fn chain(&self) -> Result<Chain, QueryError> {
         self.read(|gateway| {
             let (height, hash) = gateway.blocks.finalized();

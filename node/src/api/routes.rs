@@ -1,4 +1,4 @@
-//! The routes of the REST interface, what holds for all of them, and their server.
+//! The REST routes, their shared middleware, and the HTTP server.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -26,12 +26,12 @@ use crate::connections::ClientListener;
 
 /// Deadline of a request that does not wait for finality.
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(3);
-/// Parameter of any question: the lowest height at which it may be answered.
+/// Query parameter, accepted on every route, for the lowest height at which the request may be answered.
 const MIN_HEIGHT: &str = "minHeight=";
-/// How long a browser remembers what it may ask.
+/// How long a browser may cache a preflight response.
 const CORS_MAX_AGE: Duration = Duration::from_hours(1);
 
-/// Lets web pages of these origins ask and submit, of all for `*`.
+/// Allows web pages from these origins to query and submit. `*` allows all origins.
 fn cors(origins: &[String]) -> CorsLayer {
     let listed = origins.iter().filter_map(|origin| HeaderValue::from_str(origin).ok());
     let all = origins.iter().any(|origin| origin == "*");
@@ -47,7 +47,7 @@ fn cors(origins: &[String]) -> CorsLayer {
         .max_age(CORS_MAX_AGE)
 }
 
-/// Serves REST until `shutdown`; requests still open two seconds later are cut. Browsers let pages of `origins` use it.
+/// Serves REST until `shutdown`. Requests still open two seconds later are aborted. CORS allows pages from `origins`.
 pub async fn serve_http(
     gateway: Gateway,
     listener: ClientListener,
@@ -57,7 +57,7 @@ pub async fn serve_http(
     let (stop, mut stopped) = watch::channel(false);
     let router = if origins.is_empty() { router(gateway) } else { router(gateway).layer(cors(&origins)) };
     let server = axum::serve(listener, router).with_graceful_shutdown(async move {
-        // An error means the sender is gone: then there is nobody left to serve for either.
+        // An error means that the sender was dropped, which also means shutdown.
         let _ = stopped.wait_for(|&stopped| stopped).await;
     });
     let cut = async move {
@@ -71,13 +71,13 @@ pub async fn serve_http(
     }
 }
 
-/// What the document says beside the routes.
+/// The parts of the API description that do not come from the routes.
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "BIZRA node",
         description = "Amounts are decimal strings and bytes are hex. Every query accepts `minHeight`, the lowest \
-         height at which it may be answered."
+            height at which it may be answered."
     ),
     components(schemas(Problem))
 )]
@@ -103,14 +103,14 @@ pub fn router(gateway: Gateway) -> Router {
         .routes(routes!(http::chain))
         .routes(routes!(http_events::events))
         .split_for_parts();
-    // Every request copies its routes.
+    // The router is cloned for every request, so share the document.
     let document = Arc::new(document);
     router
         .route("/v1/openapi.json", get(async move || Json(utoipa::openapi::OpenApi::clone(&document))))
         .route("/", get(index))
         .route("/v1", get(index))
         .merge(explorer::router())
-        .fallback(elsewhere)
+        .fallback(unknown_path)
         .method_not_allowed_fallback(|| async {
             Problem::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", "this path does not allow this method")
         })
@@ -134,9 +134,9 @@ struct Index {
     explorer: &'static str,
 }
 
-/// Where to go from the bare address: browsers to the explorer.
+/// Serves an index of the routes, or redirects browsers to the explorer.
 async fn index(headers: HeaderMap) -> Response {
-    if explorer::is_wanted(&headers) {
+    if explorer::accepts_html(&headers) {
         return Redirect::temporary("/explorer").into_response();
     }
     let index = Index {
@@ -153,8 +153,8 @@ async fn index(headers: HeaderMap) -> Response {
     Json(index).into_response()
 }
 
-/// There is nothing at this path. Perhaps there is without its slashes too many.
-async fn elsewhere(uri: Uri) -> Response {
+/// Handles an unknown path: redirects if it has redundant slashes, and returns 404 otherwise.
+async fn unknown_path(uri: Uri) -> Response {
     let path: String = uri.path().split('/').filter(|part| !part.is_empty()).flat_map(|part| ["/", part]).collect();
     if path.len() < uri.path().len() && !path.is_empty() {
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
@@ -163,7 +163,7 @@ async fn elsewhere(uri: Uri) -> Response {
     Problem::new(StatusCode::NOT_FOUND, "NotFound", "unknown path; /v1 lists the available routes").into_response()
 }
 
-/// Takes `minHeight` out of any question, and waits until the node is there.
+/// Removes `minHeight` from the query string and waits until the node has reached that height.
 async fn reach(State(gateway): State<Gateway>, mut request: Request, next: Next) -> Result<Response, Problem> {
     let query = request.uri().query().unwrap_or_default();
     let (minimum, rest): (Vec<_>, Vec<_>) = query.split('&').partition(|part| part.starts_with(MIN_HEIGHT));
@@ -177,7 +177,7 @@ async fn reach(State(gateway): State<Gateway>, mut request: Request, next: Next)
     Ok(next.run(request).await)
 }
 
-/// Times requests by their routes: paths are the clients' to choose, and would make a series each.
+/// Times requests by route. Labeling by path would let clients create unlimited series.
 async fn timed(State(metrics): State<GatewayMetrics>, request: Request, next: Next) -> Response {
     let _timer = request.extensions().get::<MatchedPath>().map(|route| metrics.time("http", route.as_str()));
     next.run(request).await

@@ -1,4 +1,4 @@
-//! A node for tests: the real ledger, pool and servers, with an order of one's own instead of consensus.
+//! A single node for tests: the real ledger, pool and servers, with a simple local sequencer instead of consensus.
 
 #![allow(clippy::unwrap_used)]
 
@@ -46,7 +46,7 @@ impl BlockReader for Blocks {
         Ok(self.batches.lock().unwrap().get(digest).cloned())
     }
 
-    // Nobody votes here, so nothing is certified.
+    // There are no votes, so there are no certificates.
     fn epoch_links(&self, _: Epoch, _: usize) -> Result<Vec<Bytes>, StorageError> {
         Ok(Vec::new())
     }
@@ -150,7 +150,7 @@ impl OneNode {
 impl Drop for OneNode {
     fn drop(&mut self) {
         self.stop.send_replace(true);
-        // A database that is still open in a thread when the process ends crashes its clean-up.
+        // A database that is still open on another thread at process exit crashes during cleanup.
         self.stopping.store(true, Ordering::Relaxed);
         self.ordering.take().unwrap().join().unwrap();
     }
@@ -185,7 +185,7 @@ fn order(
         event_store::append(&mut writes, &outcome).unwrap();
         parent = outcome.hash;
         blocks.batches.lock().unwrap().insert(digest, batch);
-        // As in a node, whoever finds a receipt finds its block.
+        // As in a real node, a block is visible as soon as its receipts are.
         let mut finalized = blocks.blocks.lock().unwrap();
         writes.commit_unsynced().unwrap();
         finalized.push(view(&block));

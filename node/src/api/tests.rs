@@ -32,14 +32,14 @@ pub(super) async fn node() -> OneNode {
     OneNode::start(vec![GenesisAccount { address: address(1).to_string(), balance: "100".to_owned() }]).await
 }
 
-/// One HTTP exchange, by hand: whatever bytes a test wants to send.
+/// Performs one raw HTTP exchange, so that a test can send arbitrary bytes.
 async fn exchange(node: &OneNode, head: &str, body: &[u8]) -> (u16, Value) {
     let (head, body) = raw(node, head, body).await;
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     (status, serde_json::from_str(&body).unwrap_or(Value::Null))
 }
 
-/// Head and body of the answer.
+/// Returns the head and body of the response.
 pub(super) async fn raw(node: &OneNode, head: &str, body: &[u8]) -> (String, String) {
     let mut socket = TcpStream::connect(node.http).await.unwrap();
     let head = format!("{head}\r\nHost: node\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
@@ -66,7 +66,7 @@ fn problem(status: u16, answer: &(u16, Value)) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_are_timed_by_route_and_paths_make_no_series() {
+async fn requests_are_timed_by_route_and_paths_create_no_series() {
     let node = node().await;
     for seed in 1..4 {
         get(&node, &format!("/v1/accounts/{}", address(seed))).await;
@@ -80,9 +80,9 @@ async fn requests_are_timed_by_route_and_paths_make_no_series() {
     assert_eq!(counts.collect::<Vec<_>>(), wanted);
 }
 
-/// A number of JavaScript holds no more than 2^53.
+/// A JavaScript number is exact only up to 2^53.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_balance_is_told_whole() {
+async fn the_largest_balance_is_returned_exactly() {
     let most = i64::MAX.to_string();
     let node = OneNode::start(vec![GenesisAccount { address: address(1).to_string(), balance: most.clone() }]).await;
     assert_eq!(get(&node, &format!("/v1/accounts/{}", address(1))).await.1["balance"], json!(most));
@@ -94,7 +94,7 @@ async fn the_largest_balance_is_told_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_transfer_over_rest_is_admitted_finalised_and_readable() {
+async fn a_transfer_over_rest_is_admitted_finalized_and_readable() {
     let node = node().await;
     let transaction = transfer(0, 40);
     let id = TransactionId::of(&transaction).to_string();
@@ -138,7 +138,7 @@ async fn a_transfer_over_rest_is_admitted_finalised_and_readable() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_get_typed_problems_and_the_node_goes_on() {
+async fn bad_requests_get_typed_problems_and_the_node_keeps_serving() {
     let node = node().await;
     let mut forged = transfer(0, 1).to_vec();
     forged[129] ^= 1;
@@ -168,7 +168,7 @@ async fn bad_requests_get_typed_problems_and_the_node_goes_on() {
     assert_eq!(problem(409, &post(&node, &transfer(0, 2)).await), "NonceTooLow");
 }
 
-/// Whether a value is what the schema describes: no field too many, none missing, and of the type that is promised.
+/// Checks a value against a schema: no extra fields, no missing fields, and matching types.
 fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), String> {
     if let Some(reference) = schema["$ref"].as_str() {
         return conforms(document, document.pointer(&reference[1..]).unwrap(), value);
@@ -205,7 +205,7 @@ fn conforms(document: &Value, schema: &Value, value: &Value) -> Result<(), Strin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_answer_is_what_the_document_of_the_interface_says() {
+async fn every_response_conforms_to_the_openapi_document() {
     let node = node().await;
     let transaction = transfer(0, 40);
     assert_eq!(post(&node, &transaction).await.0, 202);
@@ -228,7 +228,7 @@ async fn every_answer_is_what_the_document_of_the_interface_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn paths_and_addresses_are_read_as_people_type_them() {
+async fn paths_and_addresses_are_parsed_leniently() {
     let node = node().await;
     let address = address(1).to_string();
     for path in [
@@ -247,7 +247,7 @@ async fn paths_and_addresses_are_read_as_people_type_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_browser_lets_the_pages_that_were_named_ask_and_submit() {
+async fn cors_allows_only_the_configured_origins() {
     let node = node().await;
     let preflight = |origin: &str| {
         format!(
@@ -261,9 +261,9 @@ async fn a_browser_lets_the_pages_that_were_named_ask_and_submit() {
     assert!(!allows(&raw(&node, &preflight("https://other.example"), b"").await.0));
 }
 
-/// What grpcurl and older tools ask: `list_services`, in both versions of the protocol.
+/// grpcurl and older tools call `list_services`, using either version of the protocol.
 #[tokio::test(flavor = "multi_thread")]
-async fn reflection_names_what_this_port_serves_and_nothing_else() {
+async fn reflection_lists_only_the_services_of_this_port() {
     use tonic_reflection::pb::{v1, v1alpha};
 
     let node = node().await;
@@ -293,7 +293,7 @@ async fn reflection_names_what_this_port_serves_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_grpc_stream_hears_admissions_rejections_and_receipts() {
+async fn a_grpc_stream_receives_admissions_rejections_and_receipts() {
     let node = node().await;
     let mut client = LedgerClient::connect(node.grpc.clone()).await.unwrap();
     let request =
@@ -325,9 +325,10 @@ async fn a_grpc_stream_hears_admissions_rejections_and_receipts() {
     assert_eq!(client.submit(request).await.unwrap_err().code(), tonic::Code::InvalidArgument);
 }
 
-/// What waits for its turn is answered after what came later, and bytes that come again are not left without an end.
+/// A transaction that waits for an earlier nonce is answered after later ones, and a duplicate also gets a final
+/// response.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_number_of_a_stream_with_short_answers_comes_to_one_end() {
+async fn every_submission_on_a_compact_stream_gets_exactly_one_outcome() {
     let node = node().await;
     let mut client = v1::submissions_client::SubmissionsClient::connect(node.grpc.clone()).await.unwrap();
     let noise = || Bytes::from_static(b"noise");
@@ -360,7 +361,7 @@ async fn health_is_served() {
     assert_eq!(status, tonic_health::pb::health_check_response::ServingStatus::Serving);
 }
 
-/// The text of an event stream that ends by itself, without its chunks' frames.
+/// Returns the text of a finite event stream, without chunk framing.
 async fn event_stream(node: &OneNode, query: &str, header: &str) -> (u16, String) {
     let mut socket = TcpStream::connect(node.http).await.unwrap();
     let request = format!("GET /v1/events{query} HTTP/1.0\r\nHost: node\r\n{header}\r\n");
@@ -383,7 +384,7 @@ async fn finalize(node: &OneNode, nonce: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_sent_events_begin_anywhere_and_go_on_behind_the_last_event_id() {
+async fn server_sent_events_start_anywhere_and_resume_after_the_last_event_id() {
     let node = node().await;
     finalize(&node, 0).await;
     finalize(&node, 1).await;
@@ -419,7 +420,7 @@ async fn server_sent_events_begin_anywhere_and_go_on_behind_the_last_event_id() 
     let (_, stream) = event_stream(&node, "?from=1:3&types=Transferred,BlockFinalized&follow=false", "").await;
     assert_eq!(ids(&stream), ["1:5", "1:6", "2:5", "2:6"]);
 
-    // Live: what is finalised after the subscription arrives, and the stream stays open.
+    // Live: what is finalized after the subscription arrives, and the stream stays open.
     let mut socket = TcpStream::connect(node.http).await.unwrap();
     socket.write_all(b"GET /v1/events HTTP/1.1\r\nHost: node\r\n\r\n").await.unwrap();
     let mut seen = Vec::new();
@@ -430,7 +431,7 @@ async fn server_sent_events_begin_anywhere_and_go_on_behind_the_last_event_id() 
     while !String::from_utf8_lossy(&seen).contains("event: BlockFinalized") {
         seen.push(socket.read_u8().await.unwrap());
     }
-    // Nothing more happens: a sign of life comes by itself.
+    // The stream is now idle, so a heartbeat arrives.
     while !seen.ends_with(b"\n: heartbeat\n\n") {
         seen.push(socket.read_u8().await.unwrap());
     }
@@ -459,7 +460,7 @@ async fn bad_requests_for_events_get_typed_problems() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn grpc_subscribers_get_every_event_once_and_errors_that_say_what_to_do() {
+async fn grpc_subscribers_get_every_event_once_and_typed_errors() {
     use bizra_proto::v1::events_client::EventsClient;
     let node = node().await;
     finalize(&node, 0).await;
@@ -497,7 +498,7 @@ async fn grpc_subscribers_get_every_event_once_and_errors_that_say_what_to_do() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn grpc_readers_of_whole_blocks_make_the_events_themselves_and_silent_streams_show_signs_of_life() {
+async fn block_streams_yield_the_same_events_and_idle_streams_send_heartbeats() {
     use bizra_ledger::events::Assembler;
     use bizra_proto::v1::block_part::Part;
     use bizra_proto::v1::events_client::EventsClient;

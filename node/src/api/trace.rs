@@ -10,8 +10,8 @@ use crate::monitoring::TraceParent;
 pub(super) const TRACEPARENT: &str = "traceparent";
 
 impl Gateway {
-    /// The trace id of a `traceparent` value; all zeros if there is none or it does not have the form of the standard. What it is sent with is
-    /// traced if the header asks for it: so many transactions.
+    /// Returns the trace ID of a `traceparent` value, or all zeros if the header is missing or malformed. If the header
+    /// requests sampling, registers `transactions` transactions for tracing.
     pub(super) fn trace_id(&self, header: Option<&[u8]>, transactions: usize) -> TraceId {
         let Some(parent) = header.and_then(parse) else { return TraceId::default() };
         self.traces.expect(&parent, transactions);
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_form_of_the_standard_is_a_parent() {
+    fn only_a_well_formed_traceparent_is_accepted() {
         let parent = parse(b"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01").unwrap();
         assert_eq!(parent.trace.to_string(), "0af7651916cd43dd8448eb211c80319c");
         assert_eq!((parent.span[0], parent.is_sampled), (0xb7, true));

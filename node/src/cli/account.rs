@@ -60,7 +60,7 @@ impl AccountCommand {
     }
 }
 
-/// Reads an address as people type it.
+/// Parses an address entered by a user.
 pub(super) fn parse_address(text: &str) -> Result<Address, CliError> {
     let address = hexadecimal::parse(text).map(Address);
     address.ok_or_else(|| CliError::Failed(format!("{text:?} is not an address; expected 64 hex digits")))

@@ -1,4 +1,4 @@
-//! `blocks`: the finalised chain, block by block.
+//! `blocks`: the finalized chain, block by block.
 
 use std::fmt::Write as _;
 
@@ -38,7 +38,7 @@ struct Shown {
     transactions: u32,
     view: u64,
     epoch: u64,
-    /// What the header vouches for; `proof check --receipts` takes the receipts root.
+    /// The checkpoint that the header commits to. `proof check --receipts` takes its receipts root.
     checkpoint: ShownCheckpoint,
     #[serde(skip_serializing_if = "String::is_empty")]
     next_validators: String,

@@ -1,4 +1,4 @@
-//! The connection of commands to a node's gRPC port, or to a gateway's, by the address that people give.
+//! Connects commands to the gRPC port of a node or gateway, given an address entered by the user.
 
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::{port, v1};
@@ -8,7 +8,7 @@ use tonic::transport::Uri;
 use super::termination::CliError;
 use crate::light::{Credentials, Remote, endpoint, no_answer, root_cause};
 
-/// What to write, in the words of error messages.
+/// The remedy appended to address errors.
 const EXAMPLE: &str = "use the address of a node's gRPC port, as in http://127.0.0.1:7200";
 
 /// The `--node` option.
@@ -26,18 +26,18 @@ impl NodeArgs {
         connect(&self.node, None).await
     }
 
-    /// Opens the channel to the node, for its other services.
+    /// Opens a channel to the node, for services other than `Ledger`.
     pub(super) async fn channel(&self) -> Result<Remote, CliError> {
         channel(&self.node, None).await
     }
 }
 
-/// Connects to the node at an address, or to the first of several that can be reached, with this token or that of the environment.
+/// Connects to the first reachable node in `addresses`. Uses `token`, or else the token from the environment.
 pub(super) async fn connect(addresses: &str, token: Option<&str>) -> Result<LedgerClient<Remote>, CliError> {
     channel(addresses, token).await.map(LedgerClient::new)
 }
 
-/// The same, for any of its services.
+/// Like [`connect`], but returns a channel for any service.
 pub(super) async fn channel(addresses: &str, token: Option<&str>) -> Result<Remote, CliError> {
     let credentials = token.map_or_else(Credentials::of_environment, Credentials::with_token);
     let credentials = credentials.map_err(CliError::Failed)?;
@@ -52,7 +52,7 @@ pub(super) async fn channel(addresses: &str, token: Option<&str>) -> Result<Remo
     Err(CliError::Failed(failures.join("; ")))
 }
 
-/// The URL of a node's gRPC port, from an address as people type and copy it: without `http://`, without the port, with a path.
+/// Normalizes a user-entered address to a gRPC URL. The address may lack the scheme or port, or include a path.
 pub(super) fn url(address: &str) -> Result<String, CliError> {
     let address = address.trim();
     let refuse = |what: &str| CliError::Failed(format!("the node's address {address:?} {what}; {EXAMPLE}"));
@@ -70,17 +70,17 @@ pub(super) fn url(address: &str) -> Result<String, CliError> {
     let uri: Uri = format!("{protocol}://{authority}")
         .parse()
         .map_err(|error| refuse(&format!("is not a valid URL ({error})")))?;
-    // A URL without a port means 80, a bare name the port that nodes have.
+    // A URL without a port uses the scheme's default. A bare host name uses the node's gRPC port.
     let port = if scheme.is_none() && uri.port().is_none() { format!(":{}", port::GRPC) } else { String::new() };
     Ok(format!("{protocol}://{authority}{port}"))
 }
 
-/// The chain a node is on.
+/// Returns information about the node's chain.
 pub(super) async fn chain(client: &mut LedgerClient<Remote>) -> Result<v1::GetChainResponse, CliError> {
     client.get_chain(v1::GetChainRequest {}).await.map(tonic::Response::into_inner).map_err(refused)
 }
 
-/// An account as of the node's last finalised block.
+/// An account as of the node's last finalized block.
 pub(super) async fn account(
     client: &mut LedgerClient<Remote>,
     address: [u8; 32],
@@ -88,7 +88,7 @@ pub(super) async fn account(
     account_at(client, address, 0).await
 }
 
-/// An account as of a height; 0 stands for the node's last finalised block.
+/// Returns an account at a height. 0 means the node's last finalized block.
 pub(super) async fn account_at(
     client: &mut LedgerClient<Remote>,
     address: [u8; 32],
@@ -98,8 +98,8 @@ pub(super) async fn account_at(
     client.get_account(request).await.map(tonic::Response::into_inner).map_err(refused)
 }
 
-/// The node answered with an error, or not at all.
-// By value, as `map_err` hands it over.
+/// Converts an error response, or the lack of a response, to a [`CliError`].
+// Takes the status by value so that it can be passed to `map_err`.
 #[allow(clippy::needless_pass_by_value)]
 pub(super) fn refused(status: tonic::Status) -> CliError {
     let answered = || format!("the node answered {:?}: {}", status.code(), status.message());
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_understood_as_it_is_typed_and_copied() {
+    fn addresses_are_normalized_to_grpc_urls() {
         for (address, meant) in [
             ("http://10.0.0.1:31018", "http://10.0.0.1:31018"),
             ("http://localhost:7200/", "http://localhost:7200"),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_told_what_to_write() {
+    fn an_invalid_address_error_shows_the_expected_form() {
         for (address, hint) in [("", "BIZRA_NODE"), ("grpc://n0", "http://"), ("a b", "URL")] {
             let error = url(address).unwrap_err().to_string();
             assert!(error.contains(hint) && error.contains("http://127.0.0.1:7200"), "{error}");
@@ -136,13 +136,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn of_several_nodes_the_first_that_can_be_reached_is_asked() {
+    async fn the_first_reachable_node_is_used() {
         let node = crate::api::testing::OneNode::start(Vec::new()).await;
         let nodes = NodeArgs { node: format!("127.0.0.1:1,{}", node.grpc) };
         chain(&mut nodes.connect().await.unwrap()).await.unwrap();
         let error = connect("127.0.0.1:1", None).await.unwrap_err().to_string();
         assert!(error.starts_with("cannot reach a node at http://127.0.0.1:1"), "{error}");
-        // The REST port takes connections, too.
+        // The REST port also accepts connections.
         let error = chain(&mut connect(&node.http.to_string(), None).await.unwrap()).await.unwrap_err().to_string();
         assert!(error.contains("gRPC port"), "{error}");
     }

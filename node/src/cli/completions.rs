@@ -16,11 +16,11 @@ pub struct CompletionsCommand {
 }
 
 impl CompletionsCommand {
-    /// Prints the script for `command`, the binary's whole command line.
+    /// Prints the script for `command`, the definition of the binary's whole command line.
     #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
     pub async fn run(self, mut command: Command) -> Result<(), CliError> {
         let name = command.get_name().to_owned();
-        // Into memory first: `generate` panics where it cannot write.
+        // Generate into memory first, because `generate` panics on a write error.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut command, name, &mut script);
         is_read(std::io::stdout().write_all(&script)).map(drop)

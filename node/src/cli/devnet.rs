@@ -1,7 +1,8 @@
-//! `devnet`: a whole network on this machine, in one process tree, without Kubernetes.
+//! `devnet`: runs a whole network on this machine as one process tree, without Kubernetes.
 //!
-//! Everything lives in one folder, and a second start in the same folder continues the same chain. Nodes listen on
-//! loopback only. They stop with this process, however it ends: each has a pipe as standard input that closes with it.
+//! All files are in one directory, and a second start in the same directory continues the same chain. Nodes listen on
+//! loopback only. They stop whenever this process exits, because the standard input of each is a pipe that closes with
+//! it.
 
 mod children;
 mod layout;
@@ -22,7 +23,7 @@ use super::termination::CliError;
 use children::{Load, Nodes};
 use layout::Layout;
 
-/// A node that is not ready by then will not be.
+/// Time allowed for all nodes to become ready.
 const READY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Run a whole network of validators on this machine.
@@ -75,7 +76,7 @@ impl Devnet {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
-        // Asked only when they are needed: a devnet that is continued has its accounts.
+        // Only a new devnet needs the accounts. An existing one has them in its genesis.
         let accounts =
             if Layout::is_new(&self.dir) { children::load_accounts(self.accounts).await? } else { Vec::new() };
         let layout = Layout::prepare(&self, accounts)?;
@@ -83,18 +84,18 @@ impl Devnet {
         let result = tokio::select! {
             result = self.supervise(&layout, &mut nodes) => result,
             () = signals.wait_for(self.stop_on_stdin_close) => {
-                say("stopping");
+                print_line("stopping");
                 Ok(())
             }
         };
-        // Only nodes that are still there answer; what they say is the summary.
+        // Only nodes that are still running contribute to the summary.
         for summary in nodes.summaries().await {
-            say(summary);
+            print_line(summary);
         }
         let killed = nodes.stop().await;
         result?;
         if killed.is_empty() {
-            say(format_args!("stopped; `--dir {}` continues this chain", self.dir.display()));
+            print_line(format_args!("stopped; `--dir {}` continues this chain", self.dir.display()));
             return Ok(());
         }
         Err(CliError::Failed(format!("{} did not stop in time and had to be killed", killed.join(", "))))
@@ -106,21 +107,21 @@ impl Devnet {
             let logs = layout.dir.display();
             Err(CliError::Failed(format!("{} not ready in time; see the logs in {logs}", nodes.unready())))
         })?;
-        say(format_args!("{} validators are ready, chain {}", self.validators, layout.genesis_hash));
+        print_line(format_args!("{} validators are ready, chain {}", self.validators, layout.genesis_hash));
         for node in &layout.nodes {
             let listen = &node.configuration.listen;
-            say(format_args!(
+            print_line(format_args!(
                 "  {}  REST http://{}  gRPC {}  metrics http://{}/metrics",
                 node.configuration.node_name, listen.http, listen.grpc, listen.monitoring
             ));
         }
-        say(format_args!("  logs and databases in {}", layout.dir.display()));
+        print_line(format_args!("  logs and databases in {}", layout.dir.display()));
         let account = layout.dir.join(layout::ACCOUNT_FILE);
         if account.exists() {
-            say(format_args!("  an account with money: --key {}", account.display()));
+            print_line(format_args!("  an account with money: --key {}", account.display()));
         }
         if self.duration.is_none() {
-            say("  Ctrl-C stops them");
+            print_line("  Ctrl-C stops them");
         }
 
         let load = self.rate.map(|rate| Load::start(layout, rate, self.duration)).transpose()?;
@@ -130,7 +131,8 @@ impl Devnet {
         }
     }
 
-    /// Until the time is over and the load has ended; a devnet without an end runs on after its load.
+    /// Waits until the duration has elapsed and the load has finished. Without a duration, the devnet keeps running
+    /// after the load.
     async fn wait(&self, load: Option<Load>) -> Result<(), CliError> {
         let time = async {
             match self.duration {
@@ -149,7 +151,7 @@ impl Devnet {
     }
 }
 
-/// Prints a line; if nobody listens any more, the network runs on all the same.
-fn say(line: impl Display) {
+/// Prints a line. Write errors are ignored, so that the network keeps running if standard output is closed.
+fn print_line(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }

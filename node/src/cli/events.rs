@@ -1,4 +1,4 @@
-//! `events`: the event log of a node, as it was and as it grows.
+//! `events`: prints a node's event log, and optionally follows it.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -47,7 +47,7 @@ impl EventsCommand {
         let mut events = client.subscribe(request).await.map_err(refused)?.into_inner();
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         loop {
-            // What was printed is shown before the next one is waited for.
+            // Flush the output before waiting for the next event.
             let next = tokio::select! {
                 biased;
                 next = events.message() => next,
@@ -75,7 +75,7 @@ fn position(text: &str) -> Result<Position, PositionError> {
     text.parse().or_else(|error| format!("{text}:0").parse().map_err(|_| error))
 }
 
-/// Position, type, and the other fields in the order of their names.
+/// Formats an event as its position, its type, and the other fields sorted by name.
 fn line(event: &v1::Event) -> String {
     let mut text = format!("{:>12}  {:<21}", format!("{}:{}", event.height, event.index), event.r#type);
     if let serde_json::Value::Object(fields) = event_json(event) {

@@ -16,12 +16,12 @@ use super::files;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
 
-/// Numbers that are a time of this century in seconds, and one of early 1970 in milliseconds.
+/// Values that are a date in this century if read as seconds, but early 1970 if read as milliseconds.
 const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
-/// A chain may be made for a day to come, but not for one that nobody plans for.
+/// How far in the future the genesis time may be.
 const AHEAD_MAX: Duration = Duration::from_hours(365 * 24);
-/// What two clocks may differ by without a word.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(10);
+/// Clock skew that is tolerated without a warning.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 
 /// Create a genesis file from the key reports of `init-key`.
 #[derive(Args, Clone, Debug)]
@@ -55,14 +55,14 @@ pub struct GenesisCommand {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Made {
+struct Created {
     chain_id: String,
     genesis_hash: String,
     file: PathBuf,
 }
 
 impl GenesisCommand {
-    /// Runs the command and prints the hash that names the chain.
+    /// Runs the command and prints the genesis hash, which identifies the chain.
     pub fn run(self) -> Result<(), CliError> {
         let mut validators: Vec<GenesisValidator> =
             self.validators.iter().map(|text| read_validator(text)).collect::<Result<_, _>>()?;
@@ -75,20 +75,20 @@ impl GenesisCommand {
         let genesis =
             Genesis { version: 1, chain_id: self.chain_id, time_milliseconds, validators, accounts, parameters };
         let genesis_hash = write_genesis(&genesis, &self.out)?;
-        let made = Made { chain_id: genesis.chain_id, genesis_hash, file: self.out };
+        let made = Created { chain_id: genesis.chain_id, genesis_hash, file: self.out };
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
     }
 }
 
-/// The time of the genesis block. No block is earlier than its parent, so with a time to come all blocks have that one until it
-/// is there: for ever if the unit is wrong.
+/// Validates the time of the genesis block. A block is never earlier than its parent, so with a future genesis time all
+/// blocks carry that time until it is reached. With the wrong unit, it never is.
 fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     let Some(time) = given else { return Ok(now) };
     let ahead = Duration::from_millis(time.saturating_sub(now));
     let wrong = |what: &str| {
         CliError::Failed(format!(
             "--time {time} {what}; expected milliseconds since 1970, as printed by `date +%s%3N`; omit the option \
-         to use the current time"
+             to use the current time"
         ))
     };
     if SECONDS.contains(&time) {
@@ -97,7 +97,7 @@ fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     if ahead > AHEAD_MAX {
         return Err(wrong("is more than a year from now"));
     }
-    if ahead > CLOCKS_DIFFER {
+    if ahead > CLOCK_SKEW_MAX {
         progress(format_args!(
             "warning: --time is {} s from now; until then every block has this time",
             ahead.as_secs()
@@ -120,13 +120,13 @@ pub(super) fn write_genesis(genesis: &Genesis, out: &Path) -> Result<String, Cli
     Ok(hex::encode(genesis_hash(&file)))
 }
 
-/// Milliseconds since 1970; a clock before that counts as 1970.
+/// Returns the milliseconds since 1970, or 0 if the clock is earlier.
 pub(super) fn now_milliseconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The validator of a key report.
+/// Builds a genesis validator from a key report.
 pub(super) fn validator(name: &str, report: KeyReport, power: &str) -> GenesisValidator {
     let KeyReport { public_key, proof_of_possession, certificate_request: _, genesis_hash: _ } = report;
     GenesisValidator {
@@ -149,7 +149,7 @@ fn read_validator(text: &str) -> Result<GenesisValidator, CliError> {
     Ok(validator)
 }
 
-/// Reads `REPORT.json:POWER`; the file's name is the node's.
+/// Reads `REPORT.json:POWER`. The file stem is the node's name.
 pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator), CliError> {
     let failed = |what: String| CliError::Failed(format!("--validator {text}: {what}"));
     let (path, power) = text.rsplit_once(':').ok_or_else(|| failed("expected REPORT.json:POWER".to_owned()))?;
@@ -161,7 +161,7 @@ pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator
     Ok((report, validator))
 }
 
-/// Sets what `NAME:ADDRESS` says.
+/// Sets a validator's owner from `NAME:ADDRESS`.
 pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Result<(), CliError> {
     let failed = |what: &str| CliError::Failed(format!("--owner {text}: {what}"));
     let (name, owner) = text.split_once(':').ok_or_else(|| failed("expected NAME:ADDRESS"))?;
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_in_another_unit_never_gets_into_a_genesis() {
+    fn a_genesis_time_in_the_wrong_unit_is_rejected() {
         let now = 1_790_000_000_123;
         assert_eq!(genesis_time(None, now).unwrap(), now);
         for time in [0, 1, now - 1, now, now + 3_600_000] {

@@ -1,5 +1,5 @@
-//! The two init containers of a node's Pod: one makes or finds its keys and reports them, one waits until the network's
-//! genesis and the node's certificates are there.
+//! The two init containers of a node's Pod. `init-key` creates or loads the node's keys and reports them.
+//! `init-genesis` waits for the network's genesis and the node's certificates.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use crate::configuration::LoadedGenesis;
 use crate::consensus::{self, ConsensusError};
 use crate::identity::{CertificateFiles, Certificates, ConsensusKey, IdentityError, SignerFolder, TlsKey};
 
-/// How often the mounts are looked at.
+/// How often the mounted files are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often waiting is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
@@ -80,17 +80,18 @@ impl InitKey {
                 message: format!("cannot write the key report to the termination log: {error}"),
             })
         })?;
-        // Every container has a termination log, also one in which a person runs this and redirects its output.
+        // Every container has a termination log, so its existence must not suppress the output: a user may run this
+        // command in a container and redirect standard output.
         if termination::chosen_file().is_none() {
             output::line(serde_json::to_string(&report).map_err(CliError::failed)?)?;
         }
         Ok(())
     }
 
-    /// True if the folder is there and refuses for good (S1, S3). One that could be signed with is never set aside,
-    /// whoever orders it.
+    /// Returns true if the signer directory exists and is permanently unusable (S1, S3). A usable directory is never
+    /// moved aside, even on request.
     fn is_refused(&self) -> Result<bool, CliError> {
-        let judge = || -> Result<bool, ConsensusError> {
+        let check = || -> Result<bool, ConsensusError> {
             let folder = SignerFolder::open(&self.data_dir, &self.volume_id)?;
             let key = folder.consensus_key()?;
             folder.tls_key()?;
@@ -98,10 +99,10 @@ impl InitKey {
             let binding = consensus::binding(genesis, &self.volume_id, key.public_key());
             consensus::is_record_refused(&folder, &binding)
         };
-        match judge() {
+        match check() {
             Err(ConsensusError::Identity(IdentityError::Missing(_))) => Ok(false),
             Err(ConsensusError::Identity(error)) if error.reason() == ExitReason::SigningRecordRefused => Ok(true),
-            judged => judged.map_err(CliError::stopped),
+            checked => checked.map_err(CliError::stopped),
         }
     }
 }
@@ -124,7 +125,7 @@ pub struct InitGenesis {
 }
 
 impl InitGenesis {
-    /// Runs the command: waits as long as it takes, or until SIGTERM.
+    /// Runs the command. Waits indefinitely, or until SIGTERM.
     pub async fn run(self) -> Result<(), CliError> {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
         tokio::select! {
@@ -159,7 +160,8 @@ impl InitGenesis {
         Ok(())
     }
 
-    /// A node whose key is not in the genesis is a full node; nothing is wrong with that, but it is worth a line.
+    /// Logs whether the node is a validator. A node whose key is not in the genesis is a full node, which is not an
+    /// error.
     fn report_membership(&self, genesis: &LoadedGenesis, key: &ConsensusKey) {
         let by_key = genesis.index_of_key(&key.public_key());
         let by_name = genesis.index_of_name(&self.node_name);
@@ -176,7 +178,7 @@ impl InitGenesis {
         }
     }
 
-    /// Everything that can be wrong here may be put right by the next version of the `ConfigMap`, so it is waited for.
+    /// Loads the certificates. The caller retries on any error, because the next version of the `ConfigMap` may fix it.
     fn certificates(&self, tls: &TlsKey) -> Result<Certificates, IdentityError> {
         let file = |name: &str| self.certificates_dir.join(name);
         let files = CertificateFiles {
@@ -188,7 +190,7 @@ impl InitGenesis {
     }
 }
 
-/// An optional `ConfigMap` mount appears whole, but copies made by other tools may not.
+/// An optional `ConfigMap` mount appears atomically, but a file copied by another tool may still be empty.
 fn is_filled(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0)
 }
@@ -204,7 +206,7 @@ fn invalid(message: String) -> CliError {
     CliError::Stopped(Termination { reason: ExitReason::InvalidConfiguration, message })
 }
 
-/// Logs what is waited for, at once and when it changes, then every fifteen seconds.
+/// Logs what the command is waiting for: immediately, on every change, and every fifteen seconds.
 struct Progress {
     since: Instant,
     last: Option<(Instant, String)>,

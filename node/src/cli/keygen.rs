@@ -1,4 +1,4 @@
-//! `keygen`: a key for an account owner.
+//! `keygen`: generates the key of an account.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ pub struct KeygenCommand {
 }
 
 #[derive(Serialize)]
-struct Made {
+struct Created {
     address: String,
     file: PathBuf,
 }
@@ -31,7 +31,7 @@ impl KeygenCommand {
     #[allow(clippy::unused_async)] // Keeps the same signature as the other commands.
     pub async fn run(self) -> Result<(), CliError> {
         let key = owner_key::create(&self.out)?;
-        let made = Made { address: owner_key::address(&key).to_string(), file: self.out };
+        let made = Created { address: owner_key::address(&key).to_string(), file: self.out };
         self.output.print(&made, |made| made.address.clone())
     }
 }

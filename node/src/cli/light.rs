@@ -1,4 +1,4 @@
-//! `light`: what the chain is, from nodes that are not trusted.
+//! `light`: verifies the chain with data from untrusted nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -20,10 +20,10 @@ use crate::hexadecimal;
 use crate::light::{Head, LightClient, LightClientError, Proven, Source, Trust, shortest_unbonding};
 use crate::recovery::{PinnedRestarts, RecoveryError, RestartDocument};
 
-/// Most nodes to ask.
+/// Maximum number of nodes to query.
 const NODES_MAX: usize = 16;
 
-const FIRST_BLOCK_PATIENCE: Duration = Duration::from_secs(10);
+const FIRST_BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_BLOCK_POLL: Duration = Duration::from_millis(100);
 
 /// Verify the head of the chain, and optionally a transaction, trusting only the genesis file.
@@ -86,12 +86,12 @@ struct Shown {
     height: u64,
     hash: String,
     time_milliseconds: u64,
-    /// How far behind this machine's clock the header's time is.
+    /// Age of the header according to the local clock.
     age_seconds: u64,
-    /// The executed state that the header vouches for.
+    /// The executed state that the header commits to.
     checkpoint: ShownCheckpoint,
     validators: usize,
-    /// Give this to others as `--anchor`; absent in epoch 0, and in the first epoch after a restart.
+    /// The value that others can pass as `--anchor`. Absent in epoch 0 and in the first epoch after a restart.
     anchor: Option<String>,
     node: String,
     nodes: Vec<ShownNode>,
@@ -145,13 +145,14 @@ impl LightArgs {
         Ok(restarts.consensus())
     }
 
-    /// A chain that has only just begun has no header for a moment. False if it has some, or no node tells.
-    async fn has_waited_for_the_first_block(&self) -> bool {
+    /// Waits for the first block of a chain that has just started. Returns false if the chain already has blocks or no
+    /// node responds.
+    async fn wait_for_first_block(&self) -> bool {
         let Ok(mut client) = client::connect(&self.nodes.join(","), None).await else { return false };
         let start = Instant::now();
         let mut has_waited = false;
         while client::chain(&mut client).await.is_ok_and(|chain| chain.finalized_height == 0)
-            && start.elapsed() < FIRST_BLOCK_PATIENCE
+            && start.elapsed() < FIRST_BLOCK_TIMEOUT
         {
             has_waited = true;
             tokio::time::sleep(FIRST_BLOCK_POLL).await;
@@ -159,7 +160,7 @@ impl LightArgs {
         has_waited
     }
 
-    /// Opens the client, walks to the end of the chain, and keeps what was verified.
+    /// Creates the client, syncs to the head of the chain, and stores the verified state.
     pub(super) async fn sync(&self, genesis: &Path) -> Result<(LightClient, Head), CliError> {
         let genesis = LoadedGenesis::load(genesis).map_err(CliError::failed)?;
         if self.nodes.len() > NODES_MAX {
@@ -184,10 +185,10 @@ impl LightArgs {
         };
         let mut client = client.with_restarts(restarts);
         let mut synced = client.sync(now).await;
-        if matches!(synced, Err(LightClientError::NoHelp(_))) && self.has_waited_for_the_first_block().await {
+        if matches!(synced, Err(LightClientError::NoHelp(_))) && self.wait_for_first_block().await {
             synced = client.sync(now).await;
         }
-        // An error that nobody helped lists them itself.
+        // The `NoHelp` error already lists the faults.
         let faults = client.sources().iter().filter(|_| !matches!(synced, Err(LightClientError::NoHelp(_))));
         for (url, fault) in faults.filter_map(|source| Some((source.url(), source.fault()?))) {
             progress(format_args!("{url} {fault}"));
@@ -207,7 +208,7 @@ impl LightCommand {
         if let Some(id) = id
             && let Ok(mut client) = client::connect(&self.light.nodes.join(","), None).await
         {
-            // Only to wait for it: what this node says is not believed, and another may have the transaction.
+            // This call only waits. Its result is not trusted, and another node may have the transaction.
             let _ = when_provable(&mut client, id).await;
         }
         let (mut client, head) = self.light.sync(&self.genesis).await?;

@@ -1,4 +1,4 @@
-//! `metrics`: what a node counts.
+//! `metrics`: lists the metrics that a node exports.
 
 use std::io::Write as _;
 

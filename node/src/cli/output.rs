@@ -1,4 +1,4 @@
-//! How commands print: for people, or as one JSON document. Standard output gets results, and nothing else.
+//! Command output, as text or as one JSON document. Standard output carries only results.
 
 use std::io::{self, Write as _};
 
@@ -48,12 +48,12 @@ pub(super) fn json(document: &impl Serialize) -> Result<(), CliError> {
     line(serde_json::to_string_pretty(document).map_err(CliError::failed)?)
 }
 
-/// Prints a line. That nobody reads it any more, as after `| head -1`, is no failure: the command has done its work.
+/// Prints a line. A closed pipe, as after `| head -1`, is not a failure, because the command has done its work.
 pub(super) fn line(text: impl std::fmt::Display) -> Result<(), CliError> {
     is_read(writeln!(io::stdout(), "{text}")).map(drop)
 }
 
-/// What came of writing to standard output: false if its reader has gone.
+/// Interprets the result of a write to standard output. Returns false if the reader closed the pipe.
 pub(super) fn is_read(written: io::Result<()>) -> Result<bool, CliError> {
     match written {
         Ok(()) => Ok(true),
@@ -62,7 +62,7 @@ pub(super) fn is_read(written: io::Result<()>) -> Result<bool, CliError> {
     }
 }
 
-/// Tells what is going on, on standard error, where it is in nobody's way.
+/// Prints a progress message on standard error, which keeps it out of the results.
 pub(super) fn progress(message: impl std::fmt::Display) {
     // Standard error may be closed; the command's result does not depend on it.
     let _ = writeln!(io::stderr(), "{message}");

@@ -15,13 +15,13 @@ use zeroize::Zeroizing;
 use super::output::progress;
 use super::termination::CliError;
 
-/// Longest file that may be a key, in whatever form it was saved.
+/// Maximum size of a key file, in any text encoding.
 const FILE_MAX_BYTES: u64 = 1024;
 
-/// How often the lock of a key file is tried.
-const TURN_POLL: Duration = Duration::from_millis(5);
-/// Longest wait for others that send with the same key.
-const TURN_PATIENCE: Duration = Duration::from_mins(1);
+/// Interval between attempts to lock a key file.
+const LOCK_POLL: Duration = Duration::from_millis(5);
+/// Maximum wait for other processes that send with the same key file.
+const LOCK_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A key and the file it was read from.
 pub(super) struct OwnerKey {
@@ -30,8 +30,8 @@ pub(super) struct OwnerKey {
 }
 
 impl OwnerKey {
-    /// Reads a key file. Its mode is the owner's to choose: a mounted Secret is readable for a group at the least, a clone for
-    /// everybody.
+    /// Reads a key file. Any file mode is accepted: a mounted Secret is at least group-readable, and a file in a cloned
+    /// repository is world-readable.
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
         let fail =
             |error: &dyn std::fmt::Display| CliError::Failed(format!("cannot use key {}: {error}", path.display()));
@@ -41,11 +41,12 @@ impl OwnerKey {
             }
             _ => fail(&error),
         })?;
-        // Full capacity at once: growing would leave unwiped copies behind.
+        // Allocate the full capacity up front: reallocation would leave copies that are not zeroized.
         let mut bytes = Zeroizing::new(Vec::with_capacity(FILE_MAX_BYTES as usize));
         (&file).take(FILE_MAX_BYTES).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
         let text = Zeroizing::new(text::decode(&bytes).map_err(|error| fail(&error))?);
-        let secret = decode_hex::<32>(text.trim()).map(Zeroizing::new).ok_or_else(|| fail(&mistake(text.trim())))?;
+        let secret =
+            decode_hex::<32>(text.trim()).map(Zeroizing::new).ok_or_else(|| fail(&format_hint(text.trim())))?;
         if is_needlessly_readable(path, &file) {
             let path = path.display();
             progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` restricts it to you"));
@@ -53,28 +54,28 @@ impl OwnerKey {
         Ok(Self { key: SigningKey::from(*secret), file })
     }
 
-    /// Waits until no other process that sends with this file is under way; the turn is over when this is dropped. Without it
-    /// several would take the same nonce, and all but one fail.
-    pub(super) async fn take_turn(&self) -> Result<(), CliError> {
+    /// Locks the key file until `self` is dropped, waiting for other senders first. Without the lock, concurrent
+    /// commands would use the same nonce, and all but one would fail.
+    pub(super) async fn lock(&self) -> Result<(), CliError> {
         let start = Instant::now();
         loop {
             match self.file.try_lock() {
-                Err(TryLockError::WouldBlock) if start.elapsed() < TURN_PATIENCE => tokio::time::sleep(TURN_POLL).await,
+                Err(TryLockError::WouldBlock) if start.elapsed() < LOCK_TIMEOUT => tokio::time::sleep(LOCK_POLL).await,
                 Err(TryLockError::WouldBlock) => {
-                    let seconds = TURN_PATIENCE.as_secs();
+                    let seconds = LOCK_TIMEOUT.as_secs();
                     return Err(CliError::Failed(format!(
                         "nothing was sent: other commands have been using this key for {seconds} s; try again, or \
-         specify --nonce"
+                         specify --nonce"
                     )));
                 }
-                // Some file systems have no locks. Then a nonce may be taken twice, which is noticed later.
+                // Some file systems do not support locks. A nonce may then be used twice, which is detected later.
                 Ok(()) | Err(TryLockError::Error(_)) => return Ok(()),
             }
         }
     }
 }
 
-/// Makes a key and writes it to a file that must not exist yet.
+/// Generates a key and writes it to a file that must not exist yet.
 pub(super) fn create(path: &Path) -> Result<SigningKey, CliError> {
     let fail = |error: &dyn std::fmt::Display| CliError::Failed(format!("cannot write {}: {error}", path.display()));
     let mut secret = Zeroizing::new([0; 32]);
@@ -96,8 +97,8 @@ pub(super) fn address(key: &SigningKey) -> Address {
     Address(VerificationKeyBytes::from(key).into())
 }
 
-/// What is wrong with text that is no key, in words that tell nothing of it.
-fn mistake(text: &str) -> &'static str {
+/// Explains why `text` is not a valid key, without revealing its content.
+fn format_hint(text: &str) -> &'static str {
     let is_hex = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if text.strip_prefix("0x").is_some_and(is_hex) {
         "it begins with 0x; remove the prefix"
@@ -110,7 +111,8 @@ fn mistake(text: &str) -> &'static str {
     }
 }
 
-/// True if others can read the file, and its owner, who runs this, can change that. A mounted Secret is read-only.
+/// Returns true if others can read the file and the current user owns it and can change that. A mounted Secret is
+/// read-only, so it is exempt.
 fn is_needlessly_readable(path: &Path, file: &File) -> bool {
     file.metadata().is_ok_and(|metadata| {
         metadata.is_file() && metadata.mode() & 0o044 != 0 && metadata.uid() == rustix::process::geteuid().as_raw()
@@ -126,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_made_private_never_overwritten_and_read_with_any_mode() {
+    fn a_key_file_is_created_private_never_overwritten_and_read_with_any_mode() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("owner.key");
         let key = create(&path).unwrap();
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_read_however_it_was_saved_and_what_is_none_is_not_shown() {
+    fn keys_are_read_in_any_encoding_and_errors_do_not_reveal_them() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("owner.key");
         let hex = "0123456789abcdef".repeat(4);
@@ -167,14 +169,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_one_at_a_time_has_the_turn() {
+    async fn the_key_file_lock_is_exclusive() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("owner.key");
         create(&path).unwrap();
         let (first, second) = (OwnerKey::open(&path).unwrap(), OwnerKey::open(&path).unwrap());
-        first.take_turn().await.unwrap();
-        assert!(tokio::time::timeout(4 * TURN_POLL, second.take_turn()).await.is_err());
+        first.lock().await.unwrap();
+        assert!(tokio::time::timeout(4 * LOCK_POLL, second.lock()).await.is_err());
         drop(first);
-        second.take_turn().await.unwrap();
+        second.lock().await.unwrap();
     }
 }

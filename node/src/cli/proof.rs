@@ -1,4 +1,4 @@
-//! `proof`: shows that a transaction was executed, to somebody who trusts a header and nobody else.
+//! `proof`: fetches and checks the proof that a transaction was executed. The verifier trusts only a header.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::hexadecimal;
 use crate::light::{Remote, inclusion_proof};
 use crate::state::{Failure, InclusionProof};
 
-const CHECKPOINT_PATIENCE: Duration = Duration::from_mins(1);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
 const CHECKPOINT_POLL: Duration = Duration::from_millis(250);
 
 /// Fetch or check the proof that a transaction was executed.
@@ -73,7 +73,7 @@ pub struct CheckArgs {
     pub output: OutputArgs,
 }
 
-/// What a proof says.
+/// The statement of a verified proof.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Checked {
@@ -86,7 +86,7 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    /// Of a proof that is verified, and the failure that the verification gave.
+    /// Builds it from a verified proof and the transaction failure that the verification returned.
     pub(super) fn new(proof: InclusionProof, failure: Option<Failure>) -> Self {
         Self {
             id: proof.transaction_id,
@@ -126,8 +126,8 @@ impl GetArgs {
     }
 }
 
-/// The proof of a finalised transaction, once it can be checked: a final header must name the checkpoint that it leads to, up to 16
-/// blocks later, which are as many seconds on an idle chain.
+/// Returns the proof of a finalized transaction once it can be checked, which requires a final header that names the
+/// proof's checkpoint. That takes up to 16 blocks, or 16 seconds on an idle chain.
 pub(super) async fn when_provable(
     client: &mut LedgerClient<Remote>,
     id: TransactionId,
@@ -144,7 +144,7 @@ pub(super) async fn when_provable(
             Err(_) => false,
         };
         let is_pruned = client::chain(client).await?.oldest_height > height;
-        if is_named || is_pruned || start.elapsed() > CHECKPOINT_PATIENCE {
+        if is_named || is_pruned || start.elapsed() > CHECKPOINT_TIMEOUT {
             return proof.map(tonic::Response::into_inner).map_err(refused);
         }
         tokio::time::sleep(CHECKPOINT_POLL).await;

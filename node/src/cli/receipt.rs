@@ -1,4 +1,4 @@
-//! What became of a transaction: asked for, waited for, and shown.
+//! Fetches, waits for and prints the receipt of a transaction.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use super::output::OutputArgs;
 use super::termination::CliError;
 use crate::light::Remote;
 
-/// Longest wait the node grants in one call.
+/// The longest wait that the node allows in one call.
 const WAIT_MILLISECONDS: u32 = 20_000;
 
 /// A transaction, as it is printed.
@@ -33,7 +33,7 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
-    /// Of a transaction that a node has accepted for ordering.
+    /// The status of a transaction that a node has admitted for ordering.
     pub(super) fn admitted(id: TransactionId) -> Self {
         Self { id: id.to_string(), status: "Admitted", height: None, index: None, failure: None, transaction: None }
     }
@@ -46,7 +46,7 @@ impl Receipt {
         }
     }
 
-    /// Prints it; an error if the transaction failed.
+    /// Prints the receipt. Returns an error if the transaction failed.
     pub(super) fn print(self, output: OutputArgs) -> Result<(), CliError> {
         output.print(&self, Self::text)?;
         self.failure.map_or(Ok(()), |failure| Err(CliError::Failed(format!("the transaction failed: {failure}"))))
@@ -67,13 +67,13 @@ impl From<v1::GetTransactionResponse> for Receipt {
     }
 }
 
-/// Asks until the transaction is finalised or the patience is over.
+/// Polls until the transaction is finalized or the timeout expires.
 pub(super) async fn fetch(
     client: &mut LedgerClient<Remote>,
     id: TransactionId,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Receipt, CliError> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).as_millis();
         let wait_milliseconds = u32::try_from(left).map_or(WAIT_MILLISECONDS, |left| left.min(WAIT_MILLISECONDS));

@@ -1,4 +1,5 @@
-//! `recover`: the steps after validators with a third of the power or more are lost for good. See `docs/runbooks/mass-loss.md`.
+//! `recover`: the recovery steps after validators with a third or more of the voting power are permanently lost. See
+//! `docs/runbooks/mass-loss.md`.
 
 mod shown;
 
@@ -163,7 +164,7 @@ fn read_checked(path: &Path, genesis: &LoadedGenesis) -> Result<CheckedRestart, 
     read_document(path)?.check(genesis).map_err(wrong)
 }
 
-/// Writes a file whole or not at all; an earlier one is replaced only if `replace`.
+/// Writes a file atomically. An existing file is replaced only if `replace` is set.
 fn write(path: &Path, content: &[u8], replace: bool) -> Result<(), CliError> {
     let failed = |error| CliError::Failed(format!("cannot write {}: {error}", path.display()));
     if !replace && path.exists() {

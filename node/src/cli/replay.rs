@@ -1,4 +1,4 @@
-//! `replay`: rebuilds the state from the stored log, and compares.
+//! `replay`: rebuilds the state from the stored blocks and compares it with the stored state.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Sets a damaged database aside, so that the next start makes it anew from peers.
+//! `reset-database`: moves a corrupt database aside, so that the next start rebuilds it from peers.
 
 use std::path::PathBuf;
 

@@ -33,7 +33,7 @@ impl RunCommand {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         if cfg!(feature = "planted") && std::env::var_os("BIZRA_PLANTED").is_none() {
-            // `--all-features` would make it, too.
+            // `--all-features` also produces such a build.
             let reason =
                 "this build can inject bugs and is only for tests; build the node without the feature `planted`";
             return Err(CliError::Failed(reason.to_owned()));
@@ -48,7 +48,8 @@ impl RunCommand {
     }
 }
 
-/// Most environments start processes with room for 1,024 files, which an archive's tables alone can fill. The hard limit is what the machine means.
+/// Raises the soft limit on open files to the hard limit. The usual soft limit is 1,024, which the tables of an archive
+/// node alone can exceed.
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {

@@ -1,4 +1,4 @@
-//! What asks a process to stop: SIGTERM, Ctrl-C, and where it was asked for the end of the process that started it.
+//! Stop conditions of a process: SIGTERM, Ctrl-C and, optionally, the exit of the parent process.
 
 use std::io::Read as _;
 
@@ -13,12 +13,12 @@ pub struct StopSignals {
 }
 
 impl StopSignals {
-    /// Starts listening; signals from now on are not lost.
+    /// Starts listening. No signal is lost after this call.
     pub fn listen() -> std::io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Until the next signal.
+    /// Waits for the next signal.
     pub async fn wait(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
@@ -26,7 +26,7 @@ impl StopSignals {
         }
     }
 
-    /// Until the next signal, or with `or_parent` until the parent process is gone.
+    /// Waits for the next signal or, with `or_parent`, for the parent process to exit.
     pub async fn wait_for(&mut self, or_parent: bool) {
         if or_parent {
             tokio::select! {
@@ -39,8 +39,8 @@ impl StopSignals {
     }
 }
 
-/// Until standard input is closed, as the pipe of a parent is that went, however it went. Reads on a thread of its own,
-/// because such a read cannot be cancelled and would keep the runtime from ending.
+/// Waits until standard input is closed, which happens to a pipe whenever the parent exits. Reads on a dedicated
+/// thread, because the read cannot be canceled and would block runtime shutdown.
 async fn stdin_closed() {
     let (sender, closed) = oneshot::channel::<()>();
     std::thread::spawn(move || {
@@ -48,6 +48,6 @@ async fn stdin_closed() {
         while std::io::stdin().read(&mut ignored).is_ok_and(|bytes| bytes > 0) {}
         drop(sender);
     });
-    // Nothing is ever sent: the only end is that of the sender.
+    // Nothing is ever sent. This completes when the sender is dropped.
     let _ = closed.await;
 }

@@ -1,7 +1,7 @@
-//! How a transaction is signed and submitted, whatever it does.
+//! Signs and submits a transaction of any kind.
 //!
-//! An account's transactions are applied in the order of their nonces, one each. Who gives no `--nonce` leaves the order to the
-//! command, which then stays until its transaction is final: the next one reads its nonce from the chain.
+//! An account's transactions are applied in nonce order, one per nonce. Without `--nonce`, the command chooses the
+//! nonce and waits until its transaction is final, so that the next command can read its nonce from the chain.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -22,9 +22,9 @@ use crate::light::Remote;
 use crate::mempool::Rejection;
 use crate::state::Failure;
 
-/// How long a transaction is waited for if nobody says. Finality takes some 50 ms, and seconds while a leader is away.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Before a nonce is read again that was taken.
+/// Default wait for finality. Finality takes about 50 ms, or seconds while a leader is down.
+const FINALITY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause before rereading the nonce after a nonce conflict.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How a transaction is signed and submitted.
@@ -53,16 +53,16 @@ pub struct SubmissionArgs {
     pub output: OutputArgs,
 }
 
-/// What came of one attempt to submit.
+/// The result of one submission attempt.
 enum Outcome {
-    /// A node did not accept it for ordering.
+    /// The node did not admit the transaction.
     Rejected(v1::Admission),
-    /// It is admitted, and final if that was waited for.
+    /// The transaction is admitted, and final if the command waited for finality.
     Accepted(Receipt),
 }
 
 impl Outcome {
-    /// True if another transaction had the nonce: this one is not executed, and never will be.
+    /// Returns true if another transaction used the nonce, so that this one will never be executed.
     fn is_nonce_taken(&self) -> bool {
         match self {
             Self::Rejected(admission) => {
@@ -75,7 +75,7 @@ impl Outcome {
 }
 
 impl SubmissionArgs {
-    /// Signs and submits a transaction, and prints what became of it.
+    /// Signs and submits a transaction, and prints the result.
     pub(super) async fn submit(
         self,
         sign: impl Fn(Terms, &SigningKey) -> Result<Bytes, DecodeError>,
@@ -83,13 +83,13 @@ impl SubmissionArgs {
         let owner = OwnerKey::open(&self.key)?;
         let mut client = self.node.connect().await?;
         if self.nonce.is_none() {
-            owner.take_turn().await?;
+            owner.lock().await?;
         }
         let start = Instant::now();
         let outcome = loop {
             let outcome = self.attempt(&mut client, &owner.key, &sign).await?;
-            // Somebody sends with a copy of the key, or this node is behind the one that was asked before.
-            let again = self.nonce.is_none() && outcome.is_nonce_taken() && start.elapsed() < PATIENCE;
+            // Another process sends with a copy of the key, or this node is behind the one that was queried before.
+            let again = self.nonce.is_none() && outcome.is_nonce_taken() && start.elapsed() < FINALITY_TIMEOUT;
             if !again {
                 break outcome;
             }
@@ -116,22 +116,22 @@ impl SubmissionArgs {
             (nonce, self.expiry_blocks)
         } else {
             let account = client::account(client, owner_key::address(key).0).await?;
-            // Older nodes tell of no next nonce.
-            (account.next_nonce.max(account.nonce), unlike_others(self.expiry_blocks)?)
+            // Older nodes do not report `next_nonce`.
+            (account.next_nonce.max(account.nonce), randomize_expiry(self.expiry_blocks)?)
         };
         let expiry_height = chain.finalized_height.saturating_add(expiry_blocks);
         let terms = Terms { chain: chain_id, nonce, fee: self.fee, expiry_height };
         let encoded = sign(terms, key).map_err(CliError::failed)?;
         let id = TransactionId::of(&encoded);
-        let unsure = |what: &str, error: CliError| {
+        let unknown_outcome = |what: &str, error: CliError| {
             CliError::Failed(format!(
                 "{what} ({error}). It may still be executed; check with `tx get {id} --wait`. To retry, use \
-         `--nonce {nonce}`, so that it cannot be executed twice"
+                 `--nonce {nonce}`, so that it cannot be executed twice"
             ))
         };
         let submitted = client.submit(v1::SubmitRequest { transactions: vec![encoded] }).await;
         let submitted =
-            submitted.map_err(|status| unsure("the outcome of the submission is unknown", refused(status)))?;
+            submitted.map_err(|status| unknown_outcome("the outcome of the submission is unknown", refused(status)))?;
         let admission = submitted.into_inner().admissions.into_iter().next().unwrap_or_default();
         if !admission.rejection.is_empty() {
             return Ok(Outcome::Rejected(admission));
@@ -139,23 +139,23 @@ impl SubmissionArgs {
         if self.wait.is_none() && self.nonce.is_some() {
             return Ok(Outcome::Accepted(Receipt::admitted(id)));
         }
-        match fetch(client, id, self.wait.map_or(PATIENCE, Duration::from_secs)).await {
-            // Scripts that do not ask to wait know this one word of success.
+        match fetch(client, id, self.wait.map_or(FINALITY_TIMEOUT, Duration::from_secs)).await {
+            // Without `--wait`, scripts expect `Admitted` as the only success status.
             Ok(receipt) if self.wait.is_none() && receipt.failure.is_none() => {
                 Ok(Outcome::Accepted(Receipt::admitted(id)))
             }
             Ok(receipt) => Ok(Outcome::Accepted(receipt)),
             Err(error) => {
                 Receipt::admitted(id).print(self.output)?;
-                Err(unsure("the transaction is admitted but not known to be final", error))
+                Err(unknown_outcome("the transaction is admitted but not known to be final", error))
             }
         }
     }
 }
 
-/// Two commands that say the same at the same height, with copies of one key, are two payments: their transactions must not be
-/// one. The expiry is what can differ.
-fn unlike_others(expiry_blocks: u64) -> Result<u64, CliError> {
+/// Shortens the expiry by a random amount. Two identical commands at the same height, run with copies of one key, are
+/// two payments and must produce different transactions. The expiry is the only field that can differ.
+fn randomize_expiry(expiry_blocks: u64) -> Result<u64, CliError> {
     let random = getrandom::u64().map_err(CliError::failed)?;
     Ok(expiry_blocks - random % (expiry_blocks / 4 + 1))
 }
@@ -173,7 +173,7 @@ mod tests {
     use crate::api::testing::OneNode;
     use crate::cli::CommandLine;
 
-    /// A node, and the key file of an account that has 100 there.
+    /// Starts a node and returns it with the key file of an account that has a balance of 100.
     async fn node_and_key(folder: &Path) -> (OneNode, PathBuf) {
         let file = folder.join("owner.key");
         let address = owner_key::address(&owner_key::create(&file).unwrap()).to_string();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn equal_payments_at_once_all_arrive_with_one_key_file_and_with_copies() {
+    async fn concurrent_identical_payments_all_apply_with_shared_or_copied_keys() {
         let folder = tempfile::tempdir().unwrap();
         let (node, key) = node_and_key(folder.path()).await;
         let copy = folder.path().join("copy.key");
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_given_nonce_stays_and_a_transaction_that_failed_is_an_error_whenever_it_is_asked_for() {
+    async fn an_explicit_nonce_is_kept_and_a_failed_transaction_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         let (node, file) = node_and_key(folder.path()).await;
         let key = owner_key::read(&file).unwrap();
@@ -224,9 +224,9 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_is_never_later_than_asked_for_and_never_at_once() {
+    fn a_randomized_expiry_stays_within_bounds() {
         for blocks in [1, 3, 10_000, u64::MAX] {
-            let chosen = unlike_others(blocks).unwrap();
+            let chosen = randomize_expiry(blocks).unwrap();
             assert!((1..=blocks).contains(&chosen) && chosen >= blocks - blocks / 4, "{chosen} of {blocks}");
         }
     }

@@ -1,4 +1,4 @@
-//! How a command ends: its exit code, and for the operator a termination message.
+//! Command termination: the exit code, and the termination message for the operator.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -7,25 +7,25 @@ use std::process::ExitCode;
 
 use bizra_proto::exit::Termination;
 
-/// Environment variable with the file of the termination message, for use outside of Kubernetes.
+/// Environment variable that names the termination message file, for use outside Kubernetes.
 pub const FILE_VARIABLE: &str = "BIZRA_TERMINATION_LOG";
 
-/// Where Kubernetes looks by default.
+/// The default `terminationMessagePath` of Kubernetes.
 const KUBERNETES_FILE: &str = "/dev/termination-log";
 
-/// The kubelet cuts longer messages.
+/// The kubelet truncates longer messages.
 const MESSAGE_MAX_BYTES: usize = 4096;
 
-/// Exit code after SIGTERM, by the convention of shells; an init container that was stopped must not look done.
+/// Exit code after SIGTERM, by shell convention. An interrupted init container must not appear to have succeeded.
 const INTERRUPTED_CODE: u8 = 143;
 
-/// Why a command did not do what it was asked.
+/// The reason that a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     /// The node stops for a reason the operator knows; see [`bizra_proto::exit`].
     #[error("{}: {}", .0.reason, .0.message)]
     Stopped(Termination),
-    /// Anything else that a person at a terminal can read.
+    /// Any other error, as a message for the user.
     #[error("{0}")]
     Failed(String),
     /// SIGTERM or Ctrl-C came before the command was done.
@@ -34,24 +34,25 @@ pub enum CliError {
 }
 
 impl CliError {
-    /// From anything that knows its exit reason.
+    /// Wraps an error that has an exit reason.
     pub fn stopped(error: impl Into<Termination>) -> Self {
         Self::Stopped(error.into())
     }
 
-    /// From anything that can be shown.
+    /// Wraps any displayable error.
     pub fn failed(error: impl std::fmt::Display) -> Self {
         Self::Failed(error.to_string())
     }
 }
 
-/// Ends a command: logs the error, writes the termination message if the operator is to see it, returns the exit code.
+/// Finishes a command: logs the error, writes a termination message if the operator needs one, and returns the exit
+/// code.
 pub fn finish(result: Result<(), CliError>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(CliError::Interrupted) => ExitCode::from(INTERRUPTED_CODE),
         Err(CliError::Failed(message)) => {
-            // Standard error may be closed; there is nowhere else to complain.
+            // If standard error is closed, the error cannot be reported anywhere.
             let _ = writeln!(std::io::stderr(), "error: {message}");
             ExitCode::FAILURE
         }
@@ -80,7 +81,7 @@ pub fn write(document: &impl serde::Serialize) -> std::io::Result<()> {
     OpenOptions::new().write(true).create(true).truncate(true).open(path)?.write_all(text.as_bytes())
 }
 
-/// Where the caller wants the termination message; `None` if that is left to the container.
+/// Returns the termination message file set in the environment, or `None` to use the container's default.
 pub(super) fn chosen_file() -> Option<PathBuf> {
     std::env::var_os(FILE_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from)
 }

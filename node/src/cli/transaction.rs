@@ -122,7 +122,7 @@ impl TransactionCommand {
 }
 
 impl TransferArgs {
-    /// What signs it.
+    /// Returns a function that signs this transfer.
     fn signer(self) -> Result<impl Fn(Terms, &SigningKey) -> Result<Bytes, DecodeError>, CliError> {
         let recipient = parse_address(&self.to)?;
         let Self { amount, memo, .. } = self;

@@ -1,4 +1,4 @@
-//! `validator` and `stake`: the transactions of a validator's owner, and what became of them.
+//! `validator` and `stake`: submit a validator owner's transactions and query their results.
 
 use std::path::{Path, PathBuf};
 
@@ -225,10 +225,10 @@ impl ValidatorCommand {
     }
 }
 
-/// What a file wants, with the parameters in force for what it does not name.
+/// Reads parameters from a file and fills in omitted ones with the current values.
 fn wanted_parameters(file: &Path, present: Option<v1::EventParameters>) -> Result<Parameters, CliError> {
     let what = "a set of parameters";
-    // Unknown names and wrong types are told by what the file says alone.
+    // Parse the file alone first, to report unknown names and wrong types.
     files::read_json::<Parameters>(file, what)?;
     let named: serde_json::Map<String, serde_json::Value> = files::read_json(file, what)?;
     let present = present.map_or_else(Parameters::default, |present| Parameters {
@@ -243,7 +243,7 @@ fn wanted_parameters(file: &Path, present: Option<v1::EventParameters>) -> Resul
         wanted[name] = value;
     }
     let mut wanted: Parameters = serde_json::from_value(wanted).map_err(CliError::failed)?;
-    // A version never falls: a lower one was in force when the file was written.
+    // The version never decreases. A lower value means that the file was written before an upgrade.
     wanted.protocol_version = wanted.protocol_version.max(present.protocol_version);
     wanted.check().map_err(CliError::failed)?;
     Ok(wanted)

@@ -1,4 +1,4 @@
-//! Checks everything a stopped node's database holds.
+//! `verify`: checks the integrity of a stopped node's whole database.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -42,8 +42,8 @@ impl DatabaseArgs {
         Err(CliError::failed(format!("{} contains no database", directory.display())))
     }
 
-    /// The restarts that the volume has pinned; none if only a database is there. Refuses another genesis than the pinned one,
-    /// with which a sound database would look damaged.
+    /// Returns the restarts pinned on the volume, or none if there is only a database. Rejects a genesis that differs
+    /// from the pinned one, because it would make a valid database look corrupt.
     fn restarts(&self, genesis: &LoadedGenesis) -> Result<PinnedRestarts, CliError> {
         if !self.data_dir.join("signer").exists() {
             return Ok(PinnedRestarts::default());
@@ -81,7 +81,7 @@ fn stopped(reason: ExitReason, error: &dyn std::fmt::Display) -> CliError {
     CliError::Stopped(Termination { reason, message: error.to_string() })
 }
 
-/// A folder that goes with its owner.
+/// A temporary directory that is removed on drop.
 struct WorkFolder(PathBuf);
 
 impl WorkFolder {

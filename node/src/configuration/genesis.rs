@@ -1,4 +1,4 @@
-//! The genesis file, loaded: its document, its hash, and its validators as the protocol knows them.
+//! The loaded genesis file: its document, its hash, and its validators as protocol types.
 
 use std::fs;
 use std::path::Path;
@@ -41,7 +41,7 @@ impl LoadedGenesis {
     /// Checks the bytes of a genesis file.
     pub fn parse(file: &[u8]) -> Result<Self, bizra_proto::ceremony::CeremonyError> {
         let genesis = Genesis::parse(file)?;
-        // `parse` has proven every key and power; an entry without would be left out, never guessed.
+        // `parse` has validated every key and power. An invalid entry would be omitted rather than given a default.
         let validators = genesis
             .validators
             .iter()

@@ -1,4 +1,4 @@
-//! What the node is told at its start: `node.toml` and the genesis file, parsed into types that cannot be wrong later.
+//! The node's startup configuration: `node.toml` and the genesis file, parsed into validated types.
 
 pub mod genesis;
 
@@ -18,7 +18,7 @@ pub use genesis::{LoadedGenesis, Member};
 
 use crate::identity::{CertificateFiles, EXACT_GENESIS};
 
-/// A chunk of a snapshot, 1 MiB, must come within the patience of who asks for it.
+/// Minimum serving rate at which a 1 MiB snapshot chunk arrives before the requester times out.
 const SERVE_BYTES_MIN: u64 = 256 << 10;
 
 /// The certificate files that section `[tls]` names.
@@ -27,7 +27,7 @@ pub fn certificate_files(tls: &TlsConfiguration) -> CertificateFiles {
     CertificateFiles { certificate_file, ca_file, operator_ca_file }
 }
 
-/// What can be wrong with what the node is told.
+/// An error in the node's configuration or genesis file.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigurationError {
     /// The file cannot be read.
@@ -35,7 +35,7 @@ pub enum ConfigurationError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// Not TOML, an unknown or a missing field, or a value of another type.
@@ -43,7 +43,7 @@ pub enum ConfigurationError {
     Malformed {
         /// The file.
         path: PathBuf,
-        /// Where and why, in the parser's words.
+        /// The parser's message, with the location.
         reason: String,
     },
     /// A value that contradicts the rules or another value.
@@ -51,7 +51,7 @@ pub enum ConfigurationError {
     Field {
         /// Which field.
         field: String,
-        /// What is wrong and what helps.
+        /// The problem and its remedy.
         what: String,
     },
     /// The genesis file cannot be read.
@@ -59,21 +59,21 @@ pub enum ConfigurationError {
     GenesisUnreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The genesis is not one.
+    /// The genesis file is invalid.
     #[error("the genesis file {path} is invalid: {source}. {}", EXACT_GENESIS)]
     Genesis {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: bizra_proto::ceremony::CeremonyError,
     },
 }
 
 impl ConfigurationError {
-    /// The exit code of a node that stops for this.
+    /// Returns the exit reason for this error.
     pub fn reason(&self) -> ExitReason {
         match self {
             Self::Unreadable { .. } | Self::Malformed { .. } | Self::Field { .. } | Self::GenesisUnreadable { .. } => {
@@ -157,7 +157,7 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
     for (name, address) in
         [("peer", peer), ("grpc", grpc), ("http", http), ("admin", admin), ("monitoring", monitoring)]
     {
-        // Whoever listens everywhere leaves no address of that port to others.
+        // A wildcard address conflicts with every other address on the same port.
         let meet = |other: &SocketAddr| {
             let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
             other.port() == address.port() && address.port() != 0 && (everywhere || other.ip() == address.ip())
@@ -176,11 +176,11 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
 fn node_name_rule(name: &str) -> String {
     format!(
         "is {name:?}; a node name has 1 to {NODE_NAME_MAX_BYTES} characters of a-z, 0-9 and '-', and \
-         does not start or end with '-'"
+        does not start or end with '-'"
     )
 }
 
-/// As browsers send it: scheme, host and port.
+/// Returns true for `*`, or for an origin as browsers send it: scheme, host and port.
 fn is_origin(text: &str) -> bool {
     let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     text == "*"
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_contradict_are_refused_by_field() {
+    fn invalid_values_are_rejected_with_the_field_name() {
         let peer = |name: &str, address: &str| format!("\n[[peers]]\nname = \"{name}\"\naddress = \"{address}\"\n");
         for (text, field) in [
             (SMALLEST.replace("demo-v0\"\n        data", "Demo\"\n        data"), "node_name"),

@@ -1,4 +1,4 @@
-//! A small certificate authority for networks on one machine. On Kubernetes the operator has its own.
+//! A minimal CA for networks on one machine. On Kubernetes, the operator runs its own.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
@@ -24,7 +24,7 @@ pub struct IssuedIdentity {
 }
 
 impl Authority {
-    /// Makes an authority of that name, with a fresh key.
+    /// Creates a CA with this name and a new key.
     pub fn generate(name: &str) -> Result<Self, IdentityError> {
         let make = || {
             let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
@@ -38,12 +38,12 @@ impl Authority {
         make().map_err(|error: rcgen::Error| certificate_error("create a CA", &error))
     }
 
-    /// The authority's own certificate, in PEM.
+    /// The CA's certificate, in PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// Signs a request for these DNS names or addresses; what the request itself asks for beyond its key is ignored.
+    /// Signs a request for these DNS names or addresses. Only the request's public key is used.
     pub fn sign_request(&self, request_pem: &str, names: &[String]) -> Result<String, IdentityError> {
         let sign = || {
             let mut request = CertificateSigningRequestParams::from_pem(request_pem)?;
@@ -53,7 +53,7 @@ impl Authority {
         sign().map_err(|error: rcgen::Error| certificate_error("sign a certificate request", &error))
     }
 
-    /// Makes a key and a certificate for it, for a client such as the operator.
+    /// Generates a key and a certificate for a client such as the operator.
     pub fn issue(&self, name: &str) -> Result<IssuedIdentity, IdentityError> {
         let issue = || {
             let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
@@ -64,7 +64,7 @@ impl Authority {
     }
 }
 
-/// Nodes are servers and clients towards each other, so both usages are granted.
+/// Nodes are both servers and clients of each other, so both usages are granted.
 fn node_parameters(names: &[String]) -> Result<CertificateParams, rcgen::Error> {
     let mut parameters = CertificateParams::new(names.to_vec())?;
     parameters.distinguished_name = common_name(names.first().map_or("bizra", String::as_str));

@@ -1,5 +1,5 @@
-//! The certificates other parts made for this node: loaded, and checked against the key, the name, the authority and the
-//! clock before anything is served with them.
+//! Loads the certificates issued for this node, and checks them against the key, the node name, the CA and the clock
+//! before they are used.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -14,14 +14,14 @@ use x509_parser::prelude::FromDer as _;
 
 use super::{IdentityError, TlsKey};
 
-/// Where the certificates are.
+/// Paths of the certificate files.
 #[derive(Clone, Debug)]
 pub struct CertificateFiles {
     /// The node's own certificate.
     pub certificate_file: PathBuf,
-    /// Certificates of the authorities that sign nodes; several while one is being replaced.
+    /// Certificates of the CAs that sign node certificates. There are several during a CA rotation.
     pub ca_file: PathBuf,
-    /// Certificates of the authorities that sign operators.
+    /// Certificates of the CAs that sign operator certificates.
     pub operator_ca_file: PathBuf,
 }
 
@@ -30,21 +30,21 @@ pub struct CertificateFiles {
 pub struct Certificates {
     /// The node's own certificate.
     pub certificate_pem: String,
-    /// Authorities of nodes.
+    /// The node CAs.
     pub ca_pem: String,
-    /// Authorities of operators.
+    /// The operator CAs.
     pub operator_ca_pem: String,
     /// End of validity of the node's certificate, seconds since 1970.
     pub not_after_seconds: i64,
-    /// SHA-256 of every authority's certificate, of nodes and then of operators, lower-case hex.
+    /// SHA-256 of every CA certificate in lower-case hex: node CAs first, then operator CAs.
     pub trusted_authorities: Vec<String>,
-    /// SHA-256 of the certificate of the authority that has signed the node's own, lower-case hex.
+    /// SHA-256 of the CA certificate that signed the node's certificate, in lower-case hex.
     pub certificate_authority: String,
 }
 
 impl Certificates {
-    /// Reads all three files and checks that the certificate is for this key and name, comes from the given authority
-    /// and is valid now.
+    /// Reads all three files. Checks that the certificate matches this key and name, is signed by a node CA, and is
+    /// currently valid.
     pub fn load(files: &CertificateFiles, key: &TlsKey, node_name: &str) -> Result<Self, IdentityError> {
         let certificate_pem = read(&files.certificate_file)?;
         let ca_pem = read(&files.ca_file)?;
@@ -115,7 +115,7 @@ fn parse_der<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<
     X509Certificate::from_der(certificate.as_ref()).map(|(_, parsed)| parsed).map_err(|error| error.to_string())
 }
 
-/// These files are configuration, not state: that one is missing is not a fault of storage.
+/// These files are configuration rather than state, so a missing file is not a storage failure.
 fn read(path: &Path) -> Result<String, IdentityError> {
     text::read(path)
         .map_err(|error| IdentityError::Unusable { path: path.to_owned(), what: format!("cannot be read: {error}") })
@@ -181,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_of_our_authority_for_our_key_and_name_is_accepted() {
+    fn a_certificate_from_our_ca_for_our_key_and_name_is_accepted() {
         let folder = Folder::new();
         let loaded = folder.load_signed_by(&folder.authority, &folder.key, "demo-v0").unwrap();
         assert!(loaded.not_after_seconds > seconds_since_1970());
     }
 
     #[test]
-    fn of_several_authorities_each_is_told_and_which_one_signed() {
+    fn all_trusted_cas_and_the_issuing_ca_are_reported() {
         let folder = Folder::new();
         let next = Authority::generate("nodes").unwrap();
         let both = [folder.authority.certificate_pem(), next.certificate_pem()].concat();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn another_key_name_or_authority_is_refused_with_the_reason() {
+    fn a_wrong_key_name_or_ca_is_rejected_with_the_reason() {
         let folder = Folder::new();
         let refusal = |result: Result<Certificates, IdentityError>| result.unwrap_err().to_string();
         let other_key = TlsKey::generate().unwrap();

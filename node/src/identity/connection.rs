@@ -1,17 +1,19 @@
-//! Binds a connection to a consensus key: both ends sign what only the two of them can compute of it.
+//! Binds a connection to a consensus key: each end signs a value that only the two ends can compute.
 //!
 //! ```text
 //! "bizra/v1/connection\0" | genesis hash 32 | role 1 | signer's public key 32 | TLS exporter 32
 //!   | length 1 | signer's node name | length 1 | other's node name
 //! ```
 //!
-//! The exporter (RFC 8446 §7.5) differs for every connection and for both legs of a relay, so a proof is good for one
-//! connection only, and cannot be passed on. Role and names keep an end from returning to the other what it was sent.
+//! The exporter (RFC 8446 §7.5) differs for every connection, including the two legs of a relay, so a proof is valid
+//! for one connection and cannot be forwarded. The role and names prevent an end from reflecting the proof that it
+//! received.
 //!
-//! The consensus key may sign this without the signing record: the record keeps *votes* from contradicting each other, and
-//! nothing else can be read from these bytes. They begin with a domain of their own, which no vote, block or proof of
-//! possession begins with, and they are longer than the 32 bytes of a digest, which is what a batch signs. Nothing in them
-//! is chosen by the other end: the exporter comes out of the handshake, the names out of configuration and certificate.
+//! The consensus key may sign this without the signing record. The record prevents conflicting *votes*, and these bytes
+//! cannot be interpreted as any other message. They start with a dedicated domain that no vote, block or proof of
+//! possession starts with, and they are longer than the 32-byte digest that is signed for a batch. The other end
+//! chooses none of them: the exporter comes from the handshake, and the names from the configuration and the
+//! certificate.
 
 use bizra_simplex::types::Digest;
 use ed25519_zebra::{Signature, VerificationKey};
@@ -26,7 +28,7 @@ pub const EXPORTER_LABEL: &[u8] = b"EXPERIMENTAL-bizra-v1-connection";
 /// Bytes of the exporter.
 pub const EXPORTER_BYTES: usize = 32;
 
-/// Secret that the two ends of one TLS connection share and nobody else knows.
+/// A secret known only to the two ends of one TLS connection.
 pub type Exporter = [u8; EXPORTER_BYTES];
 
 /// Which end signs.
@@ -38,7 +40,7 @@ pub enum Role {
     Listener = 2,
 }
 
-/// What a proof is about.
+/// The statement that a proof signs.
 #[derive(Clone, Copy, Debug)]
 pub struct Statement<'a> {
     /// The chain.
@@ -70,7 +72,7 @@ impl Statement<'_> {
     }
 }
 
-/// A claim to a consensus key, for one connection.
+/// Proof of holding a consensus key, valid for one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// The key claimed.
@@ -111,7 +113,7 @@ mod tests {
     };
 
     #[test]
-    fn a_proof_is_good_for_its_connection_chain_role_and_names_only() {
+    fn a_proof_is_valid_only_for_its_connection_chain_role_and_names() {
         let proof = ConsensusKey::generate().unwrap().prove(&STATEMENT);
         assert!(proof.shows(&STATEMENT));
         for other in [
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_signed_can_be_neither_a_vote_nor_a_digest() {
+    fn the_signed_bytes_are_neither_a_vote_nor_a_digest() {
         let bytes = STATEMENT.signed_bytes(&[3; 32]);
         assert!(bytes.starts_with(DOMAIN) && bytes.len() > 32);
         let vote = bizra_simplex::Vote {

@@ -1,4 +1,5 @@
-//! Small files that must be durable or private: written once with a sync of file and folder, read with their mode checked.
+//! Small files that must be durable or private. They are written once, with the file and directory synced, and their
+//! mode is checked on reading.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{Read as _, Write as _};
@@ -9,16 +10,16 @@ use zeroize::Zeroizing;
 
 use super::IdentityError;
 
-/// Everything in the signer folder is far smaller; a larger file is not ours.
+/// Size limit for secrets. Every valid file in the signer directory is far smaller.
 const FILE_MAX_BYTES: u64 = 64 * 1024;
 
-/// Turns an I/O error into one that says what was being done to what.
+/// Adds the operation and path to an I/O error.
 pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> IdentityError {
     let path = path.to_owned();
     move |source| IdentityError::Io { action, path, source }
 }
 
-/// Writes a file that must not exist, mode 0600, and syncs it. The folder is synced by the caller.
+/// Writes a file that must not exist, mode 0600, and syncs it. The directory is synced by the caller.
 pub(super) fn create(path: &Path, content: &[u8]) -> Result<(), IdentityError> {
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(io("create", path))?;
@@ -26,15 +27,15 @@ pub(super) fn create(path: &Path, content: &[u8]) -> Result<(), IdentityError> {
     file.sync_all().map_err(io("sync", path))
 }
 
-/// Makes the names in a folder durable.
+/// Makes a directory's entries durable.
 pub(super) fn sync_folder(path: &Path) -> Result<(), IdentityError> {
     crate::folder::sync(path).map_err(io("sync", path))
 }
 
-/// Reads a secret after checking that only its owner can.
+/// Reads a secret after checking that only its owner has access.
 ///
-/// The kubelet adds group bits to every file of a volume when a Pod has an `fsGroup`. They are taken away again here,
-/// because the group holds nobody but this Pod; bits for everybody are refused.
+/// The kubelet adds group permissions to every file of a volume when a Pod has an `fsGroup`. The group contains only
+/// this Pod, so these permissions are removed again. Permissions for others are an error.
 pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, IdentityError> {
     let mut file = File::open(path).map_err(io("open", path))?;
     let metadata = file.metadata().map_err(io("inspect", path))?;
@@ -49,13 +50,13 @@ pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>, IdentityErr
     if metadata.len() > FILE_MAX_BYTES {
         return Err(IdentityError::Damaged { path: path.to_owned(), what: format!("{} bytes long", metadata.len()) });
     }
-    // Full capacity at once: growing would leave unwiped copies behind.
+    // Allocate the full capacity up front: reallocation would leave copies that are not zeroized.
     let mut content = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
     file.read_to_end(&mut content).map_err(io("read", path))?;
     Ok(content)
 }
 
-/// Reads a small text file. What is no text is damage, not a failure of the disk.
+/// Reads a small text file. Invalid UTF-8 is reported as corruption rather than as a disk failure.
 pub(super) fn read_text(path: &Path) -> Result<String, IdentityError> {
     let bytes = fs::read(path).map_err(io("read", path))?;
     String::from_utf8(bytes)

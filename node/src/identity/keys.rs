@@ -1,4 +1,4 @@
-//! The consensus key and the TLS key: made on the volume, kept there, wiped from memory.
+//! The consensus key and the TLS key. Both are generated on the volume, never leave it, and are zeroized in memory.
 
 use std::fmt;
 use std::path::Path;
@@ -17,7 +17,7 @@ const SEED_BYTES: usize = 32;
 pub struct ConsensusKey(SigningKey);
 
 impl ConsensusKey {
-    /// Makes a fresh key.
+    /// Generates a new key.
     pub fn generate() -> Result<Self, IdentityError> {
         let mut seed = Zeroizing::new([0; SEED_BYTES]);
         getrandom::fill(seed.as_mut_slice())
@@ -37,23 +37,23 @@ impl ConsensusKey {
         Ok(Self(SigningKey::from(*seed)))
     }
 
-    /// Writes the key to a new file; the folder is synced by the caller.
+    /// Writes the key to a new file; the directory is synced by the caller.
     pub(super) fn create(&self, path: &Path) -> Result<(), IdentityError> {
         let seed = Zeroizing::new(<[u8; SEED_BYTES]>::from(self.0));
         file::create(path, seed.as_slice())
     }
 
-    /// The public half.
+    /// Returns the public key.
     pub fn public_key(&self) -> [u8; 32] {
         VerificationKeyBytes::from(&self.0).into()
     }
 
-    /// Signs. Whether this may be signed at all is for the signing record to say, before.
+    /// Signs a message. The caller must first check with the signing record that signing it is allowed.
     pub fn sign(&self, message: &[u8]) -> Signature {
         self.0.sign(message)
     }
 
-    /// What the ceremony needs to know of this node.
+    /// Returns this node's key report for the genesis ceremony.
     pub fn report(
         &self,
         tls: &TlsKey,
@@ -89,7 +89,7 @@ pub struct TlsKey {
 }
 
 impl TlsKey {
-    /// Makes a fresh key.
+    /// Generates a new key.
     pub fn generate() -> Result<Self, IdentityError> {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
             .map_err(|error| certificate_error("generate a TLS key", &error))?;
@@ -108,7 +108,7 @@ impl TlsKey {
         Ok(Self { pair, pem })
     }
 
-    /// Writes the key to a new file; the folder is synced by the caller.
+    /// Writes the key to a new file; the directory is synced by the caller.
     pub(super) fn create(&self, path: &Path) -> Result<(), IdentityError> {
         file::create(path, self.pem.as_bytes())
     }
@@ -141,7 +141,7 @@ impl fmt::Debug for TlsKey {
     }
 }
 
-/// An error of key or certificate making.
+/// Builds the error for a failure to create a key or certificate.
 pub(super) fn certificate_error(action: &'static str, reason: &impl fmt::Display) -> IdentityError {
     IdentityError::Certificate { action, reason: reason.to_string() }
 }
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_comes_back_from_its_file_as_it_was() {
+    fn a_key_round_trips_through_its_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("consensus.key");
         let key = ConsensusKey::generate().unwrap();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_readable_by_everybody_is_refused_and_group_bits_are_taken_away() {
+    fn a_world_readable_key_is_rejected_and_group_permissions_are_removed() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("consensus.key");
         ConsensusKey::generate().unwrap().create(&path).unwrap();

@@ -1,7 +1,8 @@
-//! Who this node is: its keys, the folder they are bound to, and its certificates.
+//! The node's identity: its keys, the directory that they are bound to, and its certificates.
 //!
-//! The room owns everything in `signer/` except the signing record (`record`), which belongs to `consensus`. Secrets are
-//! born here, stay in memory that is wiped, and never leave: what goes out are public keys, proofs and requests.
+//! This module owns everything in `signer/` except the signing record (`record`), which belongs to `consensus`. Secrets
+//! are generated here and held in memory that is zeroized. Only public keys, proofs and certificate requests leave the
+//! module.
 
 pub mod authority;
 pub mod certificates;
@@ -20,25 +21,25 @@ pub use certificates::{CertificateFiles, Certificates};
 pub use keys::{ConsensusKey, TlsKey};
 pub use volume::SignerFolder;
 
-/// For whoever has a genesis file that is not the one of the chain: mostly it went through an editor, a shell or `jq`.
+/// Remedy for a genesis file with the wrong hash. Usually an editor, a shell or `jq` has changed its bytes.
 pub const EXACT_GENESIS: &str = "A chain is identified by the SHA-256 of the exact bytes of its genesis file, \
-         including whitespace: copy the original file from a node or with `kubectl get configmap NETWORK-genesis -o \
+    including whitespace: copy the original file from a node or with `kubectl get configmap NETWORK-genesis -o \
     jsonpath='{.data.genesis\\.json}' > genesis.json`";
 
-/// What can be wrong with keys, their folder or certificates.
+/// An error in the keys, the signer directory or the certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A read, write or sync failed.
     #[error("cannot {action} {path}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// To which file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The cause.
         source: std::io::Error,
     },
-    /// Others than the owner may read or write a secret.
+    /// Users other than the owner can read or write a secret.
     #[error(
         "{path} has mode {mode:04o}: others may read this secret; set mode 0600, and rotate the key if it was exposed"
     )]
@@ -48,7 +49,7 @@ pub enum IdentityError {
         /// Its permission bits.
         mode: u32,
     },
-    /// A file of the signer folder is not what was written there.
+    /// A file in the signer directory is corrupt.
     #[error("{path} is damaged: {what}; restore the volume, or delete the node and its PVC to start with a new key")]
     Damaged {
         /// The file.
@@ -56,36 +57,36 @@ pub enum IdentityError {
         /// What is wrong with it.
         what: String,
     },
-    /// Some files of the signer folder are there and some are not.
+    /// Some required files of the signer directory are missing.
     #[error(
         "{path} contains {present} but not {missing}: part of it was lost, so this key must not sign; restore the volume, \
          or delete the node and its PVC to start with a new key"
     )]
     Incomplete {
-        /// The signer folder.
+        /// The signer directory.
         path: PathBuf,
-        /// What is there.
+        /// The files that exist.
         present: String,
-        /// What is not.
+        /// The files that are missing.
         missing: String,
     },
-    /// The folder has no keys yet.
+    /// The directory has no keys yet.
     #[error("{0} contains no keys yet; run `bizra-node init-key` first")]
     Missing(PathBuf),
-    /// The folder was made on another volume.
+    /// The directory was created on another volume.
     #[error(
         "the keys in {path} were created on volume {recorded}, but this is volume {given}: a copied key could \
          double-sign; reattach the node's original volume, or delete the node and its PVC to start with a new key"
     )]
     OtherVolume {
-        /// The signer folder.
+        /// The signer directory.
         path: PathBuf,
-        /// The volume the keys were made on.
+        /// The volume on which the keys were created.
         recorded: String,
-        /// The volume the caller says this is.
+        /// The volume ID that the caller passed.
         given: String,
     },
-    /// The folder has pinned another genesis.
+    /// The directory has pinned another genesis.
     #[error(
         "this volume belongs to the chain with genesis {pinned}, and the genesis given has hash {given}: give the node \
          the genesis of its own chain, or delete its PVC to start it on the new chain with a new key. {}",
@@ -97,26 +98,26 @@ pub enum IdentityError {
         /// Hash of the genesis given.
         given: Digest,
     },
-    /// A key, a request or a certificate could not be made or read.
+    /// A key, request or certificate could not be created or read.
     #[error("cannot {action}: {reason}")]
     Certificate {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
-        /// Why it failed.
+        /// The cause.
         reason: String,
     },
-    /// The certificate is for another key, from another authority, or out of date.
+    /// The certificate is for another key, from another CA, or outside its validity period.
     #[error("certificate {path} {what}")]
     Unusable {
         /// The certificate.
         path: PathBuf,
-        /// What is wrong with it and what helps.
+        /// The problem and its remedy.
         what: String,
     },
 }
 
 impl IdentityError {
-    /// The exit code of a node that stops for this.
+    /// Returns the exit reason for this error.
     pub fn reason(&self) -> ExitReason {
         match self {
             Self::Io { .. } => ExitReason::StorageFailed,

@@ -1,18 +1,19 @@
-//! The signer folder: keys bound to one volume and one genesis (S1).
+//! The signer directory: keys bound to one volume and one genesis (S1).
 //!
 //! ```text
 //! signer/consensus.key   Ed25519 seed, 0600
 //! signer/tls.key         P-256, PKCS#8 PEM, 0600
-//! signer/volume          id of the volume the keys were made on
-//! signer/unsigned        there until the signing record is made: nothing was signed with this key yet
+//! signer/volume          ID of the volume on which the keys were created
+//! signer/unsigned        marker: the signing record does not exist yet, so this key has never signed
 //! signer/genesis         hash of the chain's genesis, written once
 //! signer/restart-1, …    documents of restarts, each written once
 //! signer/record          the signing record; owned by `consensus`
-//! signer.refused-…       a folder that refused and was set aside, by the order for it; nobody opens it any more
+//! signer.refused-…       a rejected directory, moved aside under its idempotency key and never opened again
 //! ```
 //!
-//! The first four appear together, by one rename, so that a crash leaves all or none, and a folder with some of them has
-//! lost the others. `unsigned` tells a first start from a lost record: without it, a missing record means refuse.
+//! The first four files are created by a single rename, so a crash leaves all or none, and a directory with only some
+//! of them has lost the others. `unsigned` distinguishes a first start from a lost record: without it, a missing record
+//! is an error.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
@@ -25,7 +26,7 @@ use super::file::{self, io};
 use super::{ConsensusKey, IdentityError, TlsKey};
 
 const FOLDER: &str = "signer";
-/// Where a new folder is prepared; what a crash leaves there was never used and is removed.
+/// Staging directory for a new signer directory. Files left there by a crash were never used and are removed.
 const PREPARED_FOLDER: &str = "signer.new";
 const CONSENSUS_KEY: &str = "consensus.key";
 const TLS_KEY: &str = "tls.key";
@@ -38,18 +39,18 @@ const RESTART_NEW: &str = "restart.new";
 const RECORD: &str = "record";
 const REFUSED: &str = "signer.refused-";
 
-/// Files without which the folder is not one.
+/// Files that every signer directory must contain.
 const REQUIRED: [&str; 3] = [CONSENSUS_KEY, TLS_KEY, VOLUME];
 
-/// The opened signer folder of a node.
+/// The opened signer directory of a node.
 #[derive(Debug)]
 pub struct SignerFolder {
     path: PathBuf,
 }
 
 impl SignerFolder {
-    /// Opens the folder inside `data_dir`, or makes it with fresh keys if there is none. Refuses a folder made on
-    /// another volume and a folder of which a part is missing.
+    /// Opens the signer directory in `data_dir`, or creates it with new keys. Rejects a directory that is incomplete or
+    /// was created on another volume.
     pub fn open_or_create(data_dir: &Path, volume_id: &str) -> Result<Self, IdentityError> {
         let path = data_dir.join(FOLDER);
         if is_absent_or_empty(&path)? {
@@ -58,7 +59,7 @@ impl SignerFolder {
         Self::open(data_dir, volume_id)
     }
 
-    /// Opens the folder inside `data_dir`; it must have been made by [`Self::open_or_create`] on this volume.
+    /// Opens the directory inside `data_dir`; it must have been made by [`Self::open_or_create`] on this volume.
     pub fn open(data_dir: &Path, volume_id: &str) -> Result<Self, IdentityError> {
         let folder = Self::open_unchecked(data_dir)?;
         let recorded = file::read_text(&folder.path.join(VOLUME))?;
@@ -69,7 +70,7 @@ impl SignerFolder {
         }
     }
 
-    /// Opens the folder without a claim about the volume: enough to read certificates and the pin, never to sign.
+    /// Opens the directory without checking the volume ID. Use it to read certificates and pins, never to sign.
     pub fn open_unchecked(data_dir: &Path) -> Result<Self, IdentityError> {
         let path = data_dir.join(FOLDER);
         if is_absent_or_empty(&path)? {
@@ -86,7 +87,8 @@ impl SignerFolder {
         Err(IdentityError::Incomplete { path, present, missing })
     }
 
-    /// Sets the folder aside because of this order, so that the next start makes fresh keys; false if that was done before.
+    /// Moves the directory aside, so that the next start generates new keys. `order` is an idempotency key: returns
+    /// false if it was already used.
     pub fn set_aside(data_dir: &Path, order: &str) -> Result<bool, IdentityError> {
         let (path, aside) = (data_dir.join(FOLDER), data_dir.join(format!("{REFUSED}{order}")));
         if aside.exists() {
@@ -109,13 +111,14 @@ impl SignerFolder {
         file::create(&prepared.join(VOLUME), volume_id.as_bytes())?;
         file::create(&prepared.join(UNSIGNED), b"")?;
         file::sync_folder(&prepared)?;
-        // Renaming onto an empty folder is allowed; onto one that has meanwhile been filled it fails.
+        // The rename succeeds if the target is an empty directory, and fails if the target has been filled in the
+        // meantime.
         let path = data_dir.join(FOLDER);
         fs::rename(&prepared, &path).map_err(io("create", &path))?;
         file::sync_folder(data_dir)
     }
 
-    /// The folder itself.
+    /// The directory itself.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -135,8 +138,8 @@ impl SignerFolder {
         self.path.join(RECORD)
     }
 
-    /// True until [`Self::record_made`]: nothing was ever signed with this key, so a missing or half-made record is a
-    /// first start and may be made afresh. Afterwards a missing record means refuse.
+    /// Returns true until [`Self::record_made`] is called. Until then the key has never signed, so a missing or partial
+    /// record indicates a first start and may be recreated. Afterward, a missing record is an error.
     pub fn may_make_record(&self) -> bool {
         self.path.join(UNSIGNED).exists()
     }
@@ -163,7 +166,7 @@ impl SignerFolder {
         })
     }
 
-    /// Pins this genesis for ever, durably; refuses if another one is pinned.
+    /// Pins this genesis permanently and durably. Fails if another one is pinned.
     pub fn pin_genesis(&self, given: Digest) -> Result<(), IdentityError> {
         match self.pinned_genesis()? {
             Some(pinned) if pinned == given => Ok(()),
@@ -172,7 +175,7 @@ impl SignerFolder {
         }
     }
 
-    /// The documents of restarts that this volume has pinned, from number 1 on; whose they are, the caller checks.
+    /// Returns the restart documents pinned on this volume, starting with number 1. The caller validates them.
     pub fn pinned_restarts(&self) -> Result<Vec<Vec<u8>>, IdentityError> {
         let mut pinned = Vec::new();
         let entries = fs::read_dir(&self.path).map_err(io("read", &self.path))?;
@@ -195,12 +198,12 @@ impl SignerFolder {
         IdentityError::Damaged { path: self.path.clone(), what }
     }
 
-    /// Pins the document of the next restart for ever, durably.
+    /// Pins the document of the next restart permanently and durably.
     pub fn pin_restart(&self, number: u64, document: &[u8]) -> Result<(), IdentityError> {
         self.write_pin((RESTART_NEW, &format!("{RESTART}{number}")), document)
     }
 
-    /// Whole or not at all: written aside and synced, then renamed.
+    /// Writes a file atomically: writes and syncs a temporary file, then renames it.
     fn write_pin(&self, (aside, name): (&str, &str), content: &[u8]) -> Result<(), IdentityError> {
         let (aside, path) = (self.path.join(aside), self.path.join(name));
         if aside.exists() {
@@ -237,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_folder_and_the_rest_of_an_interrupted_start_are_a_first_start() {
+    fn an_empty_directory_or_an_interrupted_start_counts_as_a_first_start() {
         let data = tempfile::tempdir().unwrap();
         fs::create_dir(data.path().join(FOLDER)).unwrap();
         fs::create_dir(data.path().join(PREPARED_FOLDER)).unwrap();
@@ -256,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_lost_a_file_is_refused_and_never_refilled() {
+    fn an_incomplete_directory_is_rejected_and_never_refilled() {
         for name in REQUIRED {
             let data = tempfile::tempdir().unwrap();
             let folder = SignerFolder::open_or_create(data.path(), "uid-1").unwrap();
@@ -282,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_is_damage_and_no_failing_disk() {
+    fn a_flipped_byte_is_reported_as_corruption_and_not_as_a_disk_failure() {
         let data = tempfile::tempdir().unwrap();
         let folder = SignerFolder::open_or_create(data.path(), "uid-1").unwrap();
         folder.pin_genesis(Digest([1; 32])).unwrap();

@@ -1,4 +1,5 @@
-//! The walk: asks nodes one after the other, believes none, and names those that lie.
+//! The sync algorithm: queries nodes one at a time, verifies every response, and reports nodes that return invalid
+//! data.
 
 use std::time::Duration;
 
@@ -16,13 +17,14 @@ use crate::configuration::LoadedGenesis;
 use crate::identity::EXACT_GENESIS;
 use crate::state::{Failure, InclusionProof, ProofError};
 
-/// A node may move on to the next epoch while it is asked; more often than this within one walk it is playing.
+/// A node may enter the next epoch while it is being queried. A node that does so more often than this in one sync is
+/// treated as malicious.
 const ROUNDS_MAX: usize = 8;
 
-/// Why a client gets no further.
+/// The reason that the light client cannot proceed.
 #[derive(Debug, thiserror::Error)]
 pub enum LightClientError {
-    /// The validators that are trusted may have nothing at stake any more.
+    /// The trusted validators may no longer have anything at stake.
     #[error(
         "epoch {epoch} was last known to be current {age_seconds} s ago, and the unbonding period may be as short \
          as {period_seconds} s, so its validators may have nothing at stake. Pass a recent boundary block from a \
@@ -34,10 +36,10 @@ pub enum LightClientError {
         epoch: Epoch,
         /// Its age on this machine's clock.
         age_seconds: u64,
-        /// What is allowed.
+        /// The maximum allowed age.
         period_seconds: u64,
     },
-    /// The chain has gone further than the unbonding period.
+    /// The chain has advanced by more than the unbonding period.
     #[error(
         "the chain is past epoch {reached}, more than the unbonding period of {period} epochs after the \
          trusted epoch {epoch}, whose validators may have nothing at stake. Pass a recent boundary block from a \
@@ -46,18 +48,18 @@ pub enum LightClientError {
     TooFar {
         /// The trusted epoch.
         epoch: Epoch,
-        /// Where the walk stopped.
+        /// The epoch at which the sync stopped.
         reached: Epoch,
-        /// Epochs.
+        /// The unbonding period, in epochs.
         period: u64,
     },
     /// Two histories, each signed by a quorum.
     #[error(transparent)]
     Fork(#[from] Box<Fork>),
-    /// No node gave what was asked for.
+    /// No node returned the requested data.
     #[error("no node returned usable data:{}", listed(.0))]
     NoHelp(Vec<(String, Fault)>),
-    /// The proof is from an epoch this client did not walk through, or too long ago.
+    /// The proof is from an epoch that this client did not verify, or that is too old.
     #[error(
         "the proof depends on a header of epoch {0}, which is not among the epochs that this client verified within \
          the unbonding period"
@@ -71,25 +73,26 @@ pub enum LightClientError {
     Genesis(#[from] LightError),
 }
 
-/// Two blocks at one height that a quorum finalised: what the protocol excludes below a third of Byzantine power.
+/// Two blocks at one height, each finalized by a quorum. The protocol rules this out while less than a third of the
+/// power is Byzantine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{first} and {second} each show a block at height {height} that a quorum of epoch {epoch} has finalized, \
-         {first_digest} and {second_digest}: a third or more of the power is Byzantine. Trust neither, and notify the \
-         network's owners"
+     {first_digest} and {second_digest}: a third or more of the power is Byzantine. Trust neither, and notify the \
+     network's owners"
 )]
 pub struct Fork {
-    /// A node.
+    /// URL of the first node.
     pub first: String,
-    /// Another.
+    /// URL of the second node.
     pub second: String,
-    /// Where they part.
+    /// The height at which they diverge.
     pub height: Height,
     /// The epoch whose validators signed both.
     pub epoch: Epoch,
-    /// What the first shows.
+    /// Digest of the first node's block.
     pub first_digest: Digest,
-    /// What the second shows.
+    /// Digest of the second node's block.
     pub second_digest: Digest,
 }
 
@@ -99,7 +102,7 @@ fn listed(faults: &[(String, Fault)]) -> String {
     lines.chain(hint.then(|| format!("\n{EXACT_GENESIS}"))).collect()
 }
 
-/// The highest header that verified, and who gave it.
+/// The highest verified header and the node that served it.
 #[derive(Clone, Debug)]
 pub struct Head {
     /// The header.
@@ -108,7 +111,7 @@ pub struct Head {
     pub source: String,
 }
 
-/// A transaction that was executed, as a quorum's header shows.
+/// A transaction whose execution is proven by a finalized header.
 #[derive(Clone, Debug)]
 pub struct Proven {
     /// The proof, which leads to [`Self::header`]'s receipts root.
@@ -117,7 +120,7 @@ pub struct Proven {
     pub failure: Option<Failure>,
     /// The header it was verified against.
     pub header: VerifiedHeader,
-    /// The node that gave it.
+    /// The node that served the proof.
     pub source: String,
 }
 
@@ -126,19 +129,19 @@ pub struct LightClient {
     genesis: LoadedGenesis,
     period_epochs: u64,
     trust: Trust,
-    /// The epoch before the trusted one, if this run walked through it: to tell a fork from a lie.
+    /// The epoch before the trusted one, if this run verified it. Used to distinguish a fork from invalid data.
     before: Option<(TrustedEpoch, String)>,
     sources: Vec<Source>,
     head: Option<Head>,
     /// Restarts of the chain that are trusted, as the genesis is.
     restarts: Restarts,
-    /// Epochs that they have passed over in this walk.
-    passed_over: u64,
+    /// Number of epochs that restarts skipped during this sync.
+    skipped_epochs: u64,
 }
 
 impl LightClient {
-    /// A client that starts from `trust`, on a machine whose clock shows `now` (milliseconds since 1970). `period` is how
-    /// long the unbonding period lasts at the least. Refuses what is older.
+    /// Creates a client that starts from `trust`. `now` is the local time in milliseconds since 1970, and `period` is
+    /// the minimum duration of the unbonding period. Fails if `trust` is older than `period`.
     pub fn new(
         genesis: LoadedGenesis,
         trust: Trust,
@@ -157,7 +160,7 @@ impl LightClient {
     fn made(genesis: LoadedGenesis, trust: Trust, sources: Vec<Source>) -> Self {
         let period_epochs = genesis.genesis.parameters.unbonding_epochs.into();
         let restarts = Restarts::default();
-        Self { genesis, period_epochs, trust, before: None, sources, head: None, restarts, passed_over: 0 }
+        Self { genesis, period_epochs, trust, before: None, sources, head: None, restarts, skipped_epochs: 0 }
     }
 
     /// Trusts these restarts by owners (E6) as it trusts the genesis.
@@ -169,8 +172,8 @@ impl LightClient {
         self
     }
 
-    /// A client that starts from the boundary block of `epoch` with this digest, which somebody trusted says is recent;
-    /// block and validators come from the nodes.
+    /// Creates a client that starts from the boundary block of `epoch` with this digest, which a trusted source states
+    /// is recent. The block and its validators are fetched from the nodes.
     pub async fn from_anchor(
         genesis: LoadedGenesis,
         (epoch, digest): (Epoch, Digest),
@@ -205,17 +208,17 @@ impl LightClient {
         &self.trust
     }
 
-    /// The nodes, with what is held against them.
+    /// The nodes, each with its last fault.
     pub fn sources(&self) -> &[Source] {
         &self.sources
     }
 
-    /// Walks as far as the nodes lead, and returns the highest header that verifies. `now` is this machine's clock.
+    /// Follows the chain as far as the nodes have it, and returns the highest verified header. `now` is the local time.
     pub async fn sync(&mut self, now: u64) -> Result<Head, LightClientError> {
         let start = self.trust.epoch.epoch();
         let mut sources = std::mem::take(&mut self.sources);
         let mut refused = Ok(());
-        for source in sources.iter_mut().filter(|source| source.may_be_asked()) {
+        for source in sources.iter_mut().filter(|source| source.is_usable()) {
             let followed = self.follow(source, start).await;
             refused = source.note(followed).map(drop);
             if refused.is_err() {
@@ -225,13 +228,14 @@ impl LightClient {
         self.sources = sources;
         refused?;
         let head = self.head.clone().ok_or_else(|| no_help(&self.sources))?;
-        // Not simply now: who shows the same old end of the chain for long enough must not make it look present.
+        // Use the header's time rather than `now`, so that a node that keeps serving an old head cannot make it look
+        // current.
         let shown = head.header.block().time_milliseconds.min(now);
         self.trust.seen_milliseconds = self.trust.seen_milliseconds.max(shown);
         Ok(head)
     }
 
-    /// Follows one node to its end.
+    /// Follows one node to its head.
     async fn follow(&mut self, source: &mut Source, start: Epoch) -> Result<(), Stop> {
         let chain = source.genesis_hash().await?;
         if chain != self.genesis.hash.to_string() {
@@ -251,7 +255,8 @@ impl LightClient {
                 && let Some(restart) = self.restarts.ending(present)
             {
                 let next = self.trust.epoch.restart(restart).map_err(lied)?;
-                self.passed_over = self.passed_over.saturating_add(next.epoch().0.saturating_sub(present.next().0));
+                self.skipped_epochs =
+                    self.skipped_epochs.saturating_add(next.epoch().0.saturating_sub(present.next().0));
                 self.trust.resume = Some(std::mem::replace(&mut self.trust.epoch, next));
                 self.before = None;
                 continue;
@@ -269,11 +274,12 @@ impl LightClient {
             }
         }
         let what = "it serves headers of later epochs without the links to them; if the network's owners have \
-         announced a restart of the chain, pass their document with --restart";
+            announced a restart of the chain, pass their document with --restart";
         Err(lied(what).into())
     }
 
-    /// A node that shows another end of the last epoch than the one walked over lies, or a third of the power does.
+    /// Compares the node's boundary block of the previous epoch with the verified one. If they differ, either the node
+    /// or a third of the power is Byzantine.
     async fn compare_boundary(&self, source: &mut Source) -> Result<(), Stop> {
         let Some((before, first)) = &self.before else { return Ok(()) };
         let link = match one_link(source, before.epoch()).await {
@@ -288,10 +294,10 @@ impl LightClient {
         Err(fork(first, source, &link.block, trusted))
     }
 
-    /// One page of links; false if there are no more.
+    /// Verifies one page of links. Returns false if there are no more.
     async fn follow_links(&mut self, source: &mut Source, start: Epoch) -> Result<bool, Stop> {
         if self.restarts.ending(self.trust.epoch.epoch()).is_some() {
-            // A link from here leads to an epoch that was named and has never begun.
+            // A link from here leads to an epoch that was announced but never started.
             return Ok(false);
         }
         let links = source.links(self.trust.epoch.epoch().0, 0).await?;
@@ -303,7 +309,7 @@ impl LightClient {
             let link = Link::decode(bytes.into()).map_err(lied)?;
             let next = self.trust.epoch.advance(&link, verify_signatures).map_err(lied)?;
             let reached = next.epoch();
-            if reached.0.saturating_sub(start.0).saturating_sub(self.passed_over) > self.period_epochs {
+            if reached.0.saturating_sub(start.0).saturating_sub(self.skipped_epochs) > self.period_epochs {
                 let period = self.period_epochs;
                 return Err(Stop::Refused(Box::new(LightClientError::TooFar { epoch: start, reached, period })));
             }
@@ -332,12 +338,12 @@ impl LightClient {
         Ok(())
     }
 
-    /// Fetches the proof that a transaction was executed, and verifies it against a header that this client verified. To
-    /// be called after [`Self::sync`].
+    /// Fetches the proof that a transaction was executed, and verifies it against a header that this client verified.
+    /// To be called after [`Self::sync`].
     pub async fn prove(&mut self, id: TransactionId) -> Result<Proven, LightClientError> {
         let mut sources = std::mem::take(&mut self.sources);
         let mut found = Ok(None);
-        for source in sources.iter_mut().filter(|source| source.may_be_asked()) {
+        for source in sources.iter_mut().filter(|source| source.is_usable()) {
             let proven = self.prove_from(source, id).await;
             found = source.note(proven);
             if !matches!(found, Ok(None)) {
@@ -363,7 +369,7 @@ impl LightClient {
     pub async fn check(&mut self, proof: InclusionProof) -> Result<Proven, LightClientError> {
         let mut sources = std::mem::take(&mut self.sources);
         let mut found = Ok(None);
-        for source in sources.iter_mut().filter(|source| source.may_be_asked()) {
+        for source in sources.iter_mut().filter(|source| source.is_usable()) {
             let header = self.header_naming(source, proof.checkpoint).await;
             found = source.note(header.map(|header| (header, source.url().to_owned())));
             if !matches!(found, Ok(None)) {
@@ -392,7 +398,7 @@ impl LightClient {
             .into())
     }
 
-    /// The validators of an epoch up to the present one, which this client walked through.
+    /// Returns the validators of the current epoch, or of an earlier epoch that this client verified.
     async fn trusted_at(&self, source: &mut Source, epoch: Epoch) -> Result<TrustedEpoch, Stop> {
         let present = self.trust.epoch.epoch();
         if epoch == present {
@@ -405,7 +411,7 @@ impl LightClient {
             ))
             .into());
         }
-        // Whoever left longer ago can sign a second header of that epoch at no cost.
+        // Validators that left longer ago can sign a conflicting header of that epoch at no cost.
         if present.0 - epoch.0 > self.period_epochs {
             return Err(out_of_reach());
         }
@@ -424,9 +430,9 @@ impl LightClient {
     }
 }
 
-/// Why a node is left.
+/// The reason that the client stops querying a node.
 pub(super) enum Stop {
-    /// Something is held against it; another may help.
+    /// The node is at fault. Another node may succeed.
     Fault(Fault),
     /// No other node can help.
     Refused(Box<LightClientError>),
@@ -438,7 +444,7 @@ impl From<Fault> for Stop {
     }
 }
 
-/// `block` is what the second shows.
+/// Builds a fork error. `block` is the second node's block.
 fn fork(first: &str, second: &Source, block: &Block, first_digest: Digest) -> Stop {
     let (first, second) = (first.to_owned(), second.url().to_owned());
     let (height, epoch, second_digest) = (block.height, block.epoch, block.digest());

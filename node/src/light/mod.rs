@@ -1,22 +1,25 @@
-//! A light client (E5): follows the chain without executing it, from nodes it does not trust.
+//! A light client (E5): follows the chain without executing it, using untrusted nodes.
 //!
-//! It believes the genesis file, or an anchor it verified earlier, and what less than a third of Byzantine power per epoch
-//! cannot forge: links from one epoch to the next, and headers, each finalised by a quorum of the validators walked to.
-//! The rules are [`bizra_driver::light`]; this room adds signatures, clocks, a file, and the asking of nodes.
+//! The client trusts the genesis file or an anchor that it verified earlier. From there it accepts only data that
+//! cannot be forged by less than a third of an epoch's power: epoch links and headers, each finalized by a quorum of
+//! the validators verified so far. The rules are in [`bizra_driver::light`]. This module adds signature checks, clocks,
+//! the trust file and the node queries.
 //!
-//! **Age.** Whoever left the validator set long enough ago has its stake back and loses nothing by signing another history.
-//! So a starting point is refused when it is older than the unbonding period, by two measures that both must hold:
-//! - *epochs*: the walk may pass as many epochs as the genesis' `unbondingEpochs`, no more. Exact, but a forger can stop
-//!   short of it;
-//! - *this machine's clock*: the time since the starting point was seen to be current may be as long as those epochs
-//!   last. Headers are not asked: their time is what proposers say. How long epochs last is not knowable without trusting
-//!   somebody, so by default it is the shortest possible: [`shortest_unbonding`].
+//! **Age.** A validator that left the set long enough ago has its stake back and loses nothing by signing another
+//! history. A starting point is therefore rejected if it is older than the unbonding period by either of two measures:
 //!
-//! An older client needs a fresh anchor, the digest of a recent boundary block, from somebody it trusts.
+//! - *Epochs*: a sync may cross at most `unbondingEpochs` epochs, as set in the genesis. This measure is exact, but a
+//!   forger can stop short of the limit.
+//! - *Local clock*: the time since the starting point was known to be current may not exceed the duration of those
+//!   epochs. Header times are not used, because proposers choose them. The duration of an epoch cannot be known without
+//!   trusting another party, so the default is the shortest possible: [`shortest_unbonding`].
 //!
-//! **What it cannot see.** That the nodes it asks withhold the end of the chain: it reports the time of the header it
-//! reached. With several nodes it takes the highest, and two verified headers that contradict each other are reported as
-//! what they are: a third of the power, or more, is Byzantine.
+//! A client with an older starting point needs a new anchor, the digest of a recent boundary block, from a trusted
+//! source.
+//!
+//! **Limitations.** The client cannot detect that nodes withhold the head of the chain, so it reports the time of the
+//! header that it reached. With several nodes, it uses the highest header. Two verified headers that conflict are
+//! reported as a fork, which means that a third or more of the power is Byzantine.
 
 mod client;
 mod remote;
@@ -47,7 +50,7 @@ pub fn verify_signatures(checks: &[Check]) -> bool {
     })
 }
 
-/// What a genesis fixes for light clients.
+/// Returns the rules that a genesis sets for light clients.
 pub fn chain_rules(genesis: &LoadedGenesis) -> ChainRules {
     let parameters = &genesis.genesis.parameters;
     ChainRules {
@@ -57,7 +60,7 @@ pub fn chain_rules(genesis: &LoadedGenesis) -> ChainRules {
     }
 }
 
-/// The shortest time an unbonding period can last: every block at the pace of a busy network.
+/// Returns the shortest possible unbonding period, assuming that every block is produced at the maximum rate.
 pub fn shortest_unbonding(parameters: &Parameters) -> Duration {
     let blocks = u64::from(parameters.unbonding_epochs).saturating_mul(parameters.epoch_blocks);
     Duration::from_millis(blocks.saturating_mul(Timing::default().min_view_milliseconds))

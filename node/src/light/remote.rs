@@ -1,4 +1,4 @@
-//! The way to a node, or to a gateway in front of it, which may speak TLS and ask who is calling.
+//! The connection to a node, or to a gateway in front of it, which may require TLS and authentication.
 
 use std::time::Duration;
 
@@ -9,25 +9,25 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Status};
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
-/// Variable with the token that a gateway asks for.
+/// Environment variable with the bearer token for a gateway.
 const TOKEN: &str = "BIZRA_TOKEN";
-/// Variable with the span that a program is started in, as OpenTelemetry names it.
+/// Environment variable with the parent span of this process, as defined by OpenTelemetry.
 const TRACEPARENT: &str = "TRACEPARENT";
 
-/// A channel that says who is calling.
+/// A channel that sends the caller's credentials.
 pub type Remote = InterceptedService<Channel, Credentials>;
 
-/// What a gateway is told with every call: the token, if there is one, and the span that the variable `TRACEPARENT` names.
+/// Metadata sent with every call: the token, if any, and the span in the `TRACEPARENT` environment variable.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials(Option<MetadataValue<Ascii>>);
 
 impl Credentials {
-    /// With the token of the environment variable `BIZRA_TOKEN`, if there is one. An error says what is wrong with it.
+    /// Uses the token in the `BIZRA_TOKEN` environment variable, if set. Fails if the token is malformed.
     pub fn of_environment() -> Result<Self, String> {
         std::env::var(TOKEN).map_or_else(|_| Ok(Self::default()), |token| Self::with_token(&token))
     }
 
-    /// With this token; with none if the text is blank.
+    /// Uses this token, or none if the text is blank.
     pub fn with_token(token: &str) -> Result<Self, String> {
         let token = token.trim();
         if token.is_empty() {
@@ -54,7 +54,7 @@ impl Interceptor for Credentials {
     }
 }
 
-/// The end of a connection at this URL; with `https` its certificate has to be one that this machine trusts.
+/// Returns the endpoint for this URL. With `https`, the server's certificate is verified against the system's CAs.
 pub(crate) fn endpoint(url: &str) -> Result<Endpoint, tonic::transport::Error> {
     let endpoint = Endpoint::from_shared(url.to_owned())?.connect_timeout(CONNECT_TIME_MAX).tcp_nodelay(true);
     if url.starts_with("https://") {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_taken_as_people_copy_it() {
+    fn a_token_may_have_whitespace_or_a_bearer_prefix() {
         let told = |token: &str| {
             let request = Credentials::with_token(token)?.call(Request::new(())).unwrap();
             Ok::<_, String>(request.metadata().get("authorization").map(|value| value.to_str().unwrap().to_owned()))

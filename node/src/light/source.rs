@@ -1,4 +1,4 @@
-//! A node that is asked, and what is held against it.
+//! A node that the light client queries, and the faults recorded for it.
 
 use std::error::Error;
 use std::fmt;
@@ -11,13 +11,13 @@ use super::client::{LightClientError, Stop};
 use super::remote::{Credentials, Remote, endpoint};
 use crate::state::InclusionProof;
 
-/// A node that takes longer is passed by.
+/// A node that takes longer to respond is skipped.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// How `tonic` begins its own word for an answer that is no gRPC. Nodes speak HTTP/2 on the port for REST, too.
+/// Prefix of the message with which `tonic` reports a non-gRPC response. The REST port also speaks HTTP/2.
 const NO_GRPC: &str = "protocol error";
 
-/// Why a call has no answer; `None` if a node gave one, though an error.
+/// Explains why a call got no response. Returns `None` if the node responded, even with an error.
 pub(crate) fn no_answer(status: &tonic::Status) -> Option<String> {
     let cause = match status.source() {
         Some(error) => root_cause(error),
@@ -27,7 +27,7 @@ pub(crate) fn no_answer(status: &tonic::Status) -> Option<String> {
     Some(format!("{cause}; use the address of a node's gRPC port, as in http://127.0.0.1:{}", port::GRPC))
 }
 
-/// The innermost error says what happened; the outer ones only that a transport failed.
+/// Returns the innermost error, which has the cause. The outer errors only report a transport failure.
 pub(crate) fn root_cause(error: &dyn Error) -> String {
     let mut cause = error;
     while let Some(inner) = cause.source() {
@@ -36,16 +36,16 @@ pub(crate) fn root_cause(error: &dyn Error) -> String {
     cause.to_string()
 }
 
-/// Why a node was passed by.
+/// The reason that a node was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// It could not be reached, or did not answer in time.
     Unreachable(String),
     /// Its chain began with another genesis file, which has this hash.
     AnotherChain(String),
-    /// It does not have what was asked for.
+    /// It does not have the requested data.
     Lacks(String),
-    /// It gave something that does not verify.
+    /// It returned data that fails verification.
     Lied(String),
 }
 
@@ -82,7 +82,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// A node by the URL of its gRPC port; connects when it is asked. An error says why that is no such URL.
+    /// Creates a source from the URL of a node's gRPC port. It connects on first use. Fails if the URL is invalid.
     pub fn new(url: &str) -> Result<Self, String> {
         let endpoint = endpoint(url).map_err(|error| format!("{url:?} is not a URL like http://host:7200: {error}"))?;
         let channel = endpoint.timeout(ANSWER_TIME_MAX).connect_lazy();
@@ -95,17 +95,17 @@ impl Source {
         &self.url
     }
 
-    /// What was held against it last.
+    /// Its most recent fault.
     pub fn fault(&self) -> Option<&Fault> {
         self.fault.as_ref()
     }
 
-    /// True unless it lied.
-    pub(super) fn may_be_asked(&self) -> bool {
+    /// Returns true unless the node has returned invalid data.
+    pub(super) fn is_usable(&self) -> bool {
         !matches!(self.fault, Some(Fault::Lied(_)))
     }
 
-    /// Notes what is held against the node; an error is one no other node can help with.
+    /// Records the node's fault, if any. Returns an error only if no other node can succeed either.
     pub(super) fn note<T>(&mut self, result: Result<T, Stop>) -> Result<Option<T>, LightClientError> {
         self.fault = None;
         match result {
@@ -138,7 +138,7 @@ impl Source {
     }
 }
 
-/// A node's answer as a proof; nothing in it is believed yet. An error means that a number is out of its range.
+/// Converts a node's response to an unverified proof. Fails if a number is out of range.
 pub fn inclusion_proof(answer: v1::GetProofResponse) -> Result<InclusionProof, std::num::TryFromIntError> {
     let hex = |path: Vec<Vec<u8>>| path.into_iter().map(hex::encode).collect();
     Ok(InclusionProof {

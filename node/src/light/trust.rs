@@ -1,4 +1,4 @@
-//! What the client trusts, and the file it keeps it in between two runs.
+//! The light client's trusted state, and the file that stores it between runs.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -18,20 +18,21 @@ use crate::configuration::LoadedGenesis;
 
 const VERSION: u32 = 1;
 
-/// Why the trust file cannot be used. It is never replaced then: what was trusted is the owner's to decide.
+/// The reason that the trust file is unusable. Such a file is never replaced, because its owner must decide what to
+/// trust.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
     /// A file operation failed.
     #[error("cannot {action} the trust file {path}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed.
         action: &'static str,
         /// The file.
         path: PathBuf,
-        /// Why it failed.
+        /// The cause.
         source: std::io::Error,
     },
-    /// It does not hold what this client writes.
+    /// The file's content is invalid.
     #[error("the trust file {path} is damaged: {what}; remove it to start from the genesis or from a fresh anchor")]
     Damaged {
         /// The file.
@@ -39,14 +40,14 @@ pub enum TrustError {
         /// What is wrong.
         what: String,
     },
-    /// It is about another chain.
+    /// The file belongs to another chain.
     #[error("the trust file {path} belongs to the chain with genesis hash {found}, not {wanted}; use another file")]
     AnotherChain {
         /// The file.
         path: PathBuf,
-        /// The chain it is of.
+        /// The genesis hash in the trust file.
         found: String,
-        /// The chain of the genesis file.
+        /// The hash of the genesis file.
         wanted: Digest,
     },
     /// The genesis holds no validator set.
@@ -54,15 +55,17 @@ pub enum TrustError {
     Set(#[from] LightError),
 }
 
-/// The epoch whose validators are trusted, and when they were last seen to be the present ones.
+/// The epoch whose validators are trusted, and when they were last known to be current.
 #[derive(Clone, Debug)]
 pub struct Trust {
     pub(super) epoch: TrustedEpoch,
     /// On this machine's clock, milliseconds since 1970.
     pub(super) seen_milliseconds: u64,
-    /// Digests of the boundary blocks walked over, by the epoch each ended: for proofs from epochs before the present.
+    /// Digests of the verified boundary blocks, keyed by the epoch that each ended. Used for proofs from earlier
+    /// epochs.
     pub(super) boundaries: BTreeMap<u64, Digest>,
-    /// The epoch before, while the present one is the first after a restart: no boundary leads to that, so this is kept.
+    /// The previous epoch, while the current one is the first after a restart. No boundary leads to the current epoch,
+    /// so this one is stored instead.
     pub(super) resume: Option<TrustedEpoch>,
 }
 
@@ -85,7 +88,7 @@ struct TrustFile {
 struct TrustedValidator {
     public_key: String,
     power: String,
-    /// In 1/1024.
+    /// In units of 1/1024.
     reputation: u16,
 }
 
@@ -157,7 +160,7 @@ impl Trust {
                 };
                 let next: Option<Vec<Member>> = validators.into_iter().map(member).collect();
                 let next = next.ok_or("a validator has an invalid key, power or reputation")?;
-                // The digest is kept twice, so that a changed block does not pass for the trusted one.
+                // The digest is stored separately, so that a modified block is not accepted as the trusted one.
                 let trusted = boundaries.get(&block.epoch.0).copied().ok_or("its own boundary is missing")?;
                 TrustedEpoch::anchor(chain_rules(genesis), trusted, block, next).map_err(|error| error.to_string())?
             }
@@ -168,7 +171,7 @@ impl Trust {
         Ok(Self { epoch: trusted, seen_milliseconds, boundaries, resume: None })
     }
 
-    /// Writes the file, whole or not at all, durably.
+    /// Writes the file atomically and durably.
     pub fn store(&self, path: &Path, genesis: &LoadedGenesis) -> Result<(), TrustError> {
         let kept = self.resume.as_ref().unwrap_or(&self.epoch);
         let below = kept.below();
@@ -250,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_is_trusted_again_on_the_same_chain_only() {
+    fn stored_trust_loads_only_on_the_same_chain() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("trust.json");
         let ours = genesis(1);

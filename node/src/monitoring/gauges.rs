@@ -1,4 +1,4 @@
-//! The node's status in numbers.
+//! Exports the node's status as gauges.
 
 use bizra_proto::v1::{NodeStatus, SigningState, SyncState};
 use prometheus::{IntGauge, IntGaugeVec, Opts};
@@ -44,7 +44,7 @@ const SIGNING: [(&str, SigningState); 5] = [
     ("Refused", SigningState::Refused),
 ];
 
-/// The gauges, refreshed when somebody looks.
+/// The gauges, refreshed on every scrape.
 #[derive(Clone)]
 pub(super) struct StatusGauges {
     gauges: Vec<(IntGauge, Read)>,
@@ -59,8 +59,8 @@ impl StatusGauges {
             Ok((gauge, read))
         };
         let gauges = GAUGES.into_iter().map(gauge).collect::<Result<_, prometheus::Error>>()?;
-        let help = "1 for the current signing state: Allowed, Locked (until a quorum reports what the key last signed), \
-         Fenced (by configuration), Refused (the key is in use elsewhere) or NotAValidator.";
+        let help = "1 for the current signing state: Allowed, Locked (until a quorum reports what the key last \
+            signed), Fenced (by configuration), Refused (the key is in use elsewhere) or NotAValidator.";
         let signing = IntGaugeVec::new(Opts::new("bizra_signing_state", help), &["state"])?;
         registry.register(Box::new(signing.clone()))?;
         let build = IntGaugeVec::new(Opts::new("bizra_build_info", "1 for the version of the binary."), &["version"])?;

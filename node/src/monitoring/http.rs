@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/metrics` on a port of their own.
+//! Serves `/livez`, `/readyz` and `/metrics` on a dedicated port.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -23,18 +23,18 @@ use crate::connections::{ClientListener, ConnectionMetrics};
 
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// What can keep the endpoint from starting.
+/// The reason that the endpoint cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum MonitoringError {
-    /// The address is taken or not ours.
+    /// The address is in use or does not belong to this host.
     #[error("cannot listen on {address} for monitoring: {source}; free the port or change `listen.monitoring`")]
     Bind {
         /// The address.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
-    /// Traces cannot be sent there.
+    /// The trace collector's address is invalid.
     #[error("{0:?} is not a valid trace collector address; expected a URL such as http://collector:4317")]
     Collector(String),
     /// A metric of that name exists already.
@@ -61,7 +61,7 @@ pub struct MonitoringEndpoint {
 }
 
 impl MonitoringEndpoint {
-    /// Listens and serves. Start it first: probes are answered while the rest is still opening.
+    /// Starts serving. Start this first, so that probes are answered while the rest of the node starts.
     pub async fn start(
         listen: SocketAddr,
         registry: Registry,
@@ -91,12 +91,12 @@ impl MonitoringEndpoint {
         Ok(Self { local_address, stop, task, stalls })
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn local_address(&self) -> SocketAddr {
         self.local_address
     }
 
-    /// Lets running requests end, for two seconds at most.
+    /// Stops the server, giving requests in progress up to two seconds to finish.
     pub async fn shutdown(mut self) {
         self.stalls.abort();
         self.stop.send_replace(true);

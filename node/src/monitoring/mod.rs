@@ -1,6 +1,6 @@
-//! What the node shows of itself: metrics, liveness, readiness and its status.
+//! The node's observability: metrics, traces, liveness, readiness and status.
 //!
-//! The room owns the status that consensus fills; it never asks consensus anything.
+//! This module owns the status, which consensus updates. It never calls into consensus.
 
 mod gauges;
 pub mod http;

@@ -1,4 +1,5 @@
-//! How long the chain has stood still, counted by the node itself: scrapes are too far apart to tell a pause of seconds.
+//! Measures how long the chain has stalled. The node does this itself, because scrapes are too far apart to detect a
+//! pause of a few seconds.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +7,11 @@ use prometheus::Counter;
 
 use super::{Registry, StatusHandle};
 
-/// An idle chain has a height a second, and one that has just lost a validator is back within this time.
+/// The longest normal pause. An idle chain finalizes one block per second, and recovers from the loss of a validator
+/// within this time.
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
-const LOOK: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Registers the counter.
 pub(super) fn stalled_seconds(registry: &Registry) -> Result<Counter, prometheus::Error> {
@@ -19,16 +21,16 @@ pub(super) fn stalled_seconds(registry: &Registry) -> Result<Counter, prometheus
     Ok(counter)
 }
 
-/// Looks at the height of the network for ever. On a task of its own, so that a driver that hangs counts, too.
+/// Samples the network height indefinitely. Runs on a separate task, so that a hung driver also counts as a stall.
 pub(super) async fn count_stalls(status: StatusHandle, counter: Counter) {
     let mut pause = Pause { height: 0, began: Instant::now(), counted: Duration::ZERO };
     loop {
-        tokio::time::sleep(LOOK).await;
-        counter.inc_by(pause.look(status.current().network_height, Instant::now()).as_secs_f64());
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        counter.inc_by(pause.sample(status.current().network_height, Instant::now()).as_secs_f64());
     }
 }
 
-/// The time since the network's height rose last.
+/// The time since the network height last increased.
 struct Pause {
     height: u64,
     began: Instant,
@@ -36,8 +38,8 @@ struct Pause {
 }
 
 impl Pause {
-    /// What is to be counted since the last look. A chain that has not begun does not stand still.
-    fn look(&mut self, height: u64, now: Instant) -> Duration {
+    /// Returns the stall time accumulated since the last sample. A chain that has not started is not stalled.
+    fn sample(&mut self, height: u64, now: Instant) -> Duration {
         if height != self.height || height == 0 {
             *self = Self { height, began: now, counted: Duration::ZERO };
             return Duration::ZERO;
@@ -54,11 +56,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_beyond_a_usual_pause_counts_and_only_once() {
+    fn only_time_beyond_a_normal_pause_counts_and_only_once() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut pause = Pause { height: 0, began: start, counted: Duration::ZERO };
-        let looks = [
+        let samples = [
             (0, 30, 0), // not begun
             (1, 31, 0),
             (1, 34, 0),
@@ -68,8 +70,8 @@ mod tests {
             (2, 63, 0),
             (2, 70, 7),
         ];
-        for (height, second, counted) in looks {
-            assert_eq!(pause.look(height, at(second)), Duration::from_secs(counted), "second {second}");
+        for (height, second, counted) in samples {
+            assert_eq!(pause.sample(height, at(second)), Duration::from_secs(counted), "second {second}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The node's picture of itself, filled by consensus between two turns and read by everybody else without asking it.
+//! The node's status. Consensus updates it between driver iterations, and other components read it without calling
+//! consensus.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -6,43 +7,44 @@ use std::time::{Duration, Instant};
 use bizra_proto::v1::{NodeStatus, SigningState, SnapshotProgress, SyncState};
 use tokio::sync::watch;
 
-/// A driver that has taken no turn for so long is stuck: an idle chain has a block each second, and the longest view
-/// timer is 8 s.
+/// A driver that has not completed an iteration for this long is stuck: an idle chain produces one block per second,
+/// and the longest view timer is 8 s.
 const STALLED_AFTER: Duration = Duration::from_mins(2);
 
-/// Fills in what is only looked at when somebody asks.
-type Look = Box<dyn Fn(&mut NodeStatus) + Send + Sync>;
+/// Fills in the status fields that are computed on demand.
+type OnDemandFields = Box<dyn Fn(&mut NodeStatus) + Send + Sync>;
 
-/// The shared status. A clone is cheap; all clones show the same.
+/// The shared status. Cheap to clone; all clones share one value.
 #[derive(Clone)]
 pub struct StatusHandle {
     sender: Arc<watch::Sender<Published>>,
-    look: Arc<OnceLock<Look>>,
+    on_demand: Arc<OnceLock<OnDemandFields>>,
 }
 
 #[derive(Clone, Debug)]
 struct Published {
     status: NodeStatus,
-    /// None until the driver's first turn, which may wait for long recovery.
+    /// `None` until the driver's first iteration, which a long recovery may delay.
     last_update: Option<Instant>,
 }
 
 impl StatusHandle {
-    /// A status that says `starting`, with what is known from the configuration and the genesis.
+    /// Creates a status in the `Starting` state, with the fields known from the configuration and the genesis.
     pub fn new(mut initial: NodeStatus) -> Self {
         env!("CARGO_PKG_VERSION").clone_into(&mut initial.version);
         initial.set_sync_state(SyncState::Starting);
         let sender = Arc::new(watch::Sender::new(Published { status: initial, last_update: None }));
-        Self { sender, look: Arc::default() }
+        Self { sender, on_demand: Arc::default() }
     }
 
-    /// Says how [`Self::complete`] finds out about certificates and volume. Only the first call counts.
-    pub fn look_with(&self, look: impl Fn(&mut NodeStatus) + Send + Sync + 'static) {
-        let _ = self.look.set(Box::new(look));
+    /// Sets the function with which [`Self::complete`] fills in the certificate and volume fields. Only the first call
+    /// has an effect.
+    pub fn look_with(&self, on_demand: impl Fn(&mut NodeStatus) + Send + Sync + 'static) {
+        let _ = self.on_demand.set(Box::new(on_demand));
     }
 
-    /// Changes the status after a turn. Cheap, callable from any thread; also the driver's sign of life, so call it at
-    /// least once in some seconds.
+    /// Updates the status after a driver iteration. Cheap and callable from any thread. This is also the driver's
+    /// heartbeat, so call it at least every few seconds.
     pub fn update(&self, change: impl FnOnce(&mut NodeStatus)) {
         self.sender.send_modify(|published| {
             change(&mut published.status);
@@ -50,16 +52,16 @@ impl StatusHandle {
         });
     }
 
-    /// The status now, without the fields of certificates and volume.
+    /// Returns the current status without the certificate and volume fields.
     pub fn current(&self) -> NodeStatus {
         self.sender.borrow().status.clone()
     }
 
-    /// The status now, with them.
+    /// Returns the current status including the certificate and volume fields.
     pub fn complete(&self) -> NodeStatus {
         let mut status = self.current();
-        if let Some(look) = self.look.get() {
-            look(&mut status);
+        if let Some(on_demand) = self.on_demand.get() {
+            on_demand(&mut status);
         }
         status
     }
@@ -69,17 +71,17 @@ impl StatusHandle {
         let mut receiver = self.sender.subscribe();
         match receiver.wait_for(|published| test(&published.status)).await {
             Ok(published) => published.status.clone(),
-            // Cannot be: `self` holds the sender.
+            // Unreachable, because `self` holds the sender.
             Err(_) => self.current(),
         }
     }
 
-    /// Ready means in sync and, for a validator, able to vote; otherwise the reason it is not.
+    /// Succeeds if the node is in sync and, for a validator, able to vote. Otherwise returns the reason.
     pub fn readiness(&self) -> Result<(), String> {
         readiness(&self.sender.borrow().status)
     }
 
-    /// Alive unless the driver has begun and then stopped taking turns.
+    /// Succeeds unless the driver has started and then stopped iterating.
     pub fn liveness(&self) -> Result<(), String> {
         match self.sender.borrow().last_update.map(|update| update.elapsed()) {
             Some(silent) if silent > STALLED_AFTER => {
@@ -90,8 +92,8 @@ impl StatusHandle {
     }
 }
 
-/// As [`StatusHandle::readiness`], for a status at hand. Inside of [`StatusHandle::wait_for`] only this may be used: asking
-/// the handle again there would wait for a writer that waits for the first look to end.
+/// Like [`StatusHandle::readiness`], for a given status. Inside [`StatusHandle::wait_for`], use only this function:
+/// reading the handle again there can deadlock with a writer that waits for the first read to finish.
 pub fn readiness(status: &NodeStatus) -> Result<(), String> {
     match status.sync_state() {
         SyncState::InSync => {}
@@ -106,7 +108,7 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
     }
     match status.signing_state() {
         SigningState::Allowed | SigningState::NotAValidator => Ok(()),
-        // Who would not vote anyway is as it should be.
+        // Fencing does not affect a node that would not vote anyway.
         SigningState::Fenced if status.power == 0 => Ok(()),
         SigningState::Fenced => Err("fenced: signing is disabled in the configuration".to_owned()),
         SigningState::Locked | SigningState::Unspecified => {

@@ -1,7 +1,9 @@
-//! Spans of transactions and blocks, sent to a collector by OTLP. They are made after the fact, from times that the node has anyway, and sent by
-//! tasks of their own: nothing waits for them. What does not fit, or is not taken, is dropped and counted.
+//! Exports spans of transactions and blocks to a collector over OTLP. Spans are built after the fact from timestamps
+//! that the node already has, and are sent by dedicated tasks, so nothing waits for them. Spans that overflow the queue
+//! or that the collector rejects are dropped and counted.
 //!
-//! A block's trace has the first half of its digest as id, so that the spans of all nodes meet in one trace although no header travels with it.
+//! A block's trace ID is the first half of its digest, so that the spans of all nodes join one trace without
+//! propagating a header.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,24 +25,24 @@ use tonic::transport::Channel;
 use super::{MonitoringError, Registry};
 use crate::light::endpoint;
 
-/// Blocks that wait for their spans at most.
+/// Maximum blocks queued for span creation.
 const BLOCKS_MAX: usize = 256;
-/// Spans that wait for the collector at most.
+/// Maximum spans queued for the collector.
 const WAITING_MAX: usize = 8_192;
-/// Spans sent together at most.
+/// Maximum spans per export request.
 const BATCH_MAX: usize = 1_024;
-/// Spans are collected for so long.
+/// Time for which spans are batched.
 const COLLECT_TIME: Duration = Duration::from_millis(500);
-/// The collector may take so long.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// Of blocks without a traced transaction, one in so many has a trace.
+/// Timeout of an export request.
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// One in this many blocks without a traced transaction is sampled.
 const BLOCKS_PER_TRACE: u16 = 100;
-/// Traces whose transactions are awaited at most, and for how long.
+/// Maximum number of traces with pending transactions. `EXPECTED_TIME` is their expiry.
 const EXPECTED_MAX: usize = 4_096;
 const EXPECTED_TIME: Duration = Duration::from_mins(2);
-/// Those that are awaited in vain are looked for so often at most.
-const TIDY_TIME: Duration = Duration::from_secs(1);
-/// Transactions of one trace that get spans: a stream has one trace for all of its own.
+/// Minimum interval between scans for expired traces.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum transactions per trace that get spans. A stream uses one trace for all its transactions.
 const TRANSACTIONS_MAX: usize = 100;
 
 /// A client's span, by its `traceparent` header.
@@ -54,7 +56,7 @@ pub struct TraceParent {
     pub is_sampled: bool,
 }
 
-/// Where spans go, if anywhere. Cheap to clone.
+/// Handle to the span exporter, if tracing is enabled. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Traces(Option<(Arc<Tracer>, mpsc::Sender<Executed>)>);
 
@@ -62,18 +64,18 @@ pub struct Traces(Option<(Arc<Tracer>, mpsc::Sender<Executed>)>);
 type Executed = (Arc<BlockOutcome>, SystemTime);
 
 struct Tracer {
-    /// Makes the ids of this node's spans its own.
+    /// Makes this node's span IDs differ from those of other nodes.
     salt: [u8; 8],
     expected: Mutex<Expectations>,
     spans: mpsc::Sender<Span>,
     dropped: IntCounter,
 }
 
-/// Traces that clients record, until their transactions are final.
+/// Sampled client traces whose transactions are not final yet.
 #[derive(Default)]
 struct Expectations {
     traces: HashMap<TraceId, Expected>,
-    tidied: Option<SystemTime>,
+    swept: Option<SystemTime>,
 }
 
 struct Expected {
@@ -84,24 +86,25 @@ struct Expected {
 }
 
 impl Expectations {
-    /// Whether there is room for one more.
-    fn has_room(&mut self, now: SystemTime) -> bool {
+    /// Returns true if there is capacity for another trace.
+    fn has_capacity(&mut self, now: SystemTime) -> bool {
         let is_older = |time: SystemTime, age| now.duration_since(time).is_ok_and(|passed| passed >= age);
-        if self.traces.len() >= EXPECTED_MAX && self.tidied.is_none_or(|tidied| is_older(tidied, TIDY_TIME)) {
-            self.tidied = Some(now);
+        if self.traces.len() >= EXPECTED_MAX && self.swept.is_none_or(|swept| is_older(swept, SWEEP_INTERVAL)) {
+            self.swept = Some(now);
             self.traces.retain(|_, known| !is_older(known.since, EXPECTED_TIME));
         }
         self.traces.len() < EXPECTED_MAX
     }
 
-    /// Awaits so many more transactions of a trace. Receipts name the trace alone, so all go under the span of its latest request.
+    /// Adds pending transactions to a trace. Receipts carry only the trace ID, so all become children of the span of
+    /// the trace's latest request.
     fn add(&mut self, parent: &TraceParent, transactions: usize, now: SystemTime) {
         let earlier = self.traces.get(&parent.trace).map_or(0, |known| known.left);
         let left = transactions.saturating_add(earlier).clamp(1, TRANSACTIONS_MAX);
         self.traces.insert(parent.trace, Expected { parent: parent.span, since: now, left });
     }
 
-    /// The trace that a transaction belongs to, if it is to have a span.
+    /// Returns the parent span and start time for a transaction of this trace, if it should get a span.
     fn take(&mut self, trace: TraceId) -> Option<([u8; 8], SystemTime)> {
         let known = self.traces.get_mut(&trace)?;
         known.left -= 1;
@@ -129,7 +132,7 @@ impl Traces {
         registry: &Registry,
     ) -> Result<Self, MonitoringError> {
         let endpoint = endpoint(address).map_err(|_| MonitoringError::Collector(address.to_owned()))?;
-        let channel = endpoint.timeout(PATIENCE).connect_lazy();
+        let channel = endpoint.timeout(EXPORT_TIMEOUT).connect_lazy();
         let dropped = dropped_spans(registry)?;
         let resource = [("service.name", "bizra-node"), ("service.instance.id", name), ("bizra.chain.id", chain_id)];
         let resource =
@@ -148,24 +151,24 @@ impl Traces {
         Ok(Self(Some((tracer, blocks))))
     }
 
-    /// Takes note of a trace under which so many transactions are submitted.
+    /// Registers a trace under which `transactions` transactions are being submitted.
     pub fn expect(&self, parent: &TraceParent, transactions: usize) {
         let Some((tracer, _)) = self.0.as_ref().filter(|_| parent.is_sampled) else { return };
         let now = SystemTime::now();
         let mut expected = tracer.expected();
-        if expected.has_room(now) {
+        if expected.has_capacity(now) {
             expected.add(parent, transactions, now);
         } else {
             tracer.dropped.inc();
         }
     }
 
-    /// Takes note of a block that was executed here just now. The thread of consensus calls it: it takes no lock and writes no log.
+    /// Records a block that was just executed. The consensus thread calls this, so it takes no lock and does not log.
     pub fn executed(&self, outcome: &Arc<BlockOutcome>) {
         let Some((tracer, blocks)) = &self.0 else { return };
         let [.., high, low] = outcome.hash.0;
-        let is_drawn = u16::from_be_bytes([high, low]).is_multiple_of(BLOCKS_PER_TRACE);
-        let is_traced = is_drawn || outcome.receipts.iter().any(|receipt| receipt.trace != TraceId::default());
+        let is_sampled = u16::from_be_bytes([high, low]).is_multiple_of(BLOCKS_PER_TRACE);
+        let is_traced = is_sampled || outcome.receipts.iter().any(|receipt| receipt.trace != TraceId::default());
         if is_traced && blocks.try_send((Arc::clone(outcome), SystemTime::now())).is_err() {
             tracer.dropped.inc();
         }
@@ -177,7 +180,7 @@ impl Tracer {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Those of a block and of its awaited transactions.
+    /// Creates the spans of a block and of its traced transactions.
     fn make_spans(&self, outcome: &BlockOutcome, end: SystemTime) {
         let digest = outcome.hash.0;
         let block = Span {
@@ -195,7 +198,7 @@ impl Tracer {
             ],
             ..Span::default()
         };
-        // Requests need the lock, and must not wait for lines of the log.
+        // Release the lock before logging, because request handlers need it.
         let awaited: Vec<_> = {
             let mut expected = self.expected();
             outcome.receipts.iter().filter_map(|receipt| Some((receipt, expected.take(receipt.trace)?))).collect()
@@ -251,14 +254,14 @@ impl Tracer {
     }
 }
 
-/// Sends what comes, some at a time, until the node ends.
+/// Exports spans in batches until the node stops.
 async fn send(
     mut waiting: mpsc::Receiver<Span>,
     mut collector: TraceServiceClient<Channel>,
     resource: Resource,
     dropped: IntCounter,
 ) {
-    let (mut spans, mut is_heard) = (Vec::new(), true);
+    let (mut spans, mut is_reachable) = (Vec::new(), true);
     while waiting.recv_many(&mut spans, BATCH_MAX).await > 0 {
         let count = spans.len() as u64;
         let scope = InstrumentationScope { name: "bizra".to_owned(), ..InstrumentationScope::default() };
@@ -266,11 +269,11 @@ async fn send(
         let spans =
             ResourceSpans { resource: Some(resource.clone()), scope_spans: vec![spans], ..ResourceSpans::default() };
         match collector.export(ExportTraceServiceRequest { resource_spans: vec![spans] }).await {
-            Ok(_) => is_heard = true,
+            Ok(_) => is_reachable = true,
             Err(status) => {
                 dropped.inc_by(count);
-                // Once for each time that it goes away.
-                if std::mem::take(&mut is_heard) {
+                // Log once per outage.
+                if std::mem::take(&mut is_reachable) {
                     tracing::warn!(%status, "cannot export to the trace collector; dropping spans");
                 }
             }
@@ -308,7 +311,7 @@ mod tests {
 
     use super::*;
 
-    /// Hands on what it is sent.
+    /// Forwards the requests that it receives to the test.
     struct Collector(mpsc::UnboundedSender<ExportTraceServiceRequest>);
 
     #[tonic::async_trait]
@@ -351,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_transaction_is_in_the_trace_of_a_client_that_records_it_and_leads_to_its_block() {
+    async fn a_sampled_transaction_joins_the_client_trace_and_links_to_its_block() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let (sender, mut requests) = mpsc::unbounded_channel();
@@ -396,14 +399,14 @@ mod tests {
     }
 
     #[test]
-    fn traces_that_nobody_finishes_take_no_more_than_their_room() {
+    fn unfinished_traces_are_bounded_and_expire() {
         let (mut expected, now) = (Expectations::default(), SystemTime::now());
         for number in 0..EXPECTED_MAX {
-            assert!(expected.has_room(now));
+            assert!(expected.has_capacity(now));
             let trace = TraceId(std::array::from_fn(|index| number.to_be_bytes()[index % 8]));
             expected.traces.insert(trace, Expected { parent: [0; 8], since: now, left: 1 });
         }
-        assert!(!expected.has_room(now));
-        assert!(expected.has_room(now + EXPECTED_TIME));
+        assert!(!expected.has_capacity(now));
+        assert!(expected.has_capacity(now + EXPECTED_TIME));
     }
 }

@@ -1,7 +1,8 @@
-//! Applying a document to a node's volume. The order is what makes it safe: everything is checked first; then the signing
-//! record's floor goes up, durably, and this key can never again help the epoch that ended; then the document is pinned.
-//! A crash between two steps leaves a node that signs nothing, and the same command goes on from there. The ledger's part
-//! is not done here: it belongs to the first block after the restart, see [`crate::state::LedgerRestart`].
+//! Applies a restart document to a node's volume. Safety depends on the order of the steps. First, everything is
+//! checked. Then the signing record's floor is raised durably, so that this key can never again sign in the ended
+//! epoch. Finally, the document is pinned. A crash between two steps leaves a node that signs nothing, and rerunning
+//! the command resumes from there. The ledger changes later, with the first block after the restart; see
+//! [`crate::state::LedgerRestart`].
 
 use bizra_driver::signing_record::SigningRecord;
 use bizra_ledger::ValidatorSetRecord;
@@ -14,13 +15,13 @@ use super::survey::{Volume, highest_finalize};
 use crate::configuration::Configuration;
 use crate::consensus::{ConsensusError, NodeKeys, binding, open_record};
 
-/// What was done.
+/// The result of applying a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
     /// Everything was checked against this node's own chain.
     Confirmed,
-    /// The node holds no chain that reaches the restart: it checks signatures and state when it comes there, before its
-    /// first vote, and stops if they are not right.
+    /// The node's chain does not reach the restart. The node checks the signatures and state when it gets there, before
+    /// its first vote, and stops if they are invalid.
     Unconfirmed,
     /// The same document was pinned before.
     Before,
@@ -28,7 +29,7 @@ pub enum Applied {
     Signed,
 }
 
-/// Applies a document to a stopped node. Doing it again does no harm.
+/// Applies a document to a stopped node. Idempotent.
 pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result<Applied, RecoveryError> {
     let mut volume = Volume::open(configuration)?;
     volume.signer.pin_genesis(volume.genesis.hash)?;
@@ -42,7 +43,7 @@ pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result
         if restart.ledger.signers.is_subset(&known.ledger.signers) {
             return Ok(Applied::Before);
         }
-        // A volume that could not weigh them may have pinned it with too few.
+        // A volume that could not check the signers' power may have pinned the document with too few signatures.
         let joined = known.clone().join(restart);
         volume.signer.pin_restart(number, &joined.document.to_file())?;
         return Ok(Applied::Signed);
@@ -60,11 +61,11 @@ pub fn apply(configuration: &Configuration, document: RestartDocument) -> Result
     Ok(applied)
 }
 
-/// What this key has signed must be before the restart, and not above its block.
+/// Checks that this key has signed only before the restart, and has not voted to finalize above the restart's block.
 fn check_record(record: Option<&SigningRecord>, restart: &CheckedRestart) -> Result<(), RecoveryError> {
     let Some(record) = record else { return Ok(()) };
     let (epoch, view) = record.latest();
-    // Exactly this floor an interrupted attempt has left.
+    // An interrupted attempt leaves exactly this floor.
     if (epoch, view) != (restart.consensus.epoch, View(0)) && epoch >= restart.consensus.epoch {
         return Err(RecoveryError::Contradicts(format!(
             "this key has signed in epoch {epoch}, and the document begins epoch {}: draft it again with the report of this node",
@@ -77,7 +78,7 @@ fn check_record(record: Option<&SigningRecord>, restart: &CheckedRestart) -> Res
     {
         return Err(RecoveryError::Contradicts(format!(
             "this key has signed a finalize vote in view {} of epoch {}, above the document's block, so a later \
-         block may be final; draft it again with the report of this node",
+             block may be final; draft it again with the report of this node",
             vote.view, vote.epoch
         )));
     }
@@ -94,7 +95,7 @@ fn confirm(volume: &Volume, restart: &CheckedRestart) -> Result<Applied, Recover
     drop(blocks);
     let last = &restart.consensus.block;
     let Some(survey) = volume.survey(Some(last.digest()))? else { return Ok(Applied::Unconfirmed) };
-    // Behind, it may know the validators all the same.
+    // A node that is behind may still know the validator set.
     let Some(set) = survey.ledger.validators_of_epoch(last.epoch.0) else { return Ok(Applied::Unconfirmed) };
     restart.ledger.weigh(&set)?;
     check_certificate(volume, restart, &set)?;
@@ -127,13 +128,13 @@ fn check_certificate(volume: &Volume, restart: &CheckedRestart, set: &ValidatorS
     Ok(())
 }
 
-/// Makes it impossible for this key to sign anything before this epoch, durably; the first step of [`apply`] that changes
-/// something.
+/// Durably prevents this key from signing anything before `epoch`. This is the first step of [`apply`] that changes
+/// state.
 pub fn raise_floor(configuration: &Configuration, epoch: Epoch) -> Result<(), RecoveryError> {
     let volume = Volume::open(configuration)?;
     let binding = binding(volume.genesis.hash, &configuration.volume_id, volume.public_key);
     let (file, mut record) = open_record(&volume.signer, &binding)?;
-    // Written again even if it reads as raised: what is read may not be durable.
+    // Write even if the floor is already raised, because the value that was read may not be durable.
     file.write(&record.raise_floor((epoch, View(0)))).map_err(ConsensusError::from)?;
     Ok(())
 }

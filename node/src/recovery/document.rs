@@ -1,8 +1,8 @@
-//! The document of a restart: what owners sign.
+//! The restart document, which owners sign.
 //!
-//! Its hash is SHA-256 over a domain and the canonical bytes of everything but the signatures, the hash of the document
-//! before among them (the genesis hash for the first). That hash is what owners sign, and what takes the place of the
-//! genesis hash in every vote and in every connection from then on: two documents never mix.
+//! Its hash is the SHA-256 of a domain and the canonical bytes of every field except the signatures. These include the
+//! hash of the previous document, or the genesis hash for the first. Owners sign this hash. From then on, it replaces
+//! the genesis hash in every vote and connection, so nodes that follow different documents never interact.
 
 use std::collections::BTreeSet;
 
@@ -25,10 +25,11 @@ const DOCUMENT_DOMAIN: &[u8] = b"bizra/v1/restart\0";
 const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/restart-owner\0";
 const VERSION: u32 = 1;
 
-/// A document's epoch may be this far above its block's: more would be a mistake, and leave too few numbers.
+/// Maximum distance of a document's epoch above its block's epoch. More would be a mistake and leave too few epoch
+/// numbers.
 const EPOCHS_AHEAD_MAX: u64 = 1 << 20;
 
-/// Owners that may sign one document, the validators of one epoch.
+/// Maximum signatures on one document: the number of validators in an epoch.
 const SIGNATURES_MAX: usize = bizra_simplex::VALIDATORS_MAX;
 
 /// The document, as JSON.
@@ -61,7 +62,7 @@ pub struct RestartDocument {
     pub may_lose_finality: bool,
     /// Validators of that epoch, in the order of their indices; each with its owner.
     pub validators: Vec<GenesisValidator>,
-    /// What owners have signed.
+    /// The owners' signatures.
     #[serde(default)]
     pub signatures: Vec<OwnerSignature>,
 }
@@ -76,13 +77,13 @@ pub struct OwnerSignature {
     pub signature: String,
 }
 
-/// What can be wrong with a document by itself.
+/// An error that can be detected from the document alone.
 #[derive(Debug, thiserror::Error)]
 pub enum DocumentError {
     /// Not JSON of the expected shape.
     #[error("it is not a restart document of version {VERSION}: {0}")]
     Malformed(String),
-    /// A field.
+    /// An invalid field.
     #[error("the document's {field} {what}")]
     Field {
         /// Its name.
@@ -90,7 +91,7 @@ pub enum DocumentError {
         /// What is wrong.
         what: String,
     },
-    /// A validator.
+    /// An invalid validator.
     #[error("the document's validators: {0}")]
     Validators(#[from] CeremonyError),
     /// A signature that is not valid, given twice, or one too many.
@@ -101,7 +102,7 @@ pub enum DocumentError {
         /// What is wrong.
         what: &'static str,
     },
-    /// It does not come after the one before.
+    /// The document does not follow the previous restart.
     #[error("the document cannot follow restart {number}: {what}")]
     Sequence {
         /// Number of the one before.
@@ -111,8 +112,8 @@ pub enum DocumentError {
     },
 }
 
-/// A document that is right by itself: form, validators with proofs of their keys, and every signature that is there. Whether
-/// enough have signed, and whether block and state are the chain's, only the chain's own state can say.
+/// A document that is valid in itself: its format, its validators' key proofs, and every signature present. Only the
+/// chain's state can show whether enough owners have signed and whether the block and state belong to the chain.
 #[derive(Clone, Debug)]
 pub struct CheckedRestart {
     /// The document.
@@ -135,7 +136,7 @@ fn hash_of(name: &'static str, text: &str) -> Result<Digest, DocumentError> {
     decode_hex(text).map(Digest).ok_or_else(|| field(name, "is not 64 lower-case hex digits"))
 }
 
-/// Reads what was encoded, all of it.
+/// Decodes a hex field and rejects trailing bytes.
 fn decode<T>(
     name: &'static str,
     text: &str,
@@ -161,7 +162,7 @@ pub(super) fn encode_certificate(certificate: &Certificate) -> String {
     hex::encode(bytes)
 }
 
-/// The block and its certificate behind their hex: of one another, and such as makes a block final or nearly so.
+/// Decodes a block and its certificate from hex. The certificate must be a notarization or finalization of that block.
 pub(super) fn decode_pair(block: &str, certificate: &str) -> Result<(Block, Certificate), DocumentError> {
     let block = decode("block", block, Reader::block)?;
     let certificate = decode("certificate", certificate, Reader::certificate)?;
@@ -183,12 +184,12 @@ impl RestartDocument {
     /// The format version that is written.
     pub const VERSION: u32 = VERSION;
 
-    /// Reads a document; nothing in it is believed yet.
+    /// Parses a document without validating it.
     pub fn parse(file: &[u8]) -> Result<Self, DocumentError> {
         serde_json::from_slice(file).map_err(|error| DocumentError::Malformed(error.to_string()))
     }
 
-    /// As it is written to files.
+    /// Returns the document's file content.
     pub fn to_file(&self) -> Vec<u8> {
         // Strings and numbers only: it cannot fail.
         let mut file = serde_json::to_vec_pretty(self).unwrap_or_default();
@@ -196,7 +197,7 @@ impl RestartDocument {
         file
     }
 
-    /// Checks everything that the document can say of itself.
+    /// Checks everything that can be checked without the chain's state.
     pub fn check(self, genesis: &LoadedGenesis) -> Result<CheckedRestart, DocumentError> {
         if self.version != VERSION {
             return Err(field("version", format!("is {}; this build reads {VERSION}", self.version)));
@@ -240,14 +241,14 @@ impl RestartDocument {
         Ok(CheckedRestart { document: self, hash, previous, consensus, ledger })
     }
 
-    /// The validators, checked as a genesis checks its own.
+    /// Returns the validators, checked by the same rules as those of a genesis.
     fn members(&self, genesis: &LoadedGenesis) -> Result<Vec<Member>, DocumentError> {
         let as_genesis =
             Genesis { validators: self.validators.clone(), accounts: Vec::new(), ..genesis.genesis.clone() };
         as_genesis.check()?;
         let member = |validator: &GenesisValidator| {
             let consensus_key = decode_hex(&validator.public_key)?;
-            // Whoever owned none could never be asked again.
+            // A validator without an owner could never approve a later restart.
             let owner = Address(decode_hex(validator.owner.as_deref()?)?);
             let name = Some(&validator.name).filter(|name| is_node_name(name))?.clone();
             Some(Member { owner, name, consensus_key, power: validator.power()?, conduct: Conduct::default() })
@@ -257,7 +258,8 @@ impl RestartDocument {
         self.validators.iter().map(|validator| member(validator).ok_or_else(|| wrong(&validator.name))).collect()
     }
 
-    /// SHA-256 over a domain and the canonical bytes: fixed widths, big-endian, everything of variable length after its length.
+    /// SHA-256 over a domain and the canonical bytes: fixed widths, big-endian, everything of variable length after its
+    /// length.
     fn hash(
         &self,
         previous: Digest,
@@ -318,7 +320,7 @@ impl RestartDocument {
 }
 
 impl CheckedRestart {
-    /// Adds the signature of an owner; replaces an earlier one of the same.
+    /// Adds an owner's signature, replacing any earlier one from that owner.
     #[must_use]
     pub fn sign(mut self, key: &SigningKey) -> Self {
         let account: [u8; 32] = VerificationKeyBytes::from(key).into();
@@ -356,7 +358,7 @@ impl CheckedRestart {
         }
         let Some(before) = before else { return Ok(()) };
         let (last, block) = (&before.consensus, &self.consensus.block);
-        // Either the chain went on after the restart before, or nothing of that was ever final.
+        // Either the chain continued after the previous restart, or no block after that restart became final.
         let again = block.digest() == last.block.digest();
         if !again && (block.epoch < last.epoch || block.height <= last.block.height) {
             return wrong("its block is not above the one of that restart");

@@ -34,23 +34,23 @@ fn version_1_of_a_document_never_changes() {
 }
 
 #[test]
-fn owners_of_more_than_two_thirds_of_the_power_restart_and_nobody_else() {
+fn a_restart_needs_owners_of_more_than_two_thirds_of_the_power() {
     let mut restart = checked();
-    // Strangers, and the consensus keys of the validators, weigh nothing.
+    // Unknown keys and the validators' consensus keys carry no power.
     for seed in [1, 2, 3, 4, 200, 101, 102] {
         restart = restart.sign(&key(seed));
         assert!(restart.ledger.weigh(&last_set()).is_err());
     }
     restart = restart.sign(&key(101));
     assert!(restart.ledger.weigh(&last_set()).is_err(), "signing twice counts once");
-    // Two copies, put together.
+    // Merge two copies.
     let copy = checked().sign(&key(104)).sign(&key(101));
     let joined = restart.join(copy).document.check(&genesis()).unwrap();
     joined.ledger.weigh(&last_set()).unwrap();
 }
 
 #[test]
-fn a_signature_is_for_one_document_and_every_field_makes_another() {
+fn changing_any_field_invalidates_the_signatures() {
     let signed = checked().sign(&key(101)).document;
     let (other_block, other_certificate) = block(2, 41, 9, VoteKind::Notarize);
     let changes: Vec<Change> = vec![
@@ -82,7 +82,7 @@ fn a_signature_is_for_one_document_and_every_field_makes_another() {
 }
 
 #[test]
-fn what_contradicts_itself_is_refused() {
+fn an_inconsistent_document_is_rejected() {
     let (_, foreign) = block(2, 41, 9, VoteKind::Notarize);
     let (_, nullify) = block(2, 40, 9, VoteKind::Nullify);
     let changes: Vec<(&str, Change)> = vec![
@@ -122,7 +122,7 @@ fn what_contradicts_itself_is_refused() {
 }
 
 #[test]
-fn restarts_come_one_after_the_other() {
+fn a_restart_must_follow_the_previous_one() {
     let hash = genesis().hash;
     let first = checked();
     first.follows(None, hash).unwrap();
@@ -141,7 +141,7 @@ fn restarts_come_one_after_the_other() {
         document.check(&genesis()).unwrap().follows(Some(&first), hash)
     };
     second(6, 90, 9, first.hash).unwrap();
-    // At the same block again: nothing came of the first.
+    // At the same block again, because the first restart finalized nothing.
     second(2, 40, 8, first.hash).unwrap();
     for (epoch, height, begins, previous) in [
         (6, 90, 9, Digest([1; 32])),

@@ -1,4 +1,4 @@
-//! From the reports of survivors to a document that owners can sign. Needs no volume and no network.
+//! Drafts a restart document from the reports of surviving nodes. Needs no volume and no network.
 
 use bizra_driver::RESTART_EPOCHS;
 use bizra_proto::ceremony::GenesisValidator;
@@ -12,19 +12,19 @@ use super::report::{Report, ReportedFinalize, ReportedVote};
 pub struct Draft {
     /// The document, without signatures.
     pub document: RestartDocument,
-    /// Power of the validators that reported, of that of all in the last block's epoch.
+    /// Power of the validators that reported, in the last block's epoch.
     pub reporting: u64,
-    /// That of all.
+    /// Total power in that epoch.
     pub total: u64,
 }
 
-/// Why there is no draft.
+/// The reason that drafting failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DraftError {
     /// No reports.
     #[error("a draft needs the report of every survivor; none is given")]
     None,
-    /// Of one of them.
+    /// A report is invalid or conflicts with another.
     #[error("the report of {node}: {what}")]
     Report {
         /// The node.
@@ -32,13 +32,13 @@ pub enum DraftError {
         /// What is wrong.
         what: String,
     },
-    /// Nobody can rule out that more was final.
+    /// Blocks above the best reported block may have been final.
     #[error(
         "{what}: blocks above height {height} may have been final, and clients may hold receipts for them. Find \
          more survivors and draft again; if there are none, use --may-lose-finality, which every owner then signs"
     )]
     MayLoseFinality {
-        /// Why.
+        /// The cause.
         what: String,
         /// Height of the best block.
         height: u64,
@@ -67,9 +67,11 @@ fn read(report: &Report) -> Result<Read<'_>, DraftError> {
     Ok(Read { report, block, certificate })
 }
 
-/// Chooses the block of the highest view of the highest epoch: if a block was final, and honest validators with a third of the
-/// power or more report, one of them signed a finalize for it and holds its notarization, and whatever is notarized in a
-/// later view descends from it. `may_lose_finality` is the signers' word that they go on without that certainty.
+/// Drafts a document at the block with the highest view of the highest epoch.
+///
+/// If a block was final and honest validators with at least a third of the power report, one of them signed a finalize
+/// vote for it and holds its notarization. Every block notarized in a later view descends from it. With
+/// `may_lose_finality`, the signers agree to proceed without this guarantee.
 pub fn draft(
     reports: &[Report],
     validators: Vec<GenesisValidator>,
@@ -131,7 +133,7 @@ pub fn draft(
     Ok(Draft { document, reporting, total })
 }
 
-/// Refuses reports of two chains.
+/// Rejects reports that describe different chains.
 fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
     let (a, b) = (best.report, other.report);
     if (&a.chain_id, &a.genesis_hash) != (&b.chain_id, &b.genesis_hash) {
@@ -144,7 +146,7 @@ fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
             format!("its {here} pinned restarts differ from those of {}, which has {there}", a.node_name),
         ));
     }
-    // What it holds as final must be below the best block, as far as that one's own report reaches down.
+    // The other node's final block must be an ancestor of the best block, as far back as the best report reaches.
     let above = b.finalized_height.checked_sub(a.finalized_height);
     let Some(above) = above.and_then(|above| usize::try_from(above).ok()) else { return Ok(()) };
     let there = match above.checked_sub(1) {

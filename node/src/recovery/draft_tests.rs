@@ -11,7 +11,7 @@ fn finalize(epoch: u64, view: u64, block: &str) -> ReportedFinalize {
     ReportedFinalize { at: ReportedVote { epoch, view }, block: block.to_owned() }
 }
 
-/// The report of one of four validators, whose best block is this one; final is the one `above` lower.
+/// The report of one of four validators, with this best block. The block below it is final.
 fn report(node: u8, epoch: u64, height: u64, view: u64, kind: VoteKind) -> Report {
     let (block, certificate) = block(epoch, height, view, kind);
     let hash = genesis().hash.to_string();
@@ -61,13 +61,13 @@ fn the_block_of_the_highest_view_of_the_highest_epoch_is_chosen_and_its_epoch_is
 }
 
 #[test]
-fn nobody_goes_on_without_knowing_what_was_final_unless_the_owners_say_so() {
+fn drafting_fails_if_finality_may_be_lost_unless_the_owners_accept_it() {
     let one = report(1, 2, 40, 9, VoteKind::Finalize);
     // Exactly a quarter of the power; a third would do.
     assert!(matches!(drafted(std::slice::from_ref(&one), false), Err(DraftError::MayLoseFinality { .. })));
     let Draft { document, .. } = drafted(std::slice::from_ref(&one), true).unwrap();
     assert!(document.may_lose_finality);
-    // Its database was made anew after it had voted.
+    // Its database was rebuilt after it had voted.
     let two = || report(2, 2, 40, 9, VoteKind::Finalize);
     let voted = |block: &str| Report { latest_finalize: Some(finalize(2, 10, block)), ..two() };
     let lost = drafted(&[one.clone(), voted(&"77".repeat(32))], false);
@@ -79,7 +79,7 @@ fn nobody_goes_on_without_knowing_what_was_final_unless_the_owners_say_so() {
 }
 
 #[test]
-fn reports_of_two_chains_make_no_document() {
+fn conflicting_reports_are_rejected() {
     let one = || report(1, 2, 40, 9, VoteKind::Finalize);
     let two = || report(2, 2, 40, 9, VoteKind::Finalize);
     drafted(&[one(), two()], false).unwrap();

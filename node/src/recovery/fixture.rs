@@ -13,7 +13,7 @@ use crate::configuration::LoadedGenesis;
 
 pub(super) const CHAIN: &str = "demo-1";
 
-/// Consensus keys are 1 to 99, owners' 100 more.
+/// Consensus keys use seeds 1 to 99. Owner keys use the same seeds plus 100.
 pub(super) fn key(seed: u8) -> SigningKey {
     SigningKey::from([seed; 32])
 }
@@ -45,7 +45,7 @@ pub(super) fn genesis() -> LoadedGenesis {
     LoadedGenesis::parse(&serde_json::to_vec(&genesis).unwrap()).unwrap()
 }
 
-/// A block, and what a quorum of three has signed of it.
+/// A block and its certificate from a quorum of three.
 pub(super) fn block(epoch: u64, height: u64, view: u64, kind: VoteKind) -> (Block, Certificate) {
     let block = Block { epoch: Epoch(epoch), height: Height(height), ..Block::genesis(Digest([7; 32]), 5) };
     let vote = Vote { epoch: Epoch(epoch), view: View(view), kind, digest: block.digest() };

@@ -1,9 +1,9 @@
-//! Recovery from the loss of a third of the power (G3, E6): what survivors report, the document of a restart that
-//! owners sign, and what applying it does to a node's volume.
+//! Recovery from the loss of a third of the voting power (G3, E6): the survivors' reports, the restart document that
+//! owners sign, and its application to a node's volume.
 //!
-//! What enters: a stopped node's database and signing record, reports, documents. What leaves: reports, drafts, and the
-//! documents that a volume has pinned, for consensus ([`PinnedRestarts::consensus`]) and ledger ([`PinnedRestarts::ledger`]).
-//! Nothing here runs by itself: a person runs each step, see `docs/runbooks/mass-loss.md`.
+//! The inputs are a stopped node's database and signing record, reports, and documents. The outputs are reports,
+//! drafts, and the documents pinned on a volume, for consensus ([`PinnedRestarts::consensus`]) and the ledger
+//! ([`PinnedRestarts::ledger`]). No step runs automatically; see `docs/runbooks/mass-loss.md`.
 
 mod apply;
 mod document;
@@ -26,13 +26,13 @@ use crate::identity::IdentityError;
 use crate::state::{LedgerError, RestartError};
 use crate::storage::StorageError;
 
-/// Why a step of a recovery was not taken. Nothing was changed, unless it says so.
+/// The reason that a recovery step failed. Nothing was changed unless the error states otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// The genesis file.
     #[error(transparent)]
     Configuration(#[from] ConfigurationError),
-    /// The signer folder.
+    /// The signer directory.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The signing record.
@@ -44,16 +44,16 @@ pub enum RecoveryError {
     /// The ledger.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
-    /// The document is not what it should be.
+    /// The document is invalid.
     #[error(transparent)]
     Document(#[from] DocumentError),
-    /// What the chain says against it.
+    /// The chain's state conflicts with the document.
     #[error(transparent)]
     Restart(#[from] RestartError),
-    /// The node runs.
+    /// The node is running.
     #[error("a running node is using this database; stop it first")]
     Running,
-    /// There is nothing to report of.
+    /// The node has no executed chain to report.
     #[error("{0} holds no executed chain: this node is not a survivor and has nothing to report")]
     NoChain(String),
     /// This volume has pinned another document with the same number.
@@ -74,7 +74,7 @@ pub enum RecoveryError {
         /// Number of the last pinned one.
         pinned: u64,
     },
-    /// The node's own past contradicts the document.
+    /// The node's own history conflicts with the document.
     #[error("{0}")]
     Contradicts(String),
 }

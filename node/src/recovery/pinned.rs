@@ -22,12 +22,12 @@ pub struct PinnedRestarts {
 }
 
 impl PinnedRestarts {
-    /// None yet, on the chain with this genesis.
+    /// Creates an empty list for the chain with this genesis.
     pub fn new(genesis_hash: Digest) -> Self {
         Self { genesis_hash, restarts: Vec::new() }
     }
 
-    /// Reads what is pinned and checks all of it but what needs the chain's state.
+    /// Loads the pinned documents and checks everything that does not need the chain's state.
     pub fn load(signer: &SignerFolder, genesis: &LoadedGenesis) -> Result<Self, RecoveryError> {
         let mut pinned = Self::new(genesis.hash);
         for file in signer.pinned_restarts()? {
@@ -36,7 +36,7 @@ impl PinnedRestarts {
         Ok(pinned)
     }
 
-    /// One more, in its order.
+    /// Appends a restart, which must follow the last one.
     pub fn push(&mut self, restart: CheckedRestart) -> Result<(), RecoveryError> {
         restart.follows(self.restarts.last(), self.genesis_hash)?;
         self.restarts.push(restart);
@@ -58,7 +58,8 @@ impl PinnedRestarts {
         self.restarts.len() as u64
     }
 
-    /// What names the chain since the last restart, in votes and at the door of peers; the genesis hash without one.
+    /// Returns the hash that identifies the chain in votes and peer handshakes: that of the last restart, or else the
+    /// genesis hash.
     pub fn domain(&self) -> Digest {
         self.last().map_or(self.genesis_hash, |last| last.hash)
     }
@@ -75,14 +76,14 @@ impl PinnedRestarts {
         Arc::new(self.restarts.iter().map(|restart| restart.ledger.clone()).collect())
     }
 
-    /// True if the key may ever vote by a restart that is pinned.
+    /// Returns true if any pinned restart lists this key as a validator.
     pub fn names_key(&self, public_key: &[u8; 32]) -> bool {
         let named =
             |restart: &CheckedRestart| restart.ledger.members.iter().any(|member| member.consensus_key == *public_key);
         self.restarts.iter().any(named)
     }
 
-    /// Refuses a database whose finalised blocks go past a restart by another way.
+    /// Rejects a database whose finalized blocks conflict with a restart.
     pub fn check_blocks(&self, blocks: &BlockStore) -> Result<(), RecoveryError> {
         for restart in &self.restarts {
             let (last, epoch) = (&restart.consensus.block, restart.consensus.epoch);
@@ -102,8 +103,8 @@ impl PinnedRestarts {
             if let Some(other) = other {
                 return Err(RecoveryError::Contradicts(format!(
                     "restart {number} is after block {} at height {}, and this node has finalized block {other} at \
-         or above it: it is ahead of the reporting nodes, or on another chain; keep its volume and request a \
-         new draft with its report, or run `reset-database` to discard its blocks",
+                     or above it: it is ahead of the reporting nodes, or on another chain; keep its volume and request a \
+                     new draft with its report, or run `reset-database` to discard its blocks",
                     last.digest(),
                     last.height
                 )));
@@ -112,7 +113,8 @@ impl PinnedRestarts {
         Ok(())
     }
 
-    /// True if the block after a restart with that epoch may be of this one: of two at one block the later counts.
+    /// Returns true if the block after a restart with epoch `wanted` may have epoch `found`. Of two restarts at one
+    /// block, the later one applies.
     fn begins(&self, found: Epoch, wanted: Epoch) -> bool {
         found == wanted || self.restarts.iter().any(|later| later.consensus.epoch == found && found > wanted)
     }

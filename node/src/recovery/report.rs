@@ -1,4 +1,4 @@
-//! What a survivor says of itself, as a file.
+//! The report file of a surviving node.
 
 use bizra_simplex::types::{Digest, Epoch, View};
 use serde::{Deserialize, Serialize};
@@ -26,25 +26,25 @@ pub struct Report {
     pub node_name: String,
     /// Its consensus key.
     pub public_key: String,
-    /// Height of its last finalised block.
+    /// Height of its last finalized block.
     pub finalized_height: u64,
     /// That block's hash.
     pub finalized_hash: String,
     /// Hashes of the blocks above, ascending; the last is the best one.
     pub above: Vec<String>,
-    /// Height of the best block: notarized or final in the highest view, with every body at hand.
+    /// Height of the best block: the block notarized or finalized in the highest view whose bodies are all stored.
     pub height: u64,
-    /// It, encoded.
+    /// The best block, encoded.
     pub block: String,
     /// Its certificate, encoded.
     pub certificate: String,
     /// Commitment to the state after it.
     pub state_commitment: String,
-    /// The latest moment with a recorded vote of this key.
+    /// The epoch and view of this key's latest recorded vote.
     pub latest_vote: Option<ReportedVote>,
     /// The latest finalize vote that the record holds.
     pub latest_finalize: Option<ReportedFinalize>,
-    /// The validators of the best block's epoch: whose owners decide.
+    /// The validators of the best block's epoch, whose owners decide on the restart.
     pub validators: Vec<ReportedValidator>,
 }
 
@@ -62,7 +62,7 @@ pub struct ReportedVote {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReportedFinalize {
-    /// When.
+    /// The epoch and view of the vote.
     pub at: ReportedVote,
     /// Hash of the block.
     pub block: String,
@@ -91,7 +91,7 @@ fn reported((epoch, view): (Epoch, View)) -> ReportedVote {
     ReportedVote { epoch: epoch.0, view: view.0 }
 }
 
-/// Reports of a stopped node. Writes nothing, and signs nothing.
+/// Creates the report of a stopped node. Writes nothing and signs nothing.
 pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
     let volume = Volume::open(configuration)?;
     let no_chain = || RecoveryError::NoChain(configuration.data_dir.display().to_string());

@@ -1,5 +1,5 @@
-//! What a stopped node's volume knows: the highest block that it can vouch for, and the state after it. Nothing is written:
-//! blocks that are not executed yet are executed in memory, and forgotten.
+//! Inspects a stopped node's volume to find its highest certified block and the state after it. Nothing is written:
+//! blocks that are not executed yet are executed in memory only.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::snapshot::DatabaseFolders;
 use crate::state::{Ledger, LedgerMetrics};
 use crate::storage::{Database, StorageError};
 
-/// A stopped node, opened.
+/// The opened volume of a stopped node.
 pub(super) struct Volume {
     pub(super) genesis: LoadedGenesis,
     pub(super) signer: SignerFolder,
@@ -29,9 +29,9 @@ pub(super) struct Volume {
     folders: DatabaseFolders,
 }
 
-/// What its database and its signing record say.
+/// The findings from a node's database and signing record.
 pub(super) struct Survey {
-    /// The last finalised block.
+    /// The last finalized block.
     pub(super) finalized: Anchor,
     /// Blocks above it up to the best one, ascending.
     pub(super) above: Vec<Block>,
@@ -81,8 +81,8 @@ impl Volume {
         Ok(Some((database, blocks)))
     }
 
-    /// Executes in memory what is not executed yet; `None` if nothing was ever finalised here. With `stop_at`, no further
-    /// than to that block; `None` too if the way there is not whole.
+    /// Executes the remaining blocks in memory. Returns `None` if this node never finalized a block. With `stop_at`,
+    /// stops at that block, and also returns `None` if data on the way to it is missing.
     pub(super) fn survey(&self, stop_at: Option<Digest>) -> Result<Option<Survey>, RecoveryError> {
         let Some((database, blocks)) = self.blocks()? else { return Ok(None) };
         let (finalized, Some(certificate)) = blocks.anchor()? else { return Ok(None) };
@@ -95,7 +95,7 @@ impl Volume {
         let missing = |height: Height| {
             RecoveryError::Contradicts(format!(
                 "block {height} is final, but one of its batches is missing because this node was catching up; start \
-         it again alongside another survivor, or proceed without its report"
+                 it again alongside another survivor, or proceed without its report"
             ))
         };
         for height in ledger.executed().0 + 1..=finalized.height().0 {
@@ -103,7 +103,7 @@ impl Volume {
                 blocks.get(Height(height))?.map(|stored| stored.block).ok_or_else(|| missing(Height(height)))?;
             match bodies(&blocks, &block)? {
                 Some(bodies) => drop(ledger.execute(&block, &bodies, &mut writes)?),
-                // It vouches for nothing; what is to be compared is compared when it has caught up.
+                // This node cannot confirm anything. It runs the comparison once it has caught up.
                 None if stop_at.is_some() => return Ok(None),
                 None => return Err(missing(Height(height))),
             }
@@ -133,8 +133,8 @@ impl Volume {
         Ok(Some(survey))
     }
 
-    /// The block notarized in the highest view of the running epoch, with what is between it and the finalised one: of
-    /// those whose bodies are all here. Whoever signed a finalize for a block holds these of it (D2, S4).
+    /// Finds the block notarized in the highest view of the current epoch whose bodies are all stored, with the path
+    /// from the finalized block to it. A validator that signed a finalize vote for a block holds this data (D2, S4).
     fn highest_notarized(
         &self,
         blocks: &BlockStore,
@@ -142,7 +142,7 @@ impl Volume {
         stop_at: Option<Digest>,
     ) -> Result<Option<(Path, Certificate)>, RecoveryError> {
         let epoch = self.pinned.consensus().after(&finalized.block).unwrap_or(finalized.block.epoch);
-        // In a new epoch views begin anew.
+        // Views restart in a new epoch.
         let above = if epoch == finalized.block.epoch { finalized.view } else { View(0) };
         let (mut candidates, mut certificates) = (BTreeMap::new(), Vec::new());
         for record in blocks.records()? {
@@ -184,7 +184,7 @@ fn path(
 ) -> Result<Option<Path>, RecoveryError> {
     let (mut path, mut at) = (Vec::new(), tip);
     while at != finalized.digest {
-        // Every step is one height lower, so it ends.
+        // The height decreases at every step, so the loop terminates.
         let Some(block) = candidates.get(&at).filter(|block| block.height > finalized.height()) else {
             return Ok(None);
         };

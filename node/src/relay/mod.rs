@@ -1,7 +1,9 @@
-//! A node that orders nothing hands what clients submit to validators, and sees to it that it becomes final.
+//! The relay: a node that does not order transactions forwards its clients' submissions to validators, and retries
+//! until they are final.
 //!
-//! What enters: transactions that have passed the node's own admission. What leaves: what validators say of them. Whether they are
-//! final, the node's own chain tells. [`runs`] decides who gets what; here are the streams to validators, and [`server`] is their end.
+//! Transactions that passed the node's own admission enter, and the validators' admission results leave. Finality is
+//! read from the node's own chain. [`runs`] decides which validator gets which transactions, this module owns the
+//! streams to validators, and [`server`] is the validator's side.
 
 mod runs;
 mod server;
@@ -23,32 +25,32 @@ use crate::state::LedgerReader;
 use runs::{Key, Runs};
 pub use server::{RelayEndpoint, relay_endpoint};
 
-/// How often what waits is looked at.
+/// How often pending transactions are checked for retries and timeouts.
 const TURN_INTERVAL: Duration = Duration::from_millis(25);
 
-/// How often it is asked who validates and is reached, and what has become final.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the reachable validators and the finalized transactions are refreshed.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a relay needs.
 pub struct RelaySetup {
-    /// Whose transactions it hands on.
+    /// The pool whose transactions are relayed.
     pub pool: TransactionPool,
-    /// Who validates.
+    /// Provides the validator set.
     pub ledger: LedgerReader,
-    /// Who is reached.
+    /// Provides the connected peers.
     pub network: NetworkHandle,
     /// Connects to validators.
     pub connector: Connector,
-    /// What has passed the checks of admission.
+    /// Transactions that passed admission.
     pub outgoing: mpsc::UnboundedReceiver<Vec<Outgoing>>,
 }
 
 /// Relays until `shutdown`.
 pub async fn relay(setup: RelaySetup, shutdown: impl Future<Output = ()> + Send) {
     let RelaySetup { pool, ledger, network, connector, mut outgoing } = setup;
-    let (events, mut heard) = mpsc::unbounded_channel();
-    let (runs, links, looked_at, warning) = (Runs::default(), HashMap::new(), Instant::now(), Throttle::default());
-    let mut relay = Relay { runs, links, looked_at, warning, pool, ledger, network, connector, events };
+    let (events, mut link_events) = mpsc::unbounded_channel();
+    let (runs, links, refreshed_at, warning) = (Runs::default(), HashMap::new(), Instant::now(), Throttle::default());
+    let mut relay = Relay { runs, links, refreshed_at, warning, pool, ledger, network, connector, events };
     let mut turns = tokio::time::interval(TURN_INTERVAL);
     turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut shutdown = std::pin::pin!(shutdown);
@@ -57,17 +59,17 @@ pub async fn relay(setup: RelaySetup, shutdown: impl Future<Output = ()> + Send)
             () = &mut shutdown => return,
             Some(transactions) = outgoing.recv() => {
                 if relay.runs.is_empty() {
-                    relay.look().await;
+                    relay.refresh().await;
                 }
                 let now = Instant::now();
                 for transaction in transactions {
                     relay.runs.add(transaction, now);
                 }
             }
-            Some((from, event)) = heard.recv() => relay.hear(from, event),
+            Some((from, event)) = link_events.recv() => relay.handle_response(from, event),
             _ = turns.tick(), if !relay.runs.is_empty() => {
-                if relay.looked_at.elapsed() >= LOOK_INTERVAL {
-                    relay.look().await;
+                if relay.refreshed_at.elapsed() >= REFRESH_INTERVAL {
+                    relay.refresh().await;
                 }
                 relay.runs.turn(Instant::now());
             }
@@ -76,14 +78,14 @@ pub async fn relay(setup: RelaySetup, shutdown: impl Future<Output = ()> + Send)
     }
 }
 
-/// What the stream to a validator tells.
+/// An event on the stream to a validator.
 enum LinkEvent {
     Answers(RelayResponse),
-    /// It has ended, or never began, for this reason.
+    /// The stream ended or could not be opened, with the reason.
     Ended(String),
 }
 
-/// The stream to one validator; ends with this.
+/// The stream to one validator. Dropping it closes the stream.
 struct Link {
     requests: mpsc::UnboundedSender<RelayRequest>,
     task: JoinHandle<()>,
@@ -98,7 +100,7 @@ impl Drop for Link {
 struct Relay {
     runs: Runs,
     links: HashMap<Key, Link>,
-    looked_at: Instant,
+    refreshed_at: Instant,
     warning: Throttle,
     pool: TransactionPool,
     ledger: LedgerReader,
@@ -108,10 +110,10 @@ struct Relay {
 }
 
 impl Relay {
-    /// Looks who validates and accepts frames, and forgets what is final.
-    async fn look(&mut self) {
+    /// Refreshes the list of connected validators and drops finalized transactions.
+    async fn refresh(&mut self) {
         let now = Instant::now();
-        self.looked_at = now;
+        self.refreshed_at = now;
         for id in self.pool.not_pending(self.runs.ids()) {
             self.runs.end(&id, now);
         }
@@ -131,16 +133,16 @@ impl Relay {
         self.runs.set_validators(validators);
     }
 
-    fn hear(&mut self, from: Key, event: LinkEvent) {
+    fn handle_response(&mut self, from: Key, event: LinkEvent) {
         let now = Instant::now();
         match event {
             LinkEvent::Answers(RelayResponse { admissions }) => {
                 for answer in admissions.into_iter().filter_map(read) {
-                    self.runs.hear(from, answer, now);
+                    self.runs.handle_response(from, answer, now);
                 }
             }
             LinkEvent::Ended(reason) => {
-                // One of a version that takes nothing from others would say so again and again.
+                // Throttled, because a validator whose version does not accept relayed transactions fails every time.
                 if self.warning.allows() {
                     tracing::warn!(public_key = hex::encode(from), reason, "cannot relay transactions to a validator");
                 }
@@ -150,10 +152,10 @@ impl Relay {
         }
     }
 
-    /// Sends what has to be sent, in its order, and answers.
+    /// Sends the queued transactions in order, and delivers the queued admission results.
     fn act(&mut self) {
         let (mut sends, answers) = self.runs.take();
-        // Senders come in any order; each validator gets its own in one go, and each sender's stay in order.
+        // The sort is stable: it groups transactions by validator and preserves each sender's order.
         sends.sort_by_key(|(key, _)| *key);
         for run in sends.chunk_by(|(one, _), (other, _)| one == other) {
             for part in run.chunks(REQUEST_TRANSACTIONS_MAX) {
@@ -167,7 +169,7 @@ impl Relay {
                 }
             }
         }
-        // Without admission the node is stopping.
+        // If admission is closed, the node is stopping.
         if !answers.is_empty() {
             let _ = self.pool.on_answers(answers);
         }
@@ -183,20 +185,20 @@ impl Relay {
             let (connector, events) = (self.connector.clone(), self.events.clone());
             let task = tokio::spawn(async move {
                 let answered = |answers| drop(events.send((to, LinkEvent::Answers(answers))));
-                let reason = talk(&connector, peer.id, receiver, answered).await;
+                let reason = run_stream(&connector, peer.id, receiver, answered).await;
                 let _ = events.send((to, LinkEvent::Ended(reason)));
             });
             self.links.insert(to, Link { requests, task });
         }
         if let Some(link) = self.links.get(&to) {
-            // If the stream has ended, its end is on the way here.
+            // If the stream has ended, its `Ended` event is already queued.
             let _ = link.requests.send(request);
         }
     }
 }
 
-/// One stream to a validator, from its connection to its end; why it ended.
-async fn talk(
+/// Runs one stream to a validator and returns the reason that it ended.
+async fn run_stream(
     connector: &Connector,
     peer: PeerId,
     requests: mpsc::UnboundedReceiver<RelayRequest>,

@@ -1,4 +1,4 @@
-//! The validator's end: admits what other nodes hand on as if their clients had come here.
+//! The validator's side of the relay: admits relayed transactions as if clients had submitted them directly.
 
 use std::pin::Pin;
 
@@ -12,15 +12,15 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool};
 use crate::shutdown::stopped;
 
-/// The service for other nodes, for the port that they reach.
+/// The relay service, served on the peer port.
 pub type RelayEndpoint = RelayServer<RelayService>;
 
-/// The service of this node. Its streams end when `stopping` turns true, and with them everything that reads the database.
+/// Creates the service. When `stopping` becomes true, its streams end, and with them all their database reads.
 pub fn relay_endpoint(pool: TransactionPool, stopping: watch::Receiver<bool>) -> RelayEndpoint {
     RelayServer::new(RelayService { pool, stopping })
 }
 
-/// See the module.
+/// Admits the transactions that other nodes relay, and streams the results back.
 pub struct RelayService {
     pool: TransactionPool,
     stopping: watch::Receiver<bool>,
@@ -64,7 +64,7 @@ fn answers(events: StreamEvents) -> impl Stream<Item = Result<RelayResponse, Sta
                     let admissions = admissions.into_iter().map(answer).collect();
                     return Some((Ok(RelayResponse { admissions }), Some(events)));
                 }
-                // The other node has the chain itself.
+                // The relaying node reads receipts from its own chain.
                 Ok(StreamEvent::Receipts(_)) => {}
                 Err(overflowed) => return Some((Err(Status::resource_exhausted(overflowed.to_string())), None)),
             }

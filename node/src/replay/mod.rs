@@ -1,10 +1,10 @@
-//! Replays a stopped node's chain into another database, and compares everything on the way: a full check of what is
-//! stored, and the proof that the state follows from the log.
+//! Replays a stopped node's chain into another database and compares the results. This fully checks the stored data and
+//! proves that the state follows from the blocks.
 //!
-//! A database that keeps everything is replayed from the genesis. Of one that was pruned the state at the lowest
-//! checkpoint that its history reaches is rebuilt first; it must have the commitment that headers name. Compared are at
-//! every block its summary and the record of its events, at every checkpoint the commitment (with what headers name and
-//! what is stored), and in the end every entry of the ledger: accounts, state, history, receipts, logs.
+//! An archive database is replayed from the genesis. For a pruned database, the state at the lowest checkpoint that its
+//! history covers is rebuilt first, and must match the commitment in the headers. The replay compares the summary and
+//! event record of every block, and the commitment of every checkpoint (with both the headers and the stored value). At
+//! the end it compares every ledger entry: accounts, state, history, receipts and logs.
 
 use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::Block;
@@ -25,16 +25,16 @@ use crate::storage::{Database, StorageError};
 /// Blocks replayed in one write.
 const BLOCKS_PER_WRITE: u64 = 16;
 
-/// What of the chain is checked besides its execution.
+/// The checks to run in addition to execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// Nothing: blocks are taken at their word.
+    /// None: blocks are assumed to be valid.
     Execution,
     /// Every hash, certificate, signature and index.
     Everything,
 }
 
-/// What was replayed and found alike.
+/// Counts of what was replayed and found to match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplayReport {
     /// The oldest height that is kept; 0 if everything is.
@@ -53,31 +53,31 @@ pub struct ReplayReport {
     pub checkpoints: u64,
     /// Entries of the ledger compared.
     pub entries: u64,
-    /// Of the chain, if it was checked.
+    /// Results of the chain check, if it ran.
     pub chain: ChainReport,
-    /// Of the indexes, if they were checked.
+    /// Results of the index check, if it ran.
     pub indexes: IndexReport,
 }
 
-/// The first thing that is not as it should be.
+/// The first problem that the replay found.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// Reading failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The genesis does not fit.
+    /// The genesis does not match the database.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
-    /// A block, or what indexes it.
+    /// A block or its index is invalid.
     #[error(transparent)]
     Chain(#[from] VerifyError),
-    /// The state from which to begin.
+    /// The starting state cannot be rebuilt.
     #[error("the state at the base cannot be rebuilt: {0}")]
     Base(#[from] CommitmentError),
-    /// Events cannot be made.
+    /// The events of a block cannot be derived.
     #[error("the events of block {0}: {1}")]
     Events(u64, EventError),
-    /// Too little is kept to begin anywhere.
+    /// Too few blocks are retained to rebuild a starting state.
     #[error(
         "blocks from {oldest} to {executed} are kept, too few to rebuild a state; let the node run to height {base}"
     )]
@@ -89,7 +89,7 @@ pub enum ReplayError {
         /// The lowest height whose state can be rebuilt.
         base: u64,
     },
-    /// What a block leads to is not what is stored.
+    /// The result of a block differs from the stored data.
     #[error("block {height}: {what}")]
     Block {
         /// Its height.
@@ -97,12 +97,12 @@ pub enum ReplayError {
         /// What differs.
         what: &'static str,
     },
-    /// What all blocks lead to is not what is stored.
+    /// The final ledger differs from the stored one.
     #[error(transparent)]
     Entry(#[from] Difference),
 }
 
-/// Replays `source` into `target`, an empty database, and compares. `progress` hears of every block.
+/// Replays `source` into the empty database `target` and compares them. Calls `progress` for every block.
 pub fn replay(
     source: &Database,
     (genesis, restarts): (&LoadedGenesis, &PinnedRestarts),
@@ -114,7 +114,7 @@ pub fn replay(
     let blocks = BlockStore::open(source.clone(), genesis_block.clone())?;
     let reader = LedgerReader::new(source.clone());
     let (oldest, executed) = (reader.oldest()?, reader.totals()?.height);
-    // Keeps the log's head; nobody waits for more here.
+    // The writer holds the head of the event log. Nothing subscribes to new events here.
     let (_writer, events) = event_store::open(source.clone(), std::sync::Arc::new(blocks.clone()))?;
     let base = rebuildable(oldest);
     if base > executed {
@@ -185,7 +185,8 @@ pub fn replay(
     Ok(report)
 }
 
-/// The validators of an epoch; a restart's before its first block too. One that is refused there stops the replay.
+/// Returns the validators of an epoch, including a restart's set before its first block. A restart that is rejected at
+/// that block stops the replay.
 fn set(ledger: &Ledger, epoch: Epoch) -> Option<std::sync::Arc<ValidatorSetRecord>> {
     ledger.validators_of_epoch(epoch.0).or_else(|| ledger.restarted_set(epoch.0).ok().flatten())
 }
@@ -198,7 +199,7 @@ fn read_block(blocks: &BlockStore, height: u64) -> Result<(Block, Vec<bizra_driv
     Ok((block, batches))
 }
 
-/// What happened above the base, from the events there.
+/// Sums the fees, slashed stake and transactions above the base, from the events.
 fn since(events: &EventLog, base: u64, executed: u64) -> Result<Since, ReplayError> {
     let mut since = Since::default();
     for height in base + 1..=executed {
@@ -221,7 +222,7 @@ fn since(events: &EventLog, base: u64, executed: u64) -> Result<Since, ReplayErr
     Ok(since)
 }
 
-/// What certified headers say of the state must be what is stored of it.
+/// Checks that the checkpoint in a certified header matches the stored one.
 fn compare_header(reader: &LedgerReader, block: &Block) -> Result<(), ReplayError> {
     let named = block.checkpoint;
     if reader.checkpoint(named.height.0)? != Some(named) {
@@ -231,7 +232,8 @@ fn compare_header(reader: &LedgerReader, block: &Block) -> Result<(), ReplayErro
     Ok(())
 }
 
-/// Below the base nothing is executed again; the events must lead to the receipts that are stored and to their root.
+/// Checks a block at or below the base, which is not re-executed: its events must match the stored receipts and their
+/// root.
 fn compare_past(reader: &LedgerReader, events: &EventLog, height: u64) -> Result<(), ReplayError> {
     let of_block = events.events_of(height).map_err(|error| ReplayError::Events(height, error))?;
     let mut receipts = Vec::new();

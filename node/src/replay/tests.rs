@@ -12,7 +12,7 @@ use crate::retention;
 use crate::state::verify_conservation;
 use crate::storage::{Family, check_files};
 
-/// Everything but the files: what `verify` does with a database that can be read.
+/// Runs the checks of `verify` on a readable database, except the file checks.
 fn verify(chain: &TestChain, depth: Depth) -> Result<ReplayReport, String> {
     let folder = tempfile::tempdir().unwrap();
     let target = Database::open(folder.path()).unwrap();
@@ -30,7 +30,7 @@ fn chain(height: u64) -> TestChain {
 }
 
 #[test]
-fn a_sound_database_is_alike_from_the_genesis() {
+fn a_valid_database_replays_from_the_genesis() {
     let chain = chain(220);
     for depth in [Depth::Execution, Depth::Everything] {
         let report = verify(&chain, depth).unwrap();
@@ -42,9 +42,9 @@ fn a_sound_database_is_alike_from_the_genesis() {
     assert!(report.chain.certificates < 220 && report.chain.certificates > 180);
 }
 
-/// T2: a quorum that finalises what another than the leader has made is not believed.
+/// T2: a block that was not proposed by its view's leader is rejected, even if a quorum finalized it.
 #[test]
-fn a_block_of_another_than_the_leader_of_its_view_is_found() {
+fn a_block_not_proposed_by_the_leader_is_detected() {
     let mut chain = TestChain::new();
     chain.usurped = Some(50);
     chain.run_to(60);
@@ -53,7 +53,7 @@ fn a_block_of_another_than_the_leader_of_its_view_is_found() {
 }
 
 #[test]
-fn a_pruned_database_is_alike_from_the_lowest_state_that_can_be_rebuilt() {
+fn a_pruned_database_replays_from_the_lowest_rebuildable_state() {
     let chain = chain(460);
     while retention::step(1, &chain.database, &chain.blocks).unwrap() {}
     chain.database.compact(Family::History).unwrap();
@@ -66,7 +66,7 @@ fn a_pruned_database_is_alike_from_the_lowest_state_that_can_be_rebuilt() {
     for height in [231_u64, 400] {
         let record = event_store::stored_record(&chain.database, height).unwrap().unwrap();
         let mut other = record.clone();
-        // The verdict over the first transactions.
+        // The outcome of the first transactions.
         other[14] = 1;
         let key = height.to_be_bytes();
         write(&chain, |writes| writes.put(Family::Events, &key, &other));
@@ -127,7 +127,7 @@ fn every_change_of_any_kind_of_entry_is_found() {
         let mut other = key.to_vec();
         *other.last_mut().unwrap() ^= 0x40;
         try_change("another key", &other, Some(value));
-        // Above the last finalised block nothing has to be there, and without this mark a node makes the list anew.
+        // Entries above the last finalized block are optional, and a node rebuilds the list if this marker is missing.
         if *family != Family::Consensus && **key != *b"indexed" {
             try_change("absence", key, None);
         }
@@ -136,7 +136,7 @@ fn every_change_of_any_kind_of_entry_is_found() {
     verify(&chain, Depth::Everything).unwrap();
 }
 
-/// A digest of all that can be read, or why it cannot.
+/// Returns a digest of the database's whole content, or the read error.
 fn content(directory: &Path) -> Result<[u8; 32], StorageError> {
     check_files(directory)?;
     let database = Database::open_read_only(directory)?;
@@ -181,10 +181,10 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
     chain.add_unfinalized();
     let TestChain { folder, database, blocks, ledger, .. } = chain;
     drop((database, blocks, ledger));
-    let sound = content(folder.path()).unwrap();
+    let intact = content(folder.path()).unwrap();
     let mut counts: BTreeMap<&str, (u32, u32)> = BTreeMap::new();
     let files: Vec<_> = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
-    // Every start of RocksDB begins a new log of messages, which nobody reads.
+    // RocksDB starts a new info log at every start and never reads it.
     for path in files.into_iter().filter(|path| kind_of(path) != "log of messages") {
         let bytes = fs::read(&path).unwrap();
         let kind = kind_of(&path);
@@ -203,7 +203,7 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
             match content(folder.path()) {
                 Err(_) => *found += 1,
                 Ok(read) => {
-                    assert!(read == sound, "byte {at} of {} changes what is read, without an error", path.display());
+                    assert!(read == intact, "byte {at} of {} changes what is read, without an error", path.display());
                     *harmless += 1;
                 }
             }
@@ -218,5 +218,5 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
         assert_eq!(counts[kind].1, 0, "{kind}");
     }
     assert!(counts["table"].0 > counts["table"].1 && counts["blob"].0 > counts["blob"].1);
-    assert!(content(folder.path()).unwrap() == sound);
+    assert!(content(folder.path()).unwrap() == intact);
 }

@@ -1,4 +1,4 @@
-// Follows the chain: asks for the same page again, and puts in what changed. Without this script pages are as they were when they came.
+// Polls the current page and replaces its content. Without this script, pages are static.
 "use strict";
 const INTERVAL = 2000;
 
@@ -12,7 +12,7 @@ async function refresh() {
 }
 
 function follow() {
-  // A node that is away for a while says nothing; the page tells how old it is.
+  // Ignore errors while the node is down; the page shows the age of its data.
   refresh().catch(() => {}).finally(() => setTimeout(follow, INTERVAL));
 }
 

@@ -1,8 +1,8 @@
-//! The explorer: pages about the chain for people, made by the node from what it has, without an index.
+//! The explorer: HTML pages about the chain, rendered by the node from its own data without an index.
 //!
-//! Pages need no script; with one they follow the chain. What somebody else wrote, such as names of validators and memos, is text and stays text:
-//! the templates escape it, and the content security policy lets nothing run but the one script of this folder. Every page names the height that
-//! it is about, and says of what it does not know that it does not know it.
+//! The pages work without JavaScript; with it, they refresh automatically. Untrusted text, such as validator names and
+//! memos, is escaped by the templates, and the content security policy allows only the one script in this directory.
+//! Every page states the height that it describes and marks unknown data as unknown.
 
 mod pages;
 #[cfg(test)]
@@ -29,13 +29,13 @@ use crate::hexadecimal;
 use crate::state::{Account, Receipt};
 use crate::storage::StorageError;
 
-/// Blocks on the first page, and on each before it.
+/// Blocks per page of the block list.
 const BLOCKS_PER_PAGE: u64 = 20;
 
 /// Transactions on a block's page.
 const TRANSACTIONS_PER_PAGE: u32 = 50;
 
-/// Nothing is loaded from elsewhere, nothing written into a page runs, and no other page can frame one.
+/// Forbids external resources, inline scripts and framing.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
     form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
@@ -53,8 +53,8 @@ pub(super) fn router() -> Router<Gateway> {
         .route("/explorer/live.js", get(async || file("text/javascript; charset=utf-8", include_str!("live.js"))))
 }
 
-/// True if a browser asks.
-pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
+/// Returns true if the request accepts HTML, as a browser's does.
+pub(super) fn accepts_html(headers: &HeaderMap) -> bool {
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
 }
@@ -63,7 +63,7 @@ fn file(kind: &'static str, text: &'static str) -> Response {
     ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], text).into_response()
 }
 
-/// A page, or why there is none.
+/// A rendered page or error page.
 struct Page(StatusCode, Markup);
 
 impl IntoResponse for Page {
@@ -79,10 +79,10 @@ impl IntoResponse for Page {
     }
 }
 
-/// What a page cannot be made of, as a page.
-struct Missing(StatusCode, String);
+/// The status and message of an error page.
+struct PageError(StatusCode, String);
 
-impl From<QueryError> for Missing {
+impl From<QueryError> for PageError {
     fn from(error: QueryError) -> Self {
         let status = match &error {
             QueryError::NotFound(_) | QueryError::Future { .. } | QueryError::NoHistory => StatusCode::NOT_FOUND,
@@ -95,13 +95,13 @@ impl From<QueryError> for Missing {
     }
 }
 
-impl From<PathRejection> for Missing {
+impl From<PathRejection> for PageError {
     fn from(rejection: PathRejection) -> Self {
         Self(StatusCode::BAD_REQUEST, rejection.body_text())
     }
 }
 
-/// What every page says: which chain it is, and as of when.
+/// Data shown on every page: the chain and the time of its last block.
 struct Head {
     chain: Chain,
     /// Time of the last block, milliseconds since 1970.
@@ -116,8 +116,8 @@ impl Gateway {
         Ok(Head { chain, time: last.map_or(0, |last| last.header.time_milliseconds) })
     }
 
-    /// Makes a page of what `content` finds, or one that says why not.
-    async fn page(&self, title: &str, content: impl Future<Output = Result<Markup, Missing>>) -> Page {
+    /// Renders a page from `content`, or an error page if that fails.
+    async fn page(&self, title: &str, content: impl Future<Output = Result<Markup, PageError>>) -> Page {
         let head = self.head().await;
         let (head, content) = match head {
             Ok(head) => (Some(head), content.await),
@@ -125,13 +125,13 @@ impl Gateway {
         };
         let (status, outcome) = match content {
             Ok(content) => (StatusCode::OK, content),
-            Err(Missing(status, why)) => (status, pages::missing(&why)),
+            Err(PageError(status, why)) => (status, pages::missing(&why)),
         };
         self.metrics.count("explorer", title, status.as_str());
         Page(status, pages::frame(title, head.as_ref(), &outcome))
     }
 
-    /// Who validated in these epochs, if the node still knows.
+    /// Returns the validator sets of these blocks' epochs, where the node still has them.
     async fn sets(&self, blocks: &[FinalizedBlock]) -> Result<Sets, QueryError> {
         let mut epochs: Vec<Epoch> = blocks.iter().map(|found| found.block.header.epoch).collect();
         epochs.dedup();
@@ -146,7 +146,7 @@ impl Gateway {
 struct Sets(Vec<(Epoch, Option<ValidatorSetRecord>)>);
 
 impl Sets {
-    /// The leader that made a block.
+    /// Returns the leader that proposed a block.
     fn proposer(&self, block: &BlockView) -> Option<&Member> {
         let (_, set) = self.0.iter().find(|(epoch, _)| *epoch == block.header.epoch)?;
         set.as_ref()?.members.get(usize::from(block.header.proposer.0))
@@ -160,7 +160,7 @@ struct Before {
 
 async fn overview(State(gateway): State<Gateway>, Query(Before { before }): Query<Before>) -> Page {
     let content = async {
-        // Without a height it is the end of the chain.
+        // Without a height, list the latest blocks.
         let from = before.map(|before| before.saturating_sub(BLOCKS_PER_PAGE).max(1));
         let limit = before.map_or(BLOCKS_PER_PAGE, |before| before.saturating_sub(1).clamp(1, BLOCKS_PER_PAGE));
         let mut blocks = gateway.blocks(from, limit).await?;
@@ -171,7 +171,7 @@ async fn overview(State(gateway): State<Gateway>, Query(Before { before }): Quer
     gateway.page("Blocks", content).await
 }
 
-/// A transaction of a block: what was asked for, and what became of it.
+/// A transaction in a block, with its request and receipt.
 struct Listed {
     of: OfTransaction,
     asked: EventData,
@@ -200,7 +200,7 @@ async fn block(
 }
 
 impl Gateway {
-    /// Some transactions of a block.
+    /// Returns one page of a block's transactions.
     fn listed(&self, height: u64, from: u32) -> Result<Vec<Listed>, StorageError> {
         let events = self.events.submitted(height, from..from.saturating_add(TRANSACTIONS_PER_PAGE));
         let events = events.map_err(|error| StorageError::Failed(error.to_string()))?;
@@ -210,7 +210,7 @@ impl Gateway {
         let listed = of.into_iter().zip(asked).zip(records);
         Ok(listed
             .map(|((of, asked), record)| {
-                // Before version 3 of the protocol the same bytes may have been executed again later.
+                // Before protocol version 3, the same bytes may have been executed again at a later height.
                 let receipt = record.map(|record| record.receipt).filter(|receipt| receipt.height == height);
                 Listed { of, asked, receipt }
             })
@@ -218,8 +218,8 @@ impl Gateway {
     }
 }
 
-fn bytes(text: &str, what: &str) -> Result<[u8; 32], Missing> {
-    hexadecimal::parse(text).ok_or_else(|| Missing(StatusCode::BAD_REQUEST, format!("{what} must be 64 hex digits")))
+fn bytes(text: &str, what: &str) -> Result<[u8; 32], PageError> {
+    hexadecimal::parse(text).ok_or_else(|| PageError(StatusCode::BAD_REQUEST, format!("{what} must be 64 hex digits")))
 }
 
 async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, PathRejection>) -> Page {
@@ -232,8 +232,8 @@ async fn transaction(State(gateway): State<Gateway>, id: Result<Path<String>, Pa
     gateway.page("Transaction", content).await
 }
 
-/// An account and everything that belongs to it.
-struct Holder {
+/// An account with its stake and validator.
+struct AccountDetails {
     address: Address,
     account: Account,
     next_nonce: u64,
@@ -259,14 +259,14 @@ async fn account(
         let ((validator, stake, turns), _) = gateway.validator(address, None).await?;
         let next_nonce = gateway.next_nonce(&address, &account);
         let before = before.and_then(|before| before.parse().ok());
-        // The rest of the page does without.
+        // If the history is unavailable, the rest of the page is still rendered.
         let history = gateway.history(&address, before, 0).await.map_err(|error| error.to_string());
-        Ok(pages::account(&Holder { address, account, next_nonce, validator, stake, turns }, height, &history))
+        Ok(pages::account(&AccountDetails { address, account, next_nonce, validator, stake, turns }, height, &history))
     };
     gateway.page("Account", content).await
 }
 
-/// A validator of the present epoch.
+/// A validator of the current epoch.
 struct Voter {
     member: Member,
     /// Since the last cut-off.
@@ -284,7 +284,7 @@ async fn validators(State(gateway): State<Gateway>) -> Page {
 }
 
 impl Gateway {
-    /// The last block's epoch, the view in which that became final, and who votes.
+    /// Returns the last block's epoch, the view in which the block became final, and the epoch's validators.
     fn voters(&self) -> Result<(Epoch, u64, Vec<Voter>), StorageError> {
         let (height, _) = self.blocks.finalized();
         let block = self.blocks.block(height)?;
@@ -319,7 +319,7 @@ struct Searched {
     q: String,
 }
 
-/// Leads to whatever has this height, id or address.
+/// Redirects to the block, transaction or account with this height, ID or address.
 async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Searched>) -> Response {
     if let Ok(height) = q.replace([',', '\u{a0}', ' '], "").parse::<u64>() {
         return Redirect::to(&format!("/explorer/blocks/{height}")).into_response();
@@ -330,6 +330,6 @@ async fn search(State(gateway): State<Gateway>, Query(Searched { q }): Query<Sea
         return Redirect::to(&format!("/explorer/{kind}/{}", hex::encode(id))).into_response();
     }
     let why = "Search for a block height (a number), or for a transaction ID or account address (64 hex digits).";
-    let content = async { Err(Missing(StatusCode::BAD_REQUEST, why.to_owned())) };
+    let content = async { Err(PageError(StatusCode::BAD_REQUEST, why.to_owned())) };
     gateway.page("Search", content).await.into_response()
 }

@@ -1,4 +1,4 @@
-//! The pages' markup. Whatever is put into it is escaped.
+//! The markup of the explorer's pages. All interpolated values are escaped.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,16 +9,16 @@ use bizra_simplex::types::Epoch;
 use bizra_transaction::{Action, Transaction};
 use maud::{DOCTYPE, Markup, html};
 
-use super::{Head, Holder, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter};
+use super::{AccountDetails, Head, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter};
 use crate::api::history::next;
 use crate::api::queries::{Chain, FinalizedBlock};
 use crate::event_store::EventData;
 use crate::state::{Failure, Receipt};
 
-/// Digits of an id that are shown where there is no room for all.
+/// Number of digits shown of an abbreviated ID.
 const SHORT: usize = 12;
 
-/// Everything around a page's own content.
+/// The layout around a page's content.
 pub(super) fn frame(title: &str, head: Option<&Head>, content: &Markup) -> Markup {
     let chain = head.map_or("BIZRA", |head| head.chain.id.as_str());
     html! {
@@ -55,7 +55,7 @@ pub(super) fn frame(title: &str, head: Option<&Head>, content: &Markup) -> Marku
     }
 }
 
-/// Why there is nothing to see.
+/// The content of an error page.
 pub(super) fn missing(why: &str) -> Markup {
     html! { h1 { "Nothing to see" } p { (why) } }
 }
@@ -85,7 +85,7 @@ fn block_link(height: u64) -> Markup {
     html! { a href={ "/explorer/blocks/" (height) } { (height) } }
 }
 
-/// A validator's name, or its number where the node has forgotten the epoch.
+/// A validator's name, or its index if the node has pruned the epoch.
 fn proposer(block: &FinalizedBlock, member: Option<&Member>) -> Markup {
     html! {
         @match member {
@@ -206,7 +206,7 @@ pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
     }
 }
 
-/// What a sender wrote: words if it is words, else hex.
+/// Formats a memo as text if it is printable UTF-8, and as hex otherwise.
 fn text(memo: &[u8]) -> String {
     let words = std::str::from_utf8(memo).ok().filter(|words| !words.chars().any(char::is_control));
     words.map_or_else(|| hex::encode(memo), str::to_owned)
@@ -216,7 +216,7 @@ fn turns(turns: &Turns) -> Markup {
     html! { (turns.led) " led, " span .bad[turns.missed > 0] { (turns.missed) " missed" } }
 }
 
-/// What an account did, or why that is not known.
+/// An account's history, or the reason that it is unavailable.
 fn history(account: &str, history: &Result<v1::ListTransactionsResponse, String>) -> Markup {
     let page = match history {
         Ok(page) => page,
@@ -250,8 +250,12 @@ fn history_row(one: &v1::AccountTransaction) -> Markup {
     }
 }
 
-pub(super) fn account(holder: &Holder, height: u64, past: &Result<v1::ListTransactionsResponse, String>) -> Markup {
-    let Holder { address, account, next_nonce, validator, stake, turns: led } = holder;
+pub(super) fn account(
+    holder: &AccountDetails,
+    height: u64,
+    past: &Result<v1::ListTransactionsResponse, String>,
+) -> Markup {
+    let AccountDetails { address, account, next_nonce, validator, stake, turns: led } = holder;
     html! {
         h1 { "Account" }
         dl {

@@ -17,7 +17,7 @@ async fn page(node: &OneNode, path: &str) -> (u16, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_show_what_is_known_and_foreign_text_stays_text() {
+async fn pages_show_chain_data_and_escape_untrusted_text() {
     let node = node().await;
     let memo = b"<script>alert(1)</script> & \"so on\"";
     let chain = ChainId::new(CHAIN).unwrap();
@@ -61,7 +61,8 @@ async fn pages_show_what_is_known_and_foreign_text_stays_text() {
         assert!(found == status && text.contains("Nothing to see"), "{path}: {found}");
     }
 
-    // What is searched for leads to its page; browsers are led here, and programs are told where things are.
+    // A search redirects to the matching page. At `/`, browsers are redirected to the explorer and other clients get an
+    // index.
     for (searched, found) in [
         ("2".to_owned(), "blocks/2".to_owned()),
         (id.to_uppercase(), format!("transactions/{id}")),

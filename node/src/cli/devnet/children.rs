@@ -1,4 +1,4 @@
-//! The processes of a devnet: started, watched, asked how they are, stopped.
+//! Starts, monitors, queries and stops the child processes of a devnet.
 
 use std::fmt::Display;
 use std::fs::{self, OpenOptions};
@@ -22,10 +22,10 @@ use crate::cli::termination;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Balance of each account of the load: enough for years.
+/// Balance of each load account, sufficient for years of load.
 const LOAD_BALANCE: &str = "1000000000000";
 
-/// The running nodes. Dropping it kills those that are left.
+/// The running nodes. Dropping this kills any that remain.
 pub(super) struct Nodes(Vec<Node>);
 
 struct Node {
@@ -43,7 +43,7 @@ impl Nodes {
         layout.nodes.iter().map(Node::start).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Until every node says that it is ready; an error as soon as one ends.
+    /// Waits until every node is ready. Fails as soon as one exits.
     pub(super) async fn wait_until_ready(&mut self) -> Result<(), CliError> {
         loop {
             let mut all = true;
@@ -59,13 +59,13 @@ impl Nodes {
         }
     }
 
-    /// Names of those that are not ready.
+    /// Returns the names of the nodes that are not ready.
     pub(super) fn unready(&self) -> String {
         let names: Vec<_> = self.0.iter().filter(|node| !node.is_ready).map(|node| node.name.as_str()).collect();
         names.join(", ")
     }
 
-    /// Returns only when a node ends by itself.
+    /// Returns only when a node exits unexpectedly.
     pub(super) async fn watch(&mut self) -> CliError {
         loop {
             for node in &mut self.0 {
@@ -77,7 +77,7 @@ impl Nodes {
         }
     }
 
-    /// A line for each node that still answers.
+    /// Returns a summary line for each node that still responds.
     pub(super) async fn summaries(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for node in &mut self.0 {
@@ -90,18 +90,18 @@ impl Nodes {
         lines
     }
 
-    /// Asks all to stop, waits ten seconds, kills the rest and returns their names.
+    /// Signals all nodes to stop and waits ten seconds. Kills the remaining ones and returns their names.
     pub(super) async fn stop(mut self) -> Vec<String> {
         for node in &mut self.0 {
             terminate(&node.child);
-            // The other sign to stop, and the only one if the signal was missed.
+            // Closing standard input also stops the node, in case it missed the signal.
             drop(node.child.stdin.take());
         }
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
         let mut killed = Vec::new();
         for mut node in self.0 {
             if tokio::time::timeout_at(deadline, node.child.wait()).await.is_err() {
-                // An error means that it has just ended.
+                // An error means that the process has just exited.
                 let _ = node.child.kill().await;
                 killed.push(node.name);
             }
@@ -127,7 +127,7 @@ impl Node {
             .stdin(Stdio::piped())
             .stdout(log.try_clone().map_err(failed)?)
             .stderr(log)
-            // A group of its own: Ctrl-C reaches only this process, which stops the nodes in order.
+            // In a separate process group, Ctrl-C reaches only this process, which then stops the nodes cleanly.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -142,7 +142,7 @@ impl Node {
         })
     }
 
-    /// An error with the node's own reason if it has ended.
+    /// Fails with the node's termination reason if it has exited.
     fn check_running(&mut self) -> Result<(), CliError> {
         let Some(status) = self.child.try_wait().map_err(CliError::failed)? else { return Ok(()) };
         let reason = read_termination(&self.termination_file).map_or_else(
@@ -153,7 +153,7 @@ impl Node {
     }
 }
 
-/// The accounts `load` sends from, with money. Asked of the command itself, which alone knows its keys.
+/// Returns the funded accounts that `load` sends from. Runs `load accounts`, because only that command knows the keys.
 pub(super) async fn load_accounts(count: u32) -> Result<Vec<GenesisAccount>, CliError> {
     let failed = |error: &dyn Display| CliError::Failed(format!("cannot list the accounts of the load: {error}"));
     let executable = std::env::current_exe().map_err(|error| failed(&error))?;
@@ -174,7 +174,7 @@ pub(super) async fn load_accounts(count: u32) -> Result<Vec<GenesisAccount>, Cli
 pub(super) struct Load(Child);
 
 impl Load {
-    /// Starts it against all nodes; its summary goes to this process's standard output.
+    /// Starts the load against all nodes. Its summary goes to this process's standard output.
     pub(super) fn start(layout: &Layout, rate: NonZeroU32, seconds: Option<NonZeroU32>) -> Result<Self, CliError> {
         let failed = |error: std::io::Error| CliError::Failed(format!("cannot start the load: {error}"));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
@@ -195,18 +195,18 @@ impl Load {
         command.stdin(Stdio::null()).process_group(0).kill_on_drop(true).spawn().map(Self).map_err(failed)
     }
 
-    /// Until it has ended.
+    /// Waits until the load process exits.
     pub(super) async fn finish(mut self) -> Result<(), CliError> {
         let status = self.0.wait().await.map_err(CliError::failed)?;
         if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load exited with {status}"))) }
     }
 }
 
-/// SIGTERM, by a process id that cannot belong to another: the child has not been waited for.
+/// Sends SIGTERM. The process ID cannot have been reused, because the child has not been reaped.
 fn terminate(child: &Child) {
     let id = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
     if let Some(id) = id {
-        // An error means that it has ended.
+        // An error means that the process has exited.
         let _ = kill_process(id, Signal::TERM);
     }
 }
@@ -215,7 +215,7 @@ fn read_termination(path: &Path) -> Option<Termination> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-/// Status and body of a GET; none if nobody answers in time.
+/// Returns the status and body of a GET request, or `None` if there is no response in time.
 async fn get(address: SocketAddr, path: &str) -> Option<(u16, String)> {
     let answer = async {
         let mut stream = TcpStream::connect(address).await.ok()?;

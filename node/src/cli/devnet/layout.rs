@@ -1,11 +1,11 @@
-//! The files of a devnet: what the operator's ceremony makes on Kubernetes, made in one folder.
+//! Creates the files of a devnet in one directory. On Kubernetes, the operator's ceremony creates their equivalents.
 //!
 //! ```text
 //! genesis.json   account.key   certificates/{ca,operator-ca,v0,…}.crt, operator.{crt,key}
 //! v0/node.toml   v0/node.log   v0/termination.json   v0/signer/   v0/database/
 //! ```
 //!
-//! Validators are `v0` and so on, other nodes `f0` and so on.
+//! Validators are named `v0`, `v1` and so on, and full nodes `f0`, `f1` and so on.
 
 use std::fs;
 use std::io::Write as _;
@@ -28,7 +28,7 @@ use crate::identity::{Authority, SignerFolder};
 
 pub(super) const CHAIN_ID: &str = "devnet";
 const GENESIS_FILE: &str = "genesis.json";
-/// The key of an account with money, for whoever wants to pay.
+/// Key file of a funded account, for manual payments.
 pub(super) const ACCOUNT_FILE: &str = "account.key";
 const ACCOUNT_BALANCE: u64 = 1_000_000_000_000;
 const PORTS_PER_NODE: u16 = 10;
@@ -56,8 +56,8 @@ impl Layout {
         !dir.join(GENESIS_FILE).exists()
     }
 
-    /// Makes what is missing and keeps what is there: keys and genesis, which gets these accounts, are made once, the
-    /// rest at every start.
+    /// Prepares the directory. The keys and the genesis, which funds `accounts`, are created once. All other files are
+    /// rewritten at every start.
     pub(super) fn prepare(options: &Devnet, mut accounts: Vec<GenesisAccount>) -> Result<Self, CliError> {
         fs::create_dir_all(&options.dir).map_err(failed("create", &options.dir))?;
         let dir = options.dir.canonicalize().map_err(failed("find", &options.dir))?;
@@ -96,7 +96,7 @@ impl Layout {
             NodeFiles::create(&dir, name, &genesis_file, listen.clone(), retention(options), peers.collect())
         });
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
-        // All but the one for people, which folders of older versions do not have.
+        // Count all accounts except the one for manual payments, which directories of older versions do not have.
         let own = dir.join(ACCOUNT_FILE);
         let own = own.exists().then(|| account(&own)).transpose()?;
         let accounts = genesis.genesis.accounts.iter().filter(|listed| Some(&listed.address) != own.as_ref()).count();
@@ -167,7 +167,7 @@ fn key_report(dir: &Path, name: &str, chain_id: &str) -> Result<KeyReport, CliEr
     report().map_err(CliError::failed)
 }
 
-/// Makes or finds the key of an account, and returns its address.
+/// Loads or creates the key of an account and returns its address.
 fn account(path: &Path) -> Result<String, CliError> {
     let key = if path.exists() { owner_key::read(path)? } else { owner_key::create(path)? };
     Ok(owner_key::address(&key).to_string())
@@ -191,7 +191,7 @@ fn create_genesis(
     write_genesis(&genesis, path).map(drop)
 }
 
-/// A folder from an earlier start must hold the same validators.
+/// Checks that the directory of an earlier run has the same chain ID and validators.
 fn check_same_network(
     genesis: &LoadedGenesis,
     chain_id: &str,
@@ -219,7 +219,7 @@ fn check_same_network(
     Err(CliError::Failed(format!("the keys in {} do not match its genesis; use another `--dir`", dir.display())))
 }
 
-/// The authorities live as long as this call: certificates are made anew at every start.
+/// Issues new certificates at every start. The CAs exist only during this call.
 fn create_certificates(folder: &Path, names: &[String], reports: &[KeyReport]) -> Result<(), CliError> {
     fs::create_dir_all(folder).map_err(failed("create", folder))?;
     let nodes = Authority::generate("BIZRA devnet nodes").map_err(CliError::failed)?;
@@ -252,7 +252,7 @@ fn listen(base_port: u16, index: u16) -> Result<ListenConfiguration, CliError> {
     })
 }
 
-/// Writes or replaces a file only its owner can read: some of them hold keys.
+/// Writes or replaces a file with mode 0600, because some of these files contain keys.
 fn write(path: &Path, content: &[u8]) -> Result<(), CliError> {
     let options = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     options.and_then(|mut file| file.write_all(content)).map_err(failed("write", path))
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_devnet_is_made_once_and_continued_afterwards() {
+    fn a_devnet_is_created_once_and_then_continued() {
         let dir = tempfile::tempdir().unwrap();
         let first = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
         let second = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn what_it_writes_is_what_a_node_reads() {
+    fn a_node_can_load_the_generated_files() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::prepare(&options(dir.path(), 4), Vec::new()).unwrap();
         let genesis = LoadedGenesis::load(&dir.path().join("genesis.json")).unwrap();

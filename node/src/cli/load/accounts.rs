@@ -1,4 +1,4 @@
-//! Accounts of the load: keys derived from a seed, so that a genesis can fund them before any of them exists.
+//! Accounts of the load generator. Their keys are derived from a seed, so that a genesis can fund them in advance.
 
 use std::num::NonZeroU32;
 
@@ -11,7 +11,7 @@ use crate::cli::output::{self, JsonArgs};
 use crate::cli::owner_key;
 use crate::cli::termination::CliError;
 
-/// Seed of the accounts unless another is given.
+/// Default seed of the account keys.
 pub(super) const DEFAULT_SEED: &str = "bizra";
 
 const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_the_same_accounts_for_ever_and_another_seed_others() {
+    fn accounts_are_determined_by_the_seed() {
         let addresses = |seed: &str, count| genesis_accounts(seed, count, 1);
         assert_eq!(addresses("a", 3)[..2], addresses("a", 2)[..]);
         assert_ne!(addresses("a", 1), addresses("b", 1));

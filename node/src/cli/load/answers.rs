@@ -1,4 +1,5 @@
-//! The answers of a stream: short ones by number, or, of a node or gateway that does not serve those, one by one by id.
+//! Reads the responses of a submission stream. Uses compact responses by sequence number, and falls back to one
+//! response per transaction ID if the node or gateway does not support them.
 
 use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
@@ -12,13 +13,14 @@ use tonic::{Code, Status, Streaming};
 use crate::light::Remote;
 use crate::mempool::Naming;
 
-/// Messages under way before sending waits; what waits stays on its schedule and shows in the figures.
-const MESSAGES_UNDER_WAY_MAX: usize = 64;
+/// Maximum messages in flight before sending blocks. Delayed transactions keep their scheduled time, so the delay shows
+/// in the results.
+const MESSAGES_IN_FLIGHT_MAX: usize = 64;
 
-/// Most transactions that one message is believed to tell of: more than a block holds.
-const TOLD_MAX: usize = 1 << 20;
+/// Maximum applied transactions accepted from one message. This is more than a block holds.
+const APPLIED_PER_MESSAGE_MAX: usize = 1 << 20;
 
-/// What a transaction is called in answers.
+/// How responses identify a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Name {
     Number(u64),
@@ -26,7 +28,7 @@ pub(super) enum Name {
 }
 
 impl Name {
-    /// That of the transaction with this number on its stream.
+    /// Returns the identifier of the transaction with this sequence number on its stream.
     pub(super) fn of(naming: Naming, number: u64, transaction: &[u8]) -> Self {
         match naming {
             Naming::ByNumber => Self::Number(number),
@@ -35,13 +37,13 @@ impl Name {
     }
 }
 
-/// What a node says.
+/// A response from the node.
 pub(super) enum Answer {
-    /// So many are accepted for ordering.
+    /// This many transactions were admitted for ordering.
     Admitted(u64),
-    /// With the reason.
+    /// The transaction was rejected, with the reason.
     Refused(Name, String),
-    /// With the reason why it failed; none if it was applied.
+    /// The transaction is final, with the failure reason. The reason is empty if it was applied.
     Final(Name, String),
 }
 
@@ -54,13 +56,13 @@ pub(super) enum Answers {
 impl Answers {
     /// Opens a stream.
     pub(super) async fn open(remote: Remote) -> Result<(mpsc::Sender<v1::SubmitRequest>, Self), Status> {
-        let (sender, receiver) = mpsc::channel(MESSAGES_UNDER_WAY_MAX);
+        let (sender, receiver) = mpsc::channel(MESSAGES_IN_FLIGHT_MAX);
         match SubmissionsClient::new(remote.clone()).submit(ReceiverStream::new(receiver)).await {
             Ok(answers) => return Ok((sender, Self::ByNumber(answers.into_inner()))),
             Err(status) if status.code() == Code::Unimplemented => {}
             Err(status) => return Err(status),
         }
-        let (sender, receiver) = mpsc::channel(MESSAGES_UNDER_WAY_MAX);
+        let (sender, receiver) = mpsc::channel(MESSAGES_IN_FLIGHT_MAX);
         let answers = LedgerClient::new(remote).submit_stream(ReceiverStream::new(receiver)).await?;
         Ok((sender, Self::ById(answers.into_inner())))
     }
@@ -72,11 +74,13 @@ impl Answers {
         }
     }
 
-    /// What the next message says. Loses nothing if it is cancelled.
+    /// Returns the responses in the next message. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Vec<Answer>, Status> {
         let answers = match self {
             Self::ByNumber(stream) => stream.message().await?.map(of_progress),
-            Self::ById(stream) => stream.message().await?.map(|told| told.event.map(of_event).into_iter().collect()),
+            Self::ById(stream) => {
+                stream.message().await?.map(|message| message.event.map(of_event).into_iter().collect())
+            }
         };
         answers.ok_or_else(|| Status::aborted("the node closed the stream"))
     }
@@ -86,7 +90,8 @@ fn of_progress(v1::SubmitProgress { admitted, refused, applied, failed, .. }: v1
     let admitted = admitted.into_iter().map(|range| Answer::Admitted(range.count.into()));
     let refused = refused.into_iter().map(|one| Answer::Refused(Name::Number(one.number), one.reason));
     let applied = applied.into_iter().flat_map(|range| range.first..range.first.saturating_add(range.count.into()));
-    let applied = applied.take(TOLD_MAX).map(|number| Answer::Final(Name::Number(number), String::new()));
+    let applied =
+        applied.take(APPLIED_PER_MESSAGE_MAX).map(|number| Answer::Final(Name::Number(number), String::new()));
     let failed = failed.into_iter().map(|one| Answer::Final(Name::Number(one.number), one.reason));
     admitted.chain(refused).chain(applied).chain(failed).collect()
 }

@@ -1,4 +1,4 @@
-//! Makes sure that every account of the load can pay, from a sponsor's account if there is one.
+//! Ensures that every load account can pay, and funds accounts from the sponsor if one is given.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,12 +20,12 @@ use crate::light::Remote;
 
 /// Account reads in flight at a time.
 const READS_AT_ONCE: usize = 64;
-/// Funding transfers sent before waiting for them: the sponsor's nonces stay in order.
+/// Funding transfers sent before waiting for their receipts, which keeps the sponsor's nonces in order.
 const TRANSFERS_AT_ONCE: usize = 500;
 const EXPIRY_BLOCKS: u64 = 100_000;
-const PATIENCE: Duration = Duration::from_secs(30);
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The nonces of the accounts, once each holds at least `needed`.
+/// Ensures that each account holds at least `needed`, and returns the accounts' nonces.
 pub(super) async fn prepare(
     remote: &Remote,
     chain: &GetChainResponse,
@@ -34,20 +34,20 @@ pub(super) async fn prepare(
     sponsor: Option<&Path>,
 ) -> Result<Vec<u64>, CliError> {
     let accounts = read_accounts(&LedgerClient::new(remote.clone()), keys).await?;
-    let poor: Vec<_> = keys.iter().zip(&accounts).filter(|(_, account)| account.balance < needed).collect();
-    if !poor.is_empty() {
+    let underfunded: Vec<_> = keys.iter().zip(&accounts).filter(|(_, account)| account.balance < needed).collect();
+    if !underfunded.is_empty() {
         let Some(sponsor) = sponsor else {
             return Err(CliError::Failed(format!(
                 "{} of {} accounts hold less than {needed}; add the output of `load accounts` to the genesis, or \
-         use --sponsor-key",
-                poor.len(),
+                 use --sponsor-key",
+                underfunded.len(),
                 keys.len()
             )));
         };
         let sponsor = OwnerKey::open(sponsor)?;
-        sponsor.take_turn().await?;
-        progress(format_args!("funding {} accounts", poor.len()));
-        fund(remote, chain, &sponsor.key, &poor, needed).await?;
+        sponsor.lock().await?;
+        progress(format_args!("funding {} accounts", underfunded.len()));
+        fund(remote, chain, &sponsor.key, &underfunded, needed).await?;
     }
     Ok(accounts.into_iter().map(|account| account.nonce).collect())
 }
@@ -68,13 +68,13 @@ async fn fund(
     remote: &Remote,
     chain: &GetChainResponse,
     sponsor: &SigningKey,
-    poor: &[(&SigningKey, &GetAccountResponse)],
+    underfunded: &[(&SigningKey, &GetAccountResponse)],
     needed: u64,
 ) -> Result<(), CliError> {
     let id = plan::chain_id(chain)?;
     let expiry_height = chain.finalized_height.saturating_add(EXPIRY_BLOCKS);
     let mut nonce = client::account(&mut LedgerClient::new(remote.clone()), owner_key::address(sponsor).0).await?.nonce;
-    for group in poor.chunks(TRANSFERS_AT_ONCE) {
+    for group in underfunded.chunks(TRANSFERS_AT_ONCE) {
         let mut transfers = Vec::with_capacity(group.len());
         for (key, account) in group {
             let amount = needed.saturating_sub(account.balance);
@@ -86,15 +86,15 @@ async fn fund(
         }
         let count = transfers.len() as u64;
         let (sender, schedule) = mpsc::channel(1);
-        // There is room for one.
+        // The channel has capacity for this one message.
         let _ = sender.try_send(transfers);
         drop(sender);
-        let outcome = submission::run(remote.clone(), schedule, tokio::time::Instant::now(), PATIENCE).await;
+        let outcome = submission::run(remote.clone(), schedule, tokio::time::Instant::now(), RECEIPT_TIMEOUT).await;
         if outcome.applied < count {
             return Err(CliError::Failed(format!(
                 "only {} of {count} funding transfers were applied: {}",
                 outcome.applied,
-                outcome.complaints()
+                outcome.failure_summary()
             )));
         }
     }

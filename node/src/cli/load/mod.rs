@@ -1,7 +1,7 @@
-//! `load`: signed transfers at a fixed rate, and how long each takes to become final.
+//! `load`: submits signed transfers at a fixed rate and measures their time to finality.
 //!
-//! Open loop: the schedule does not wait for the network, and a transaction's time runs from the moment it was
-//! scheduled, so that a stalled network shows in the figures instead of slowing the load down.
+//! The load is open-loop. The schedule does not wait for the network, and latency is measured from each transaction's
+//! scheduled time. A stalled network therefore shows in the results instead of slowing the load down.
 
 mod accounts;
 mod answers;
@@ -108,7 +108,7 @@ impl LoadCommand {
 }
 
 impl RunArgs {
-    /// How many transactions the run has.
+    /// Returns the number of transactions in the run.
     fn transactions(&self) -> u64 {
         self.count
             .map_or_else(|| u64::from(self.rate.get()) * u64::from(self.duration.get()), |count| u64::from(count.get()))
@@ -124,12 +124,12 @@ impl RunArgs {
         Ok(())
     }
 
-    /// Runs the load and returns its figures.
+    /// Runs the load and returns its results.
     pub async fn measure(&self) -> Result<Summary, CliError> {
         self.measure_at(Arc::new(AtomicU32::new(self.rate.get()))).await
     }
 
-    /// The same at a rate that may be changed meanwhile; the load follows within half a minute.
+    /// Like [`Self::measure`], with a rate that may change during the run. A change takes effect within 30 seconds.
     pub async fn measure_at(&self, rate: Arc<AtomicU32>) -> Result<Summary, CliError> {
         let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
@@ -171,7 +171,8 @@ impl RunArgs {
     }
 }
 
-/// Hands each stream its part, and signs the next while that is sent. Returns how many transactions the plan had.
+/// Feeds each stream its part of a section, and signs the next section while that one is sent. Returns the number of
+/// transactions in the plan.
 async fn supply(
     client: &mut LedgerClient<Remote>,
     mut plan: Plan,
@@ -181,7 +182,7 @@ async fn supply(
     while let Some(parts) = section {
         let mut open = false;
         for (stream, part) in streams.iter().zip(parts) {
-            // One that broke says why in its outcome.
+            // A broken stream reports the cause in its outcome.
             open |= stream.send(part).await.is_ok();
         }
         if !open {
@@ -217,26 +218,26 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_command_line_definition_is_valid() {
         assert!(matches!(parse("accounts --count 3").action, Some(LoadAction::Accounts(_))));
         assert_eq!(parse("--target http://a:1 --target http://b:1 --rate 5").run.targets, ["http://a:1", "http://b:1"]);
         assert!(Line::try_parse_from(["load", "--rate", "5"]).is_err());
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn every_transaction_of_a_load_is_applied_and_timed_with_short_answers_and_without() {
+    async fn every_transaction_is_applied_and_timed_with_both_response_formats() {
         let node = OneNode::start(genesis_accounts("bizra", 50, 1_000)).await;
         let line = format!("--target {},{} --rate 2000 --count 1000 --accounts 50", node.grpc, node.ledger_only);
         let summary = parse(&line).run.measure().await.unwrap();
         assert_eq!((summary.applied, summary.unanswered), (1_000, 0));
-        // A batch is collected for 10 ms before it leaves.
+        // A batch is collected for 10 ms before it is sent.
         assert!(summary.latency_milliseconds.max > 10.0, "{:?}", summary.latency_milliseconds);
         let chain = client::chain(&mut client::connect(&node.grpc, None).await.unwrap()).await.unwrap();
         assert_eq!(chain.transactions, 1_000);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_sponsor_funds_accounts_that_cannot_pay_and_without_one_they_are_named() {
+    async fn underfunded_accounts_are_reported_or_funded_by_the_sponsor() {
         let folder = tempfile::tempdir().unwrap();
         let key_file = folder.path().join("sponsor.key");
         let sponsor = crate::cli::owner_key::create(&key_file).unwrap();

@@ -1,5 +1,5 @@
-//! What is sent when, and over which stream. The first part is signed before the clock starts, each later one during the one
-//! before: a run may last for days.
+//! The schedule of a run: which transaction is sent when, and on which stream. The first section is signed before the
+//! clock starts and each later one during the previous section, so a run can last for days.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -16,25 +16,26 @@ use crate::cli::termination::CliError;
 
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
-/// What one transfer takes from its sender, base units.
+/// Cost of one transfer to its sender, in base units.
 pub(super) const COST: u64 = AMOUNT + FEE;
 
-/// With this memo a transfer has 256 bytes, the size other systems are measured with.
+/// Pads a transfer to 256 bytes, the size used in benchmarks of other systems.
 const MEMO: [u8; 60] = [b'.'; 60];
 
-/// Blocks a transfer may wait for its turn: longer than a section and its end take, at 40 blocks a second.
+/// Blocks until a transfer expires. At 40 blocks per second, this outlasts a section and its drain time.
 const EXPIRY_BLOCKS: u64 = 90_000;
 
 /// Seconds of the schedule that are signed together.
 pub(super) const SECTION_SECONDS: u64 = 10;
 
-/// The most that the first part may have instead.
+/// Maximum length of the first section, in seconds.
 pub(super) const FIRST_SECONDS_MAX: u64 = 600;
 
-/// Priority of signing, as `nice` counts: on the machine of a network's nodes it must not hold them up, as clients elsewhere would not.
+/// Nice value of the signing threads. On a machine shared with nodes, signing must not delay them, since remote clients
+/// would not.
 const SIGNING_NICENESS: i32 = 10;
 
-/// A transaction and when it is due, counted from the start.
+/// A transaction and its due time, relative to the start of the run.
 #[derive(Clone, Debug)]
 pub(super) struct Scheduled {
     pub(super) due: Duration,
@@ -45,27 +46,27 @@ pub(super) struct Scheduled {
 pub(super) struct Plan {
     chain: ChainId,
     keys: Arc<[SigningKey]>,
-    /// The next one of each account.
+    /// The next nonce of each account.
     nonces: Vec<u64>,
     streams: NonZeroUsize,
     rate: Arc<AtomicU32>,
     end: End,
-    /// Transactions that are signed.
+    /// Number of transactions signed so far.
     signed: u64,
-    /// Where the next part begins.
+    /// Start time of the next section.
     begun: Duration,
 }
 
 /// Where a plan ends.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum End {
-    /// After so many transactions.
+    /// After this many transactions.
     Count(u64),
-    /// After so many seconds.
+    /// After this many seconds.
     Seconds(u64),
 }
 
-/// What each stream sends in a part of the run, in the order of its time.
+/// The transactions that each stream sends in one section of the run, ordered by due time.
 pub(super) type Section = Vec<Vec<Scheduled>>;
 
 /// One transfer of the plan, before it is signed.
@@ -76,7 +77,8 @@ struct Slot {
 }
 
 impl Plan {
-    /// `rate` transactions a second, which may change from part to part, by accounts with these keys and nonces.
+    /// Creates a plan for accounts with these keys and nonces. `rate` is in transactions per second and may change
+    /// between sections.
     pub(super) fn new(
         chain: ChainId,
         keys: Vec<SigningKey>,
@@ -87,7 +89,7 @@ impl Plan {
         Self { chain, keys: keys.into(), nonces, streams, rate, end, signed: 0, begun: Duration::ZERO }
     }
 
-    /// Transactions that are not signed yet, at the present rate.
+    /// Returns the number of transactions still to sign, at the current rate.
     fn left(&self) -> u64 {
         match self.end {
             End::Count(count) => count.saturating_sub(self.signed),
@@ -99,18 +101,20 @@ impl Plan {
         self.rate.load(Ordering::Relaxed).max(1).into()
     }
 
-    /// Transactions of the whole plan, at the present rate from here on.
+    /// Returns the total number of transactions, assuming that the current rate holds.
     pub(super) fn count(&self) -> u64 {
         self.signed.saturating_add(self.left())
     }
 
-    /// True if there is no more part.
+    /// Returns true if no section is left to sign.
     pub(super) fn is_signed(&self) -> bool {
         self.left() == 0
     }
 
-    /// Signs the next `seconds` at a height of the chain; `None` at the end. Transactions are evenly spread over them, number `i` of the
-    /// plan by account `i mod accounts`; each account keeps to one stream, so that its nonces arrive in order.
+    /// Signs the next `seconds` of the schedule, given the chain's height. Returns `None` at the end.
+    ///
+    /// Transactions are spaced evenly, and account `i mod accounts` sends transaction `i`. Each account uses one
+    /// stream, so that its nonces arrive in order.
     pub(super) fn sign(&mut self, seconds: u64, height: u64) -> Option<Section> {
         let (rate, first, begun) = (self.rate(), self.signed, self.begun);
         let count = self.left().min(seconds * rate);
@@ -148,13 +152,13 @@ impl Plan {
     }
 }
 
-/// Signs on all cores; 20 µs each.
+/// Signs on all cores. One signature takes 20 µs.
 fn sign_all(slots: &[Slot], sign: &(impl Fn(&Slot) -> Option<Scheduled> + Sync)) -> Vec<Scheduled> {
     let threads = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let piece = slots.len().div_ceil(threads).max(1);
     std::thread::scope(|scope| {
         let sign_piece = |piece: &[Slot]| {
-            // Without it signing is only more of a nuisance.
+            // If this fails, signing only competes more for the CPU.
             let _ = rustix::process::nice(SIGNING_NICENESS);
             piece.iter().filter_map(sign).collect::<Vec<_>>()
         };
@@ -164,7 +168,7 @@ fn sign_all(slots: &[Slot], sign: &(impl Fn(&Slot) -> Option<Scheduled> + Sync))
     })
 }
 
-/// The chain a node named.
+/// Validates the chain ID that a node reported.
 pub(super) fn chain_id(chain: &GetChainResponse) -> Result<ChainId, CliError> {
     ChainId::new(&chain.chain_id)
         .ok_or_else(|| CliError::Failed(format!("the node returned an invalid chain ID {:?}", chain.chain_id)))
@@ -184,7 +188,7 @@ mod tests {
         let rate = Arc::new(AtomicU32::new(60));
         let plan = (End::Count(607), Arc::clone(&rate));
         let mut plan = Plan::new(chain, keys, vec![5, 0, 7], plan, NonZeroUsize::new(2).unwrap());
-        // The first ten seconds are one part, the rest another.
+        // The first ten seconds are one section, and the rest is another.
         assert_eq!(plan.sign(10, 0).unwrap().iter().map(Vec::len).sum::<usize>(), 600);
         rate.store(10, Ordering::Relaxed);
         let section = plan.sign(10, 0).unwrap();
@@ -201,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_for_a_time_ends_there_at_whatever_rate() {
+    fn a_timed_plan_ends_on_time_when_the_rate_changes() {
         let (chain, keys) = (ChainId::new("demo-1").unwrap(), accounts::derive("test", 1));
         let rate = Arc::new(AtomicU32::new(2));
         let mut plan = Plan::new(chain, keys, vec![0], (End::Seconds(25), Arc::clone(&rate)), NonZeroUsize::MIN);

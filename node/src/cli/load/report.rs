@@ -1,4 +1,4 @@
-//! The figures of a run.
+//! The results of a load run.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,15 +16,15 @@ pub(super) struct Report {
     minutes: Vec<stream::Minute>,
 }
 
-/// The figures of a run, as they are printed.
+/// The results of a run, as printed.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
-    /// How many nodes were loaded.
+    /// Number of target nodes.
     pub targets: usize,
-    /// Transactions a second, as asked for at first.
+    /// Initially requested rate, in transactions per second.
     pub rate: u32,
-    /// How many accounts sent.
+    /// Number of sending accounts.
     pub accounts: u32,
     /// Size of each transaction.
     pub transaction_bytes: u32,
@@ -42,18 +42,18 @@ pub struct Summary {
     pub applied: u64,
     /// Transactions with a failed receipt, by reason.
     pub failed: BTreeMap<String, u64>,
-    /// Transactions that were neither rejected nor finalised when the run ended.
+    /// Transactions that were neither rejected nor finalized when the run ended.
     pub unanswered: u64,
     /// From the start to the last receipt.
     pub elapsed_seconds: f64,
-    /// Applied transactions over the elapsed time: a failed one is no work done.
+    /// Applied transactions per elapsed second. Failed transactions do not count.
     pub finalised_per_second: f64,
-    /// From the scheduled submit to the notice of finality.
+    /// Time from the scheduled submission to the finality notification.
     pub latency_milliseconds: Latency,
-    /// The same for the transactions of each minute, if the run is longer than one.
+    /// Results for each minute, if the run is longer than one minute.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub minutes: Vec<Minute>,
-    /// What broke streams.
+    /// Errors that ended streams.
     pub errors: Vec<String>,
 }
 
@@ -61,22 +61,22 @@ pub struct Summary {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Minute {
-    /// Those that changed the ledger.
+    /// Transactions that changed the ledger.
     pub applied: u64,
-    /// From the scheduled submit to the notice of finality.
+    /// Time from the scheduled submission to the finality notification.
     pub latency_milliseconds: Latency,
 }
 
-/// Percentiles, milliseconds.
+/// Latency percentiles, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Latency {
-    /// Half of the transactions were faster.
+    /// The median.
     pub p50: f64,
-    /// 95 of 100 were faster.
+    /// The 95th percentile.
     pub p95: f64,
-    /// 99 of 100 were faster.
+    /// The 99th percentile.
     pub p99: f64,
-    /// The slowest.
+    /// The maximum.
     pub max: f64,
 }
 
@@ -145,7 +145,7 @@ impl Report {
 }
 
 impl Summary {
-    /// The figures for people.
+    /// Formats the results as text.
     pub fn text(&self) -> String {
         let counts = |counts: &BTreeMap<String, u64>| {
             let total: u64 = counts.values().sum();

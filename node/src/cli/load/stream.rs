@@ -1,4 +1,4 @@
-//! One stream to one node: sends what is due, and takes the time of every receipt.
+//! One submission stream to one node: sends transactions when they are due and times every receipt.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,23 +15,23 @@ use super::plan::Scheduled;
 use crate::light::Remote;
 use crate::mempool::Naming;
 
-/// What is due is sent together this often.
+/// Interval at which due transactions are sent together.
 const TICK: Duration = Duration::from_millis(5);
-/// Most transactions in one message, the node's own limit.
+/// Maximum transactions per message. This is the node's limit.
 const MESSAGE_TRANSACTIONS_MAX: usize = 1_024;
 
-/// Longer times are counted as this, one hour.
+/// Latencies are capped at one hour.
 const LATENCY_MAX_MICROSECONDS: u64 = 3_600_000_000;
 
-/// What became final of the transactions that were due in one minute.
+/// Results for the transactions that were due in one minute.
 pub(super) struct Minute {
     pub(super) applied: u64,
-    /// Microseconds from the scheduled submit to the notice of finality.
+    /// Microseconds from the scheduled submission to the finality notification.
     pub(super) latency: Histogram<u64>,
 }
 
 impl Minute {
-    /// Adds what other streams had in the same minute.
+    /// Adds another stream's results for the same minute.
     pub(super) fn add(&mut self, other: &Self) {
         self.applied += other.applied;
         // Both have the same bounds and resolution.
@@ -48,7 +48,7 @@ impl Default for Minute {
     }
 }
 
-/// What came of one stream.
+/// The results of one stream.
 #[derive(Default)]
 pub(super) struct Outcome {
     /// Transactions that were handed to the connection.
@@ -59,13 +59,13 @@ pub(super) struct Outcome {
     pub(super) failed: BTreeMap<String, u64>,
     pub(super) minutes: Vec<Minute>,
     pub(super) last_receipt: Option<Instant>,
-    /// What broke the stream, if something did.
+    /// The error that ended the stream, if any.
     pub(super) error: Option<String>,
 }
 
 impl Outcome {
-    /// Everything that went wrong, for a sentence.
-    pub(super) fn complaints(&self) -> String {
+    /// Lists all rejections, failures and errors, for use in a message.
+    pub(super) fn failure_summary(&self) -> String {
         let counted = self.rejected.iter().chain(&self.failed).map(|(reason, count)| format!("{count} {reason}"));
         let all: Vec<_> = counted.chain(self.error.clone()).collect();
         if all.is_empty() { "the others are not finalized yet".to_owned() } else { all.join(", ") }
@@ -100,7 +100,7 @@ impl Outcome {
     }
 }
 
-/// When each transaction without an answer was due.
+/// The due time of each transaction that is still awaiting a response.
 #[derive(Clone, Default)]
 struct Due(Arc<Mutex<HashMap<Name, Duration>>>);
 
@@ -110,24 +110,24 @@ impl Due {
     }
 }
 
-/// What was handed to the connection, told when all of it was.
+/// Totals of the sending task, returned when it finishes.
 struct Sent {
     count: u64,
     last_due: Duration,
 }
 
-/// Sends the parts of a schedule as they come and waits for the receipts, at most `drain` after the last submit.
+/// Sends the sections of a schedule as they arrive, then waits for receipts until `drain` after the last submission.
 pub(super) async fn run(
     remote: Remote,
     schedule: mpsc::Receiver<Vec<Scheduled>>,
     start: Instant,
     drain: Duration,
 ) -> Outcome {
-    let say = |status: tonic::Status| format!("{:?}: {}", status.code(), status.message());
+    let describe = |status: tonic::Status| format!("{:?}: {}", status.code(), status.message());
     let mut outcome = Outcome::default();
     let (sender, mut answers) = match Answers::open(remote).await {
         Ok(stream) => stream,
-        Err(status) => return Outcome { error: Some(say(status)), ..outcome },
+        Err(status) => return Outcome { error: Some(describe(status)), ..outcome },
     };
     let due = Due::default();
     let mut sending = tokio::spawn(send(schedule, start, (sender, answers.naming()), due.clone()));
@@ -136,9 +136,9 @@ pub(super) async fn run(
         while sent.is_none() || !due.lock().is_empty() {
             let deadline = sent.as_ref().map(|sent: &Sent| start + sent.last_due + drain);
             tokio::select! {
-                heard = answers.next() => {
+                received = answers.next() => {
                     let now = Instant::now();
-                    heard?.into_iter().for_each(|answer| outcome.take(answer, &due, start, now));
+                    received?.into_iter().for_each(|answer| outcome.take(answer, &due, start, now));
                 }
                 result = &mut sending, if sent.is_none() => {
                     sent = Some(result.map_err(|error| tonic::Status::internal(error.to_string()))?);
@@ -153,7 +153,7 @@ pub(super) async fn run(
     };
     let result = receive().await;
     sending.abort();
-    outcome.error = result.err().map(say);
+    outcome.error = result.err().map(describe);
     outcome.sent = sent.map_or(0, |sent| sent.count);
     outcome
 }

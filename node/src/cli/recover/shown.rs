@@ -1,10 +1,10 @@
-//! A restart's document, as `draft` and `show` print it.
+//! The output of `recover draft` and `recover show`.
 
 use serde::Serialize;
 
 use crate::recovery::CheckedRestart;
 
-/// A document for people and scripts.
+/// A summary of a restart document, for text and JSON output.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Shown {
@@ -17,10 +17,10 @@ pub(super) struct Shown {
     validators: Vec<ShownValidator>,
     /// Owners that have signed.
     pub(super) signers: Vec<String>,
-    /// Their power, and that of all, by a report.
+    /// The signers' power and the total power, according to a report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) signed_power: Option<(u64, u64)>,
-    /// Power of those that reported, and of all, where it is drafted.
+    /// The reporting validators' power and the total power. Set only by `draft`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reporting_power: Option<(u64, u64)>,
 }
@@ -34,7 +34,7 @@ struct ShownValidator {
     power: u64,
 }
 
-/// What a document says of itself.
+/// Summarizes a validated document.
 pub(super) fn shown(checked: &CheckedRestart) -> Shown {
     let document = &checked.document;
     let validator = |member: &bizra_ledger::Member| ShownValidator {
@@ -57,7 +57,7 @@ pub(super) fn shown(checked: &CheckedRestart) -> Shown {
     }
 }
 
-/// The same for people.
+/// Formats the summary as text.
 pub(super) fn text(shown: &Shown) -> String {
     let mut lines = vec![
         format!(
