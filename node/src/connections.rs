@@ -48,25 +48,25 @@ struct Taken {
 
 /// A pool of connection slots, with a total limit and a per-address limit.
 #[derive(Clone)]
-pub(crate) struct Places {
+pub(crate) struct Slots {
     max: usize,
     per_address_max: usize,
     taken: Arc<Mutex<Taken>>,
 }
 
 /// A connection slot, released on drop.
-pub(crate) struct Place {
+pub(crate) struct Slot {
     address: IpAddr,
     taken: Arc<Mutex<Taken>>,
 }
 
-impl Places {
+impl Slots {
     pub(crate) fn new(max: usize, per_address_max: usize) -> Self {
         Self { max, per_address_max, taken: Arc::default() }
     }
 
     /// Takes a slot for a client at this address, if one is available.
-    pub(crate) fn take(&self, address: IpAddr) -> Option<Place> {
+    pub(crate) fn take(&self, address: IpAddr) -> Option<Slot> {
         let address = household(address);
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let mine = taken.by_address.get(&address).copied().unwrap_or_default();
@@ -75,11 +75,11 @@ impl Places {
         }
         taken.all += 1;
         taken.by_address.insert(address, mine + 1);
-        Some(Place { address, taken: Arc::clone(&self.taken) })
+        Some(Slot { address, taken: Arc::clone(&self.taken) })
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         taken.all -= 1;
@@ -110,7 +110,7 @@ impl ConnectionMetrics {
 /// Accepts client connections on one port, within the connection limits.
 pub struct ClientListener {
     listener: TcpListener,
-    places: Places,
+    slots: Slots,
     metrics: ConnectionMetrics,
     port: &'static str,
     idle_timeout: Duration,
@@ -119,8 +119,8 @@ pub struct ClientListener {
 impl ClientListener {
     /// `port` is its name in the metrics.
     pub fn new(listener: TcpListener, port: &'static str, metrics: ConnectionMetrics) -> Self {
-        let places = Places::new(CLIENTS_MAX, CLIENTS_PER_ADDRESS_MAX);
-        Self { listener, places, metrics, port, idle_timeout: IDLE_TIMEOUT }
+        let slots = Slots::new(CLIENTS_MAX, CLIENTS_PER_ADDRESS_MAX);
+        Self { listener, slots, metrics, port, idle_timeout: IDLE_TIMEOUT }
     }
 
     /// The connections as a stream, for gRPC.
@@ -140,12 +140,12 @@ impl Listener for ClientListener {
         loop {
             // Backs off when the process is out of file descriptors.
             let (stream, address) = Listener::accept(&mut self.listener).await;
-            if let Some(place) = self.places.take(address.ip()) {
+            if let Some(slot) = self.slots.take(address.ip()) {
                 // If the connection is already closed, the first read reports it.
                 let _ = stream.set_nodelay(true);
                 let timer = Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT.min(self.idle_timeout)));
                 let idle_timeout = self.idle_timeout;
-                return (ClientConnection { stream, timer, idle_timeout, last_activity: None, _place: place }, address);
+                return (ClientConnection { stream, timer, idle_timeout, last_activity: None, _slot: slot }, address);
             }
             self.metrics.0.with_label_values(&[self.port]).inc();
         }
@@ -162,7 +162,7 @@ pub struct ClientConnection {
     timer: Pin<Box<Sleep>>,
     idle_timeout: Duration,
     last_activity: Option<Instant>,
-    _place: Place,
+    _slot: Slot,
 }
 
 impl ClientConnection {
@@ -244,18 +244,18 @@ mod tests {
 
     #[test]
     fn slots_are_limited_per_address_and_released_on_drop() {
-        let places = Places::new(5, 3);
+        let slots = Slots::new(5, 3);
         let address = |text: &str| text.parse::<IpAddr>().unwrap();
-        let mine: Vec<Place> = (0..9).filter_map(|_| places.take(address("10.0.0.1"))).collect();
+        let mine: Vec<Slot> = (0..9).filter_map(|_| slots.take(address("10.0.0.1"))).collect();
         assert_eq!(mine.len(), 3);
-        assert!(places.take(address("::ffff:10.0.0.1")).is_none(), "the same address");
-        let others: Vec<Place> = (0..9).filter_map(|_| places.take(address("2001:db8::1"))).collect();
+        assert!(slots.take(address("::ffff:10.0.0.1")).is_none(), "the same address");
+        let others: Vec<Slot> = (0..9).filter_map(|_| slots.take(address("2001:db8::1"))).collect();
         assert_eq!(others.len(), 2);
-        assert!(places.take(address("10.0.0.2")).is_none());
+        assert!(slots.take(address("10.0.0.2")).is_none());
         drop(mine);
-        assert!(places.take(address("10.0.0.2")).is_some());
+        assert!(slots.take(address("10.0.0.2")).is_some());
         drop(others);
-        assert!(places.taken.lock().unwrap().by_address.is_empty());
+        assert!(slots.taken.lock().unwrap().by_address.is_empty());
     }
 
     #[tokio::test]
@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert!(last_activity.elapsed() >= clients.idle_timeout, "{:?}", last_activity.elapsed());
         drop(connection);
-        assert!(clients.places.taken.lock().unwrap().by_address.is_empty());
+        assert!(clients.slots.taken.lock().unwrap().by_address.is_empty());
     }
 
     #[tokio::test]
@@ -283,7 +283,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let metrics = ConnectionMetrics::new(&Registry::new()).unwrap();
         let mut clients = ClientListener::new(listener, "http", metrics.clone());
-        clients.places = Places::new(2, 1);
+        clients.slots = Slots::new(2, 1);
         let _first = TcpStream::connect(address).await.unwrap();
         let _held = clients.accept().await;
         let mut second = TcpStream::connect(address).await.unwrap();
