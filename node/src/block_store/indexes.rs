@@ -24,7 +24,7 @@ pub struct IndexReport {
     pub blocks: u64,
     /// Batches and their ordering indexes.
     pub batches: u64,
-    /// Votes, certificates, proposals and evidence above the last finalised block.
+    /// Votes, certificates, proposals and evidence above the last finalized block.
     pub consensus: u64,
 }
 
@@ -106,7 +106,7 @@ type Checked = Result<Result<(), String>, StorageError>;
 
 // Wrapped because every check returns this value directly.
 #[allow(clippy::unnecessary_wraps)]
-fn refuse(what: &str) -> Checked {
+fn invalid(what: &str) -> Checked {
     Ok(Err(what.to_owned()))
 }
 
@@ -135,18 +135,18 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
         (Some(&(keys::BLOCK | keys::FINALIZATION)), Some(height), _) => height,
         (Some(&keys::HEIGHT_OF), _, Some(digest)) => match store.height_of(digest)? {
             Some(height) => height,
-            None => return refuse("has no height"),
+            None => return invalid("has no height"),
         },
         (Some(&keys::LINK), Some(Height(epoch)), _) if epoch < links => return Ok(Ok(())),
-        _ => return refuse("has an unknown key type"),
+        _ => return invalid("has an unknown key type"),
     };
     if height > store.finalized().0 || height == Height(0) {
-        return refuse("belongs to a block that is not finalized");
+        return invalid("belongs to a block that is not finalized");
     }
-    let Some(stored) = store.get(height)? else { return refuse("belongs to a missing block") };
+    let Some(stored) = store.get(height)? else { return invalid("belongs to a missing block") };
     let digest = stored.block.digest();
     if key.first() == Some(&keys::HEIGHT_OF) && digest_in(key) != Some(digest) {
-        return refuse("points to the height of a different block");
+        return invalid("points to the height of a different block");
     }
     if height < oldest {
         // Not verified as part of the chain. It is retained for light clients or as the base of a snapshot.
@@ -156,10 +156,10 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
             None => is_base(store, &stored.block, oldest)?,
         };
         if stored.block.height != height || !fits {
-            return refuse("should have been pruned: its block neither ends an epoch nor is a snapshot's base");
+            return invalid("should have been pruned: its block neither ends an epoch nor is a snapshot's base");
         }
         if store.height_of(digest)? != Some(height) {
-            return refuse("belongs to a block whose digest is not indexed");
+            return invalid("belongs to a block whose digest is not indexed");
         }
     }
     Ok(Ok(()))
@@ -174,32 +174,32 @@ fn check_batch_entry(
     payloads: &mut PayloadVerifier,
     sets: Sets<'_>,
 ) -> Checked {
-    let Some(digest) = digest_in(key) else { return refuse("has an unknown key type") };
+    let Some(digest) = digest_in(key) else { return invalid("has an unknown key type") };
     let ordered = store.ordered_at(digest)?;
     match key.first() {
         Some(&keys::BLOCK) => {
-            let Some(batch) = store.batch(digest)? else { return refuse("is missing") };
+            let Some(batch) = store.batch(digest)? else { return invalid("is missing") };
             if batch.digest(checks.genesis_hash()) != digest {
-                return refuse("holds a batch with a different digest");
+                return invalid("holds a batch with a different digest");
             }
             if ordered.is_none() && !store.is_listed_unordered(digest)? {
-                return refuse("is neither ordered nor listed as unordered");
+                return invalid("is neither ordered nor listed as unordered");
             }
         }
         Some(&keys::ORDERED) => {
             let block = ordered.map_or(Ok(None), |height| store.get(height))?.map(|stored| stored.block);
             let Some(block) = block.filter(|block| block.batches.contains(&digest)) else {
-                return refuse("names a block that does not order it");
+                return invalid("names a block that does not order it");
             };
             if block.height < oldest && !is_base(store, &block, oldest)? {
-                return refuse("belongs to a pruned block");
+                return invalid("belongs to a pruned block");
             }
         }
         Some(&keys::UNORDERED) => {
             if ordered.is_some() || !value.is_empty() {
-                return refuse("is ordered by a block");
+                return invalid("is ordered by a block");
             }
-            let Some(batch) = store.batch(digest)? else { return refuse("names a batch that is missing") };
+            let Some(batch) = store.batch(digest)? else { return invalid("names a batch that is missing") };
             if let Err(what) = checks.batch(digest, &batch, sets) {
                 return Ok(Err(what));
             }
@@ -207,7 +207,7 @@ fn check_batch_entry(
                 return Ok(Err(error.to_string()));
             }
         }
-        _ => return refuse("has an unknown key type"),
+        _ => return invalid("has an unknown key type"),
     }
     Ok(Ok(()))
 }
@@ -229,18 +229,18 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
     match key.first() {
         Some(&keys::BLOCK) => {
             let Record::Block(block) = super::store::decode_record(keys::BLOCK, value)? else {
-                return refuse("is not a block");
+                return invalid("is not a block");
             };
             if keys::candidate(block.digest()) != key {
-                return refuse("holds a block with a different digest");
+                return invalid("holds a block with a different digest");
             }
         }
         Some(&keys::CERTIFICATE) => {
             let Record::Certificate(certificate) = super::store::decode_record(keys::CERTIFICATE, value)? else {
-                return refuse("is not a certificate");
+                return invalid("is not a certificate");
             };
             if keys::certificate(certificate.view(), certificate.vote.kind) != key {
-                return refuse("holds a certificate of a different view or kind");
+                return invalid("holds a certificate of a different view or kind");
             }
             if let Err(what) = checks.certificate(&certificate, sets) {
                 return Ok(Err(what));
@@ -252,20 +252,20 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
                 || !signed_by_key(public, &vote, checks.domain(vote.vote.epoch))
                 || !is_of(public, &vote)
             {
-                return refuse("is not a vote signed by its key");
+                return invalid("is not a vote signed by its key");
             }
         }
         Some(&keys::EVIDENCE) => {
-            let (public, told) = super::store::decode_evidence(value)?;
-            let domain = checks.domain(told.of().0);
-            let sound = [&told.first, &told.second]
+            let (public, evidence) = super::store::decode_evidence(value)?;
+            let domain = checks.domain(evidence.of().0);
+            let valid = [&evidence.first, &evidence.second]
                 .into_iter()
                 .all(|vote| signed_by_key(public, vote, domain) && is_of(public, vote));
-            if keys::evidence(public, told.of().0) != key || !sound || !told.is_well_formed() {
-                return refuse("is not equivocation evidence signed by its key");
+            if keys::evidence(public, evidence.of().0) != key || !valid || !evidence.is_well_formed() {
+                return invalid("is not equivocation evidence signed by its key");
             }
         }
-        _ => return refuse("has an unknown key type"),
+        _ => return invalid("has an unknown key type"),
     }
     Ok(Ok(()))
 }

@@ -8,22 +8,22 @@ use bytes::Bytes;
 
 use crate::storage::StorageError;
 
-/// A finalised block.
+/// A finalized block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockView {
     /// The block itself.
     pub header: Block,
     /// Its digest.
     pub hash: Digest,
-    /// View of the certificate that finalised it or a descendant of it.
+    /// View of the certificate that finalized it or a descendant of it.
     pub view: u64,
 }
 
 /// Reads finalized blocks from any thread. The block store implements it.
 pub trait BlockReader: Send + Sync {
-    /// The finalised block at a height; `None` above the last finalised one, or where blocks were pruned.
+    /// The finalized block at a height; `None` above the last finalized one, or where blocks were pruned.
     fn block(&self, height: Height) -> Result<Option<BlockView>, StorageError>;
-    /// Height and digest of the last finalised block.
+    /// Height and digest of the last finalized block.
     fn finalized(&self) -> (Height, Digest);
     /// An ordered batch; `None` if it was pruned.
     fn batch(&self, digest: &Digest) -> Result<Option<Batch>, StorageError>;

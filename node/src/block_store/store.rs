@@ -18,7 +18,7 @@ use crate::storage::{Database, Entry, Family, StorageError, Writes};
 /// Version byte of every stored value.
 const FORMAT: u8 = 1;
 
-/// A finalised block and the view of the certificate that finalised it or a descendant.
+/// A finalized block and the view of the certificate that finalized it or a descendant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredBlock {
     /// The block.
@@ -33,18 +33,18 @@ pub struct BlockStore {
     database: Database,
     genesis: Block,
     last: Arc<Mutex<(Height, Digest)>>,
-    live: Arc<Mutex<Live>>,
+    live: Arc<Mutex<LiveRecords>>,
 }
 
 /// In-memory index of the records above the last finalized block. Scanning the database for them at every finalized
 /// block would iterate over all past deletions.
 #[derive(Default)]
-struct Live {
+struct LiveRecords {
     candidates: BTreeSet<(Height, Digest)>,
     certificates: BTreeSet<(View, VoteKind)>,
 }
 
-impl Live {
+impl LiveRecords {
     fn add(&mut self, record: &Record) {
         match record {
             Record::Block(block) => {
@@ -98,7 +98,7 @@ impl BlockStore {
         value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
     }
 
-    fn live(&self) -> MutexGuard<'_, Live> {
+    fn live(&self) -> MutexGuard<'_, LiveRecords> {
         self.live.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -106,7 +106,7 @@ impl BlockStore {
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = last;
     }
 
-    /// A finalised block; the genesis block at height 0.
+    /// A finalized block; the genesis block at height 0.
     pub fn get(&self, height: Height) -> Result<Option<StoredBlock>, StorageError> {
         if height == Height(0) {
             return Ok(Some(StoredBlock { block: self.genesis.clone(), view: View(0) }));
@@ -127,7 +127,7 @@ impl BlockStore {
         self.get(height)?.ok_or_else(|| StorageError::Corrupt(format!("finalized block {height} is missing")))
     }
 
-    /// Height of a finalised block.
+    /// Height of a finalized block.
     pub fn height_of(&self, block: Digest) -> Result<Option<Height>, StorageError> {
         let value = self.database.get(Family::Blocks, &keys::height_of(block))?;
         value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
@@ -145,7 +145,7 @@ impl BlockStore {
         value.map(|bytes| decode(bytes, Reader::batch)).transpose()
     }
 
-    /// Height of the finalised block that orders a batch.
+    /// Height of the finalized block that orders a batch.
     pub(super) fn ordered_at(&self, batch: Digest) -> Result<Option<Height>, StorageError> {
         let value = self.database.get(Family::Batches, &keys::ordered(batch))?;
         value.map(|bytes| decode(bytes, |reader| reader.u64().map(Height))).transpose()
@@ -164,12 +164,12 @@ impl BlockStore {
         self.database.scan(family, &[])
     }
 
-    /// True if a finalised block orders this batch.
+    /// True if a finalized block orders this batch.
     pub fn is_ordered(&self, batch: Digest) -> Result<bool, StorageError> {
         Ok(self.database.get(Family::Batches, &keys::ordered(batch))?.is_some())
     }
 
-    /// The last finalised block and the certificate that finalised it.
+    /// The last finalized block and the certificate that finalized it.
     pub fn anchor(&self) -> Result<(Anchor, Option<Certificate>), StorageError> {
         let (height, digest) = self.finalized();
         if height == Height(0) {
@@ -182,7 +182,7 @@ impl BlockStore {
         Ok((Anchor { view, digest, block }, Some(certificate)))
     }
 
-    /// Blocks and certificates above the last finalised block.
+    /// Blocks and certificates above the last finalized block.
     pub fn records(&self) -> Result<Vec<Record>, StorageError> {
         let blocks = self.values(Family::Consensus, keys::BLOCK, Reader::block)?;
         let certificates = self.values(Family::Consensus, keys::CERTIFICATE, Reader::certificate)?;
@@ -194,7 +194,7 @@ impl BlockStore {
         self.values(Family::Consensus, keys::VOTE, read_vote)
     }
 
-    /// Batches that no finalised block orders, in no particular order.
+    /// Batches that no finalized block orders, in no particular order.
     pub fn unordered(&self) -> Result<Vec<Batch>, StorageError> {
         let mut batches = Vec::new();
         for item in self.database.scan(Family::Batches, &[keys::UNORDERED])? {
@@ -228,7 +228,7 @@ impl BlockStore {
         Ok(values)
     }
 
-    /// Adds a record above the last finalised block. If the writes are not applied, the node must stop.
+    /// Adds a record above the last finalized block. If the writes are not applied, the node must stop.
     pub fn put_record(&self, writes: &mut Writes<'_>, record: &Record) -> Result<(), StorageError> {
         self.live().add(record);
         let mut value = vec![FORMAT];

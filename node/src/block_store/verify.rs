@@ -23,7 +23,7 @@ const PAYLOADS_AT_ONCE: usize = 16;
 /// Counts of the verified items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChainReport {
-    /// Finalised blocks.
+    /// Finalized blocks.
     pub blocks: u64,
     /// Certificates, with every signature.
     pub certificates: u64,
@@ -148,7 +148,7 @@ pub struct ChainCheck<'a> {
     parent: Option<Block>,
     /// The executed height. Above it, bodies and the next epoch's validators may be missing.
     executed: Height,
-    /// Blocks that the next certificate finalises, and the view they were stored with.
+    /// Blocks that the next certificate finalizes, and the view they were stored with.
     uncertified: Vec<(Height, View)>,
     waiting: Vec<(Height, Batch)>,
     report: ChainReport,

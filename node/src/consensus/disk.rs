@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_forgotten_while_it_waits_is_not_kept() {
+    fn a_body_removed_while_queued_is_not_stored() {
         let folder = tempfile::tempdir().unwrap();
         let mut disk = open(folder.path());
         keep(&mut disk, 1, false);

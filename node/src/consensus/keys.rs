@@ -19,7 +19,7 @@ pub struct NodeKeys {
 }
 
 /// Maximum number of cached keys.
-const KNOWN_MAX: usize = 4 * VALIDATORS_MAX;
+const CACHED_KEYS_MAX: usize = 4 * VALIDATORS_MAX;
 
 impl NodeKeys {
     /// Signs with this key.
@@ -37,7 +37,7 @@ impl NodeKeys {
 
     fn key(&self, signer: &PublicKey) -> Option<VerificationKey> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= KNOWN_MAX && !known.contains_key(signer) {
+        if known.len() >= CACHED_KEYS_MAX && !known.contains_key(signer) {
             known.clear();
         }
         *known.entry(*signer).or_insert_with(|| VerificationKey::try_from(signer.0).ok())

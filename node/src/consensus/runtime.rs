@@ -480,7 +480,7 @@ fn input(
         NetworkEvent::Frame(inbound) => {
             let from = inbound.from;
             match PeerMessage::decode(inbound.frame) {
-                Ok(question) if question.is_question() && !network.may_ask(from, question.lookups()) => None,
+                Ok(request) if request.is_question() && !network.allows_request(from, request.lookups()) => None,
                 Ok(message) => service.take(from, message).map(|message| Input::Message(from.0, message)),
                 Err(error) => {
                     metrics.malformed_frames.inc();

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn origins_take_turns_whatever_one_of_them_has_sent() {
+    fn origins_are_served_round_robin_even_if_one_floods() {
         let (sender, receiver) = mpsc::channel();
         for sequence in 0..100 {
             sender.send(batch(0, sequence, BYTES_AT_ONCE / 2)).unwrap();
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_checked_before_the_thread_ends() {
+    fn queued_batches_are_verified_before_the_thread_exits() {
         let (sender, receiver) = mpsc::channel();
         (0..3).for_each(|sequence| sender.send(batch(0, sequence, BYTES_AT_ONCE)).unwrap());
         drop(sender);

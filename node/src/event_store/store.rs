@@ -96,7 +96,7 @@ pub struct EventLog {
     ledger: LedgerReader,
     blocks: Arc<dyn BlockReader>,
     pub(super) head: watch::Receiver<u64>,
-    room: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     old_reads: Arc<Semaphore>,
     background: Background,
@@ -106,12 +106,12 @@ pub struct EventLog {
 pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWriter, EventLog), StorageError> {
     let ledger = LedgerReader::new(database.clone());
     let (sender, head) = watch::channel(ledger.totals()?.height);
-    let room = Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX));
+    let slots = Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX));
     let (reads, old_reads) = (Semaphore::new(READS_AT_ONCE_MAX), Semaphore::new(READS_AT_ONCE_MAX));
     let (reads, old_reads) = (Arc::new(reads), Arc::new(old_reads));
     let background = Background::start("old-events", READS_AT_ONCE_MAX);
     let background = background.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?;
-    let log = EventLog { database, ledger, blocks, head, room, reads, old_reads, background };
+    let log = EventLog { database, ledger, blocks, head, slots, reads, old_reads, background };
     Ok((EventWriter { head: sender }, log))
 }
 
@@ -189,7 +189,7 @@ impl EventLog {
         })
     }
 
-    /// A batch of a finalised block.
+    /// A batch of a finalized block.
     pub(super) fn batch(&self, height: u64, digest: Digest) -> Result<Batch, EventError> {
         self.blocks.batch(&digest)?.ok_or_else(|| self.missing(height, digest))
     }
@@ -277,11 +277,11 @@ impl EventLog {
         request: SubscriptionRequest,
         form: fn(Vec<Event>) -> T,
     ) -> Result<Subscription<T>, EventError> {
-        let room = self.room.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
+        let slots = self.slots.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
         let SubscriptionRequest { from, after, filter, follow } = request;
         let height = from.map_or(u64::MAX, |from| from.height);
         let start = self.read(height, move |log| log.start(from, after)).await??;
-        Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow, room))
+        Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow, slots))
     }
 
     /// Streams whole blocks from a height. `parent` is the digest of the preceding block, if the reader knows it.
@@ -291,9 +291,9 @@ impl EventLog {
         parent: Option<Digest>,
         follow: bool,
     ) -> Result<Subscription<Vec<v1::BlockPart>>, EventError> {
-        let room = self.room.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
+        let slots = self.slots.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
         let blocks = self.read(from, move |log| WholeBlocks::start(log, from, parent)).await??;
-        Ok(Subscription::start(self.clone(), blocks, follow, room))
+        Ok(Subscription::start(self.clone(), blocks, follow, slots))
     }
 
     /// Resolves a position. The default is the position after the last block.

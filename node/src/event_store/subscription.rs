@@ -68,11 +68,11 @@ impl<T: Send + 'static> Subscription<T> {
         log: EventLog,
         source: impl Source<Part = T>,
         follow: bool,
-        room: OwnedSemaphorePermit,
+        slots: OwnedSemaphorePermit,
     ) -> Self {
         let (sender, parts) = mpsc::channel(PARTS_WAITING_MAX);
         tokio::spawn(async move {
-            let _room = room;
+            let _slot = slots;
             if let Err(error) = serve(log, source, follow, &sender).await {
                 if let EventError::Storage(error) = &error {
                     tracing::error!(%error, "cannot read events");
@@ -146,11 +146,11 @@ async fn serve<S: Source>(
     follow: bool,
     sender: &mpsc::Sender<Result<S::Part, EventError>>,
 ) -> Result<(), EventError> {
-    let mut news = log.head.clone();
+    let mut head_updates = log.head.clone();
     // Without `follow`, the subscription ends at the current head.
     let last = log.head()?;
     loop {
-        let head = if follow { *news.borrow_and_update() } else { last };
+        let head = if follow { *head_updates.borrow_and_update() } else { last };
         while source.height() <= head {
             let read = log.read(source.height(), move |log| {
                 let parts = source.read(log, head);
@@ -173,7 +173,7 @@ async fn serve<S: Source>(
             return Ok(());
         }
         tokio::select! {
-            changed = news.changed() => changed.map_err(|_| EventError::Stopping)?,
+            changed = head_updates.changed() => changed.map_err(|_| EventError::Stopping)?,
             () = sender.closed() => return Ok(()),
         }
     }

@@ -34,7 +34,7 @@ fn kinds(events: &[Event]) -> Vec<EventKind> {
 }
 
 #[test]
-fn the_events_of_a_block_come_in_the_order_of_its_life() {
+fn the_events_of_a_block_follow_its_lifecycle() {
     use EventKind as K;
     let mut chain = TestChain::new();
     chain.run_to(6);
@@ -232,7 +232,7 @@ fn version_1_of_the_stored_record_never_changes() {
 }
 
 #[tokio::test]
-async fn whole_blocks_are_what_readers_need_to_make_the_same_events_and_nothing_else_passes_for_one() {
+async fn whole_blocks_yield_the_same_events_and_tampering_is_detected() {
     let mut chain = TestChain::new();
     chain.run_to(120);
     let (_writer, log) = log(&chain);
@@ -330,8 +330,8 @@ async fn positions_that_cannot_be_read_are_refused_with_a_reason() {
     assert!(matches!(error(from(41, 1)).await, EventError::Future { height: 41, executed: 40 }));
     assert!(matches!(error(from(5, 22)).await, EventError::NoSuchIndex { height: 5, index: 22, count: 21 }));
     assert!(matches!(error(from(5, u32::MAX)).await, EventError::NoSuchIndex { .. }));
-    assert!(log.subscribe(from(5, 21), |events| events).await.is_ok(), "behind the last event of a block");
-    assert!(log.subscribe(from(41, 0), |events| events).await.is_ok(), "what comes next");
+    assert!(log.subscribe(from(5, 21), |events| events).await.is_ok(), "after the last event of a block");
+    assert!(log.subscribe(from(41, 0), |events| events).await.is_ok(), "the next block");
     // A client that sees a receipt before the writer announces its block can read that block's events immediately.
     chain.run_to(42);
     assert!(collect(&log, from(42, 0)).await.unwrap()[0].position == Position { height: 42, index: 0 });
@@ -354,7 +354,7 @@ async fn positions_that_cannot_be_read_are_refused_with_a_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_follows_while_blocks_come_sees_no_gap_and_a_slow_one_holds_up_nobody() {
+async fn a_follower_sees_no_gap_and_a_slow_subscriber_blocks_no_other() {
     let mut chain = TestChain::new();
     chain.run_to(10);
     let (writer, log) = log(&chain);
@@ -408,7 +408,7 @@ async fn who_follows_while_blocks_come_sees_no_gap_and_a_slow_one_holds_up_nobod
 
 proptest! {
     #[test]
-    fn any_bytes_get_an_answer_and_a_record_has_one_form(
+    fn decoding_never_panics_and_records_are_canonical(
         mut bytes in proptest::collection::vec(any::<u8>(), 0..200),
         shape in 0..3_u8,
     ) {

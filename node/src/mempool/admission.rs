@@ -90,7 +90,7 @@ pub enum Rejection {
     /// The node is at capacity.
     #[error("the node is busy; submit again in a moment")]
     Busy,
-    /// Admitted, but not finalised within the time limit. It may still be ordered.
+    /// Admitted, but not finalized within the time limit. It may still be ordered.
     #[error("the transaction was not finalized in time; read its receipt later or submit it again")]
     TimedOut,
     /// A node that does not vote does not order transactions. Clients get this only from versions that do not relay.
@@ -180,7 +180,7 @@ impl Admission {
 
 /// The fields of a transaction that passed validation.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sound {
+pub(super) struct Validated {
     pub(super) id: TransactionId,
     pub(super) sender: Address,
     pub(super) nonce: u64,
@@ -194,7 +194,7 @@ pub(super) struct Sound {
 #[derive(Clone, Debug)]
 pub(super) enum Verdict {
     /// The transaction is valid, pending the nonce order check. The account is the sender's.
-    Sound(Sound, Account),
+    Validated(Validated, Account),
     /// It has a receipt.
     Final(TransactionId),
     Refused(Rejection),
@@ -204,7 +204,7 @@ pub(super) enum Verdict {
 struct Candidate<'a> {
     /// Its index in the round.
     place: usize,
-    sound: Sound,
+    validated: Validated,
     transaction: Transaction<'a>,
 }
 
@@ -230,7 +230,7 @@ impl Checks<'_> {
         signatures: &mut SignatureChecker,
     ) -> Vec<Verdict> {
         let mut verdicts = vec![Verdict::Refused(Rejection::Unavailable); round.len()];
-        let mut judge = |place: usize, verdict| {
+        let mut set_verdict = |place: usize, verdict| {
             if let Some(entry) = verdicts.get_mut(place) {
                 *entry = verdict;
             }
@@ -239,7 +239,7 @@ impl Checks<'_> {
         for (place, bytes) in round.iter().enumerate() {
             match self.decode(place, bytes) {
                 Ok(candidate) => candidates.push(candidate),
-                Err(rejection) => judge(place, Verdict::Refused(rejection)),
+                Err(rejection) => set_verdict(place, Verdict::Refused(rejection)),
             }
         }
         match self.check_state(&candidates) {
@@ -247,8 +247,8 @@ impl Checks<'_> {
                 let mut states = states.into_iter();
                 candidates.retain(|candidate| {
                     let state = states.next().unwrap_or(Verdict::Refused(Rejection::Unavailable));
-                    let passes = matches!(state, Verdict::Sound(..));
-                    judge(candidate.place, state);
+                    let passes = matches!(state, Verdict::Validated(..));
+                    set_verdict(candidate.place, state);
                     passes
                 });
             }
@@ -259,14 +259,14 @@ impl Checks<'_> {
         }
         // Pending transactions are already verified, and the id covers the signature.
         let known = pending::lock(pending);
-        candidates.retain(|candidate| !known.contains(&candidate.sound.id));
+        candidates.retain(|candidate| !known.contains(&candidate.validated.id));
         drop(known);
         for place in self.forged(&candidates, signatures) {
-            judge(place, Verdict::Refused(Rejection::InvalidSignature));
+            set_verdict(place, Verdict::Refused(Rejection::InvalidSignature));
             candidates.retain(|candidate| candidate.place != place);
         }
         for candidate in candidates.iter().filter(|candidate| !self.is_proven(&candidate.transaction)) {
-            judge(candidate.place, Verdict::Refused(Rejection::InvalidProof));
+            set_verdict(candidate.place, Verdict::Refused(Rejection::InvalidProof));
         }
         verdicts
     }
@@ -286,7 +286,7 @@ impl Checks<'_> {
         if expiry_height > latest {
             return Err(Rejection::ExpiryTooFar { expiry_height, latest });
         }
-        let sound = Sound {
+        let validated = Validated {
             id: TransactionId::of(bytes),
             sender: transaction.sender,
             nonce: terms.nonce,
@@ -294,31 +294,32 @@ impl Checks<'_> {
             cost: transaction.cost(),
             expiry_height,
         };
-        Ok(Candidate { place, sound, transaction })
+        Ok(Candidate { place, validated, transaction })
     }
 
     /// Checks candidates against receipts and accounts.
     fn check_state(&self, candidates: &[Candidate<'_>]) -> Result<Vec<Verdict>, StorageError> {
-        let senders: Vec<_> = candidates.iter().map(|candidate| candidate.sound.sender).collect();
+        let senders: Vec<_> = candidates.iter().map(|candidate| candidate.validated.sender).collect();
         let accounts = self.ledger.accounts(&senders)?;
         // Nearly all candidates have an unused nonce, which makes a receipt lookup unnecessary.
         let all = self.ledger.has_free_failures(self.finalized_height)?;
-        let is_doubtful =
-            |(candidate, account): &(&Candidate<'_>, &Account)| all || candidate.sound.nonce < account.nonce;
-        let doubtful = candidates.iter().zip(&accounts).filter(is_doubtful).map(|(candidate, _)| candidate.sound.id);
-        let doubtful: Vec<_> = doubtful.collect();
-        let finalized = self.ledger.finalized(&doubtful)?;
-        let finalized: HashSet<_> = doubtful.iter().zip(finalized).filter(|(_, is)| *is).map(|(id, _)| *id).collect();
-        let judge = |(candidate, account): (&Candidate<'_>, Account)| {
-            if finalized.contains(&candidate.sound.id) {
-                Verdict::Final(candidate.sound.id)
-            } else if candidate.sound.nonce < account.nonce {
+        let may_be_finalized =
+            |(candidate, account): &(&Candidate<'_>, &Account)| all || candidate.validated.nonce < account.nonce;
+        let to_look_up =
+            candidates.iter().zip(&accounts).filter(may_be_finalized).map(|(candidate, _)| candidate.validated.id);
+        let to_look_up: Vec<_> = to_look_up.collect();
+        let finalized = self.ledger.finalized(&to_look_up)?;
+        let finalized: HashSet<_> = to_look_up.iter().zip(finalized).filter(|(_, is)| *is).map(|(id, _)| *id).collect();
+        let evaluate = |(candidate, account): (&Candidate<'_>, Account)| {
+            if finalized.contains(&candidate.validated.id) {
+                Verdict::Final(candidate.validated.id)
+            } else if candidate.validated.nonce < account.nonce {
                 Verdict::Refused(Rejection::NonceTooLow { expected: account.nonce })
             } else {
-                Verdict::Sound(candidate.sound, account)
+                Verdict::Validated(candidate.validated, account)
             }
         };
-        Ok(candidates.iter().zip(accounts).map(judge).collect())
+        Ok(candidates.iter().zip(accounts).map(evaluate).collect())
     }
 
     /// True if the operation's key proof or report is signed by the consensus key that it names.

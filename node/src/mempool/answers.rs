@@ -156,7 +156,7 @@ impl Answers {
             match record {
                 Ok(Some(record)) => sink.send(StreamEvent::Receipts(vec![(sink.number, record.receipt)])),
                 // The transaction timed out while it was being relayed.
-                _ => sink.give_up(id, Rejection::TimedOut),
+                _ => sink.reject(id, Rejection::TimedOut),
             }
         }
     }

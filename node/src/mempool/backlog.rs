@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 /// Target wait for finality of the last transaction in the backlog.
-const WAIT_AIM: Duration = Duration::from_secs(2);
+const WAIT_TARGET: Duration = Duration::from_secs(2);
 
 /// Minimum limit, which absorbs a burst after an idle period or during a short stall of the chain.
 const BACKLOG_MIN: usize = 8_192;
@@ -12,7 +12,7 @@ const BACKLOG_MIN: usize = 8_192;
 /// Maximum limit at any rate. Each transaction takes about 200 bytes.
 const BACKLOG_MAX: usize = 262_144;
 
-/// Counts the locally admitted transactions that were finalized, in windows of [`WAIT_AIM`]. A backlog of that size
+/// Counts the locally admitted transactions that were finalized, in windows of [`WAIT_TARGET`]. A backlog of that size
 /// takes about one window to drain (Little's law).
 pub(super) struct Backlog {
     window_start: Instant,
@@ -26,7 +26,7 @@ impl Backlog {
     }
 
     /// Counts one finalized transaction.
-    pub(super) fn finalised(&mut self, now: Instant) {
+    pub(super) fn record_finalized(&mut self, now: Instant) {
         self.turn(now);
         self.in_this_window = self.in_this_window.saturating_add(1);
     }
@@ -39,13 +39,13 @@ impl Backlog {
 
     fn turn(&mut self, now: Instant) {
         let elapsed = now.saturating_duration_since(self.window_start);
-        if elapsed < WAIT_AIM {
+        if elapsed < WAIT_TARGET {
             return;
         }
-        let next_is_over = elapsed >= WAIT_AIM * 2;
+        let next_is_over = elapsed >= WAIT_TARGET * 2;
         self.in_last_window = if next_is_over { 0 } else { self.in_this_window };
         self.in_this_window = 0;
-        self.window_start = if next_is_over { now } else { self.window_start + WAIT_AIM };
+        self.window_start = if next_is_over { now } else { self.window_start + WAIT_TARGET };
     }
 }
 
@@ -53,8 +53,8 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    fn finalise(backlog: &mut Backlog, count: usize, now: Instant) {
-        (0..count).for_each(|_| backlog.finalised(now));
+    fn finalize(backlog: &mut Backlog, count: usize, now: Instant) {
+        (0..count).for_each(|_| backlog.record_finalized(now));
     }
 
     #[test]
@@ -62,20 +62,20 @@ mod tests {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
         assert_eq!(backlog.limit(start), BACKLOG_MIN);
-        finalise(&mut backlog, 20_000, start + WAIT_AIM / 2);
-        assert_eq!(backlog.limit(start + WAIT_AIM / 2), 20_000);
-        finalise(&mut backlog, 100, start + WAIT_AIM);
-        assert_eq!(backlog.limit(start + WAIT_AIM), 20_000, "the last full window counts");
-        assert_eq!(backlog.limit(start + WAIT_AIM * 2), BACKLOG_MIN, "a slow window, then the limit follows");
-        finalise(&mut backlog, BACKLOG_MAX + 1, start + WAIT_AIM * 2);
-        assert_eq!(backlog.limit(start + WAIT_AIM * 2), BACKLOG_MAX);
+        finalize(&mut backlog, 20_000, start + WAIT_TARGET / 2);
+        assert_eq!(backlog.limit(start + WAIT_TARGET / 2), 20_000);
+        finalize(&mut backlog, 100, start + WAIT_TARGET);
+        assert_eq!(backlog.limit(start + WAIT_TARGET), 20_000, "the last full window counts");
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MIN, "a slow window, then the limit follows");
+        finalize(&mut backlog, BACKLOG_MAX + 1, start + WAIT_TARGET * 2);
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MAX);
     }
 
     #[test]
-    fn a_chain_that_stands_still_takes_a_burst_and_no_more() {
+    fn a_stalled_chain_admits_only_one_burst() {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
-        finalise(&mut backlog, 20_000, start);
-        assert_eq!(backlog.limit(start + WAIT_AIM * 3), BACKLOG_MIN);
+        finalize(&mut backlog, 20_000, start);
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 3), BACKLOG_MIN);
     }
 }

@@ -92,9 +92,9 @@ impl Batcher {
     /// Runs until all handles of the pool are dropped.
     pub(super) fn run(mut self, inputs: &Receiver<Input>) {
         loop {
-            match inputs.recv_timeout(self.patience()) {
+            match inputs.recv_timeout(self.timeout()) {
                 Ok(Input::Request(first)) => self.collect(first, inputs),
-                Ok(Input::Answers(answers)) => self.hear(answers),
+                Ok(Input::Answers(answers)) => self.on_relay_results(answers),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -121,19 +121,19 @@ impl Batcher {
                     count += request.transactions.len();
                     self.waiting.push_back(request);
                 }
-                Ok(Input::Answers(answers)) => self.hear(answers),
+                Ok(Input::Answers(answers)) => self.on_relay_results(answers),
                 Err(_) => break,
             }
         }
     }
 
     /// Forwards the validators' results for relayed transactions to the submitters.
-    fn hear(&mut self, answers: Vec<Answer>) {
+    fn on_relay_results(&mut self, answers: Vec<Answer>) {
         let shared = Arc::clone(&self.shared);
         let mut pending = pending::lock(&shared.pending);
         for (id, result) in answers {
             if let Err(rejection) = &result {
-                pending.give_up(&id, rejection);
+                pending.reject(&id, rejection);
             }
             let is_pending = pending.contains(&id);
             for to in self.answers.take_relayed(&id) {
@@ -150,7 +150,7 @@ impl Batcher {
         self.answers.deliver();
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         if !self.stalled.is_empty() || !self.waiting.is_empty() {
             STALLED_RETRY
         } else if !self.sequencer.is_empty() || pending::lock(&self.shared.pending).has_early() {
@@ -164,14 +164,14 @@ impl Batcher {
     /// wait.
     fn admit(&mut self) {
         if self.outbound.is_closed() {
-            self.give_up_held(Some(&Rejection::Unavailable));
+            self.reject_held(Some(&Rejection::Unavailable));
             for request in std::mem::take(&mut self.waiting) {
                 self.answers.refuse(request.reply, &request.transactions, &Rejection::Unavailable);
             }
             return;
         }
         self.send_early();
-        while self.has_room() {
+        while self.has_capacity() {
             let round = self.next_round();
             if round.is_empty() {
                 break;
@@ -191,7 +191,7 @@ impl Batcher {
         *self.shared.role.borrow() == Role::Orders
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.stalled.is_empty() && !pending::lock(&self.shared.pending).is_full(Instant::now())
     }
 
@@ -229,8 +229,8 @@ impl Batcher {
         self.sequence(|sequencer, round| {
             for ((bytes, (trace, answer)), verdict) in transactions.into_iter().zip(origins).zip(verdicts) {
                 match verdict {
-                    Verdict::Sound(sound, account) => {
-                        sequencer.place(Submission { bytes, trace, answer, sound }, &account, round);
+                    Verdict::Validated(validated, account) => {
+                        sequencer.place(Submission { bytes, trace, answer, validated }, &account, round);
                     }
                     Verdict::Final(id) => round.answers.answer_final(answer, id),
                     Verdict::Refused(rejection) => round.answers.answer(answer, Admission::refuse(&bytes, rejection)),
@@ -269,7 +269,7 @@ impl Batcher {
             return;
         }
         let height = *self.shared.finalized_height.borrow();
-        if height != self.sequenced_at && self.has_room() {
+        if height != self.sequenced_at && self.has_capacity() {
             let senders = self.sequencer.senders();
             match self.shared.ledger.accounts(&senders) {
                 Ok(accounts) => {
@@ -284,12 +284,12 @@ impl Batcher {
                 Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
             }
         }
-        self.give_up_held(None);
+        self.reject_held(None);
     }
 
-    fn give_up_held(&mut self, reason: Option<&Rejection>) {
+    fn reject_held(&mut self, reason: Option<&Rejection>) {
         if !self.sequencer.is_empty() {
-            self.sequence(|sequencer, round| sequencer.give_up(reason, round));
+            self.sequence(|sequencer, round| sequencer.reject(reason, round));
         }
     }
 
@@ -314,7 +314,9 @@ impl Batcher {
             && let Err(mpsc::error::SendError(outgoing)) = shared.relay.send(outgoing)
         {
             // The node is stopping.
-            self.hear(outgoing.into_iter().map(|outgoing| (outgoing.id, Err(Rejection::Unavailable))).collect());
+            self.on_relay_results(
+                outgoing.into_iter().map(|outgoing| (outgoing.id, Err(Rejection::Unavailable))).collect(),
+            );
         }
     }
 

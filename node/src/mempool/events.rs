@@ -32,7 +32,7 @@ pub enum Naming {
 pub enum StreamEvent {
     /// The results of one request, in order, or an admitted transaction that was dropped.
     Admissions(Vec<(u64, Admission)>),
-    /// Transactions of this stream that one block finalised.
+    /// Transactions of this stream that one block finalized.
     Receipts(Vec<(u64, Receipt)>),
 }
 
@@ -110,7 +110,7 @@ impl EventSink {
     }
 
     /// Reports that this sink's transaction was dropped.
-    pub(super) fn give_up(&self, id: TransactionId, rejection: Rejection) {
+    pub(super) fn reject(&self, id: TransactionId, rejection: Rejection) {
         self.send(StreamEvent::Admissions(vec![(self.number, Admission { id: Some(id), result: Err(rejection) })]));
     }
 
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_opens_many_streams_and_reads_none_loses_them_and_the_others_go_on() {
+    async fn unread_streams_are_closed_at_the_total_limit_and_others_continue() {
         let total = UnreadTotal::default();
         let events = |count| StreamEvent::Admissions(vec![(0, Admission { id: None, result: Ok(()) }); count]);
         let mut greedy: Vec<_> = (0..100).map(|stream| event_channel(stream, Naming::ById, total.clone())).collect();

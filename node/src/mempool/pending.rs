@@ -11,7 +11,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
-use super::admission::{Rejection, Sound};
+use super::admission::{Rejection, Validated};
 use super::backlog::Backlog;
 use super::events::{EventSink, Naming};
 use super::senders::Senders;
@@ -86,8 +86,8 @@ impl PendingSet {
     }
 
     /// Adds a transaction whose nonce is next.
-    pub(super) fn insert(&mut self, sound: &Sound, sink: Option<&EventSink>) {
-        let Sound { id, sender, nonce, fee, expiry_height, .. } = *sound;
+    pub(super) fn insert(&mut self, validated: &Validated, sink: Option<&EventSink>) {
+        let Validated { id, sender, nonce, fee, expiry_height, .. } = *validated;
         let sinks = sink.cloned().into_iter().collect();
         self.entries.insert(id, Pending { sender, nonce, expiry_height, since: Instant::now(), sinks });
         self.senders.insert(sender, nonce, fee);
@@ -123,7 +123,7 @@ impl PendingSet {
                 self.early.insert((pending.sender, pending.nonce), (skipped.trace, skipped.bytes.clone()));
             }
             Skip::Unpaid | Skip::Stranger => {
-                self.give_up(&skipped.id, &Rejection::InsufficientBalance { balance: 0 });
+                self.reject(&skipped.id, &Rejection::InsufficientBalance { balance: 0 });
             }
             Skip::Known | Skip::Expired => {}
         }
@@ -150,7 +150,7 @@ impl PendingSet {
             .map(|(_, (_, bytes))| TransactionId::of(bytes))
             .collect();
         for id in used {
-            self.give_up(&id, &Rejection::NonceTooLow { expected: account_nonce });
+            self.reject(&id, &Rejection::NonceTooLow { expected: account_nonce });
         }
         (account_nonce..).map_while(|nonce| self.early.remove(&(*sender, nonce))).collect()
     }
@@ -167,7 +167,7 @@ impl PendingSet {
         let pending = self.remove(&receipt.id, nonce_used);
         let took = pending.as_ref().map(|pending| now.saturating_duration_since(pending.since));
         if let Some(pending) = pending {
-            self.backlog.finalised(now);
+            self.backlog.record_finalized(now);
             for sink in pending.sinks {
                 let numbered = (sink.number, *receipt);
                 notices.entry(sink.stream).or_insert_with(|| (sink, Vec::new())).1.push(numbered);
@@ -187,7 +187,7 @@ impl PendingSet {
 
     /// Drops expired and timed-out transactions, notifies their streams, and returns their number.
     pub(super) fn release(&mut self, finalized_height: u64, now: Instant) -> u64 {
-        let give_up = |pending: &Pending| {
+        let rejection_of = |pending: &Pending| {
             if pending.expiry_height <= finalized_height {
                 Some(Rejection::Expired { expiry_height: pending.expiry_height })
             } else if now.saturating_duration_since(pending.since) > PENDING_TIME_MAX {
@@ -199,17 +199,17 @@ impl PendingSet {
         let lost: Vec<_> = self
             .entries
             .iter()
-            .filter_map(|(id, pending)| give_up(pending).map(|rejection| (*id, rejection)))
+            .filter_map(|(id, pending)| rejection_of(pending).map(|rejection| (*id, rejection)))
             .collect();
-        self.senders.tidy();
-        lost.into_iter().filter(|(id, rejection)| self.give_up(id, rejection)).count() as u64
+        self.senders.evict_idle();
+        lost.into_iter().filter(|(id, rejection)| self.reject(id, rejection)).count() as u64
     }
 
     /// Drops a pending transaction and reports the reason to its streams. Returns false if it is not pending.
-    pub(super) fn give_up(&mut self, id: &TransactionId, rejection: &Rejection) -> bool {
+    pub(super) fn reject(&mut self, id: &TransactionId, rejection: &Rejection) -> bool {
         let Some(pending) = self.remove(id, false) else { return false };
         for sink in pending.sinks {
-            sink.give_up(*id, rejection.clone());
+            sink.reject(*id, rejection.clone());
         }
         true
     }
@@ -254,7 +254,7 @@ impl FinalityWaiter {
         Some(Self { set: set.clone(), id, number, receiver })
     }
 
-    /// The receipt, when the transaction is finalised; `None` if the node stops first.
+    /// The receipt, when the transaction is finalized; `None` if the node stops first.
     pub async fn receipt(&mut self) -> Option<Receipt> {
         (&mut self.receiver).await.ok()
     }
@@ -277,10 +277,10 @@ mod tests {
     }
 
     #[test]
-    fn what_can_no_longer_be_applied_is_given_up() {
+    fn expired_and_timed_out_transactions_are_dropped() {
         let mut set = PendingSet::default();
         let sender = Address([1; 32]);
-        let sound = |number: u8, expiry_height| Sound {
+        let validated = |number: u8, expiry_height| Validated {
             id: id(number),
             sender,
             nonce: number.into(),
@@ -288,8 +288,8 @@ mod tests {
             cost: Some(0),
             expiry_height,
         };
-        set.insert(&sound(1, 10), None);
-        set.insert(&sound(2, 20), None);
+        set.insert(&validated(1, 10), None);
+        set.insert(&validated(2, 20), None);
         let now = Instant::now();
         assert_eq!(set.release(9, now), 0);
         assert_eq!(set.release(10, now), 1);

@@ -37,7 +37,7 @@ pub(super) struct Request {
     pub(super) trace: TraceId,
     pub(super) reply: Reply,
     /// Queue capacity, released when the request is answered.
-    pub(super) _room: OwnedSemaphorePermit,
+    pub(super) _permit: OwnedSemaphorePermit,
 }
 
 /// An input of the admission thread.
@@ -73,7 +73,7 @@ pub struct Outlets {
 pub struct TransactionPool {
     shared: Arc<Shared>,
     admission: Arc<AdmissionThread>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
     next_stream: Arc<AtomicU64>,
     unread: UnreadTotal,
 }
@@ -125,8 +125,8 @@ impl TransactionPool {
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
-        let room = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
-        Ok(Self { shared, admission, room, next_stream: Arc::default(), unread: UnreadTotal::default() })
+        let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
+        Ok(Self { shared, admission, capacity, next_stream: Arc::default(), unread: UnreadTotal::default() })
     }
 
     /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. They are
@@ -135,12 +135,12 @@ impl TransactionPool {
         if *self.shared.role.borrow() == Role::Refuses {
             return self.refuse(&transactions, &Rejection::Unavailable);
         }
-        let Ok(room) = self.room.clone().try_acquire_many_owned(transactions.len() as u32) else {
+        let Ok(capacity) = self.capacity.clone().try_acquire_many_owned(transactions.len() as u32) else {
             return self.refuse(&transactions, &Rejection::Busy);
         };
         let (sender, receiver) = oneshot::channel();
         let copies = transactions.clone();
-        let request = Request { transactions, trace, reply: Reply::Once(sender), _room: room };
+        let request = Request { transactions, trace, reply: Reply::Once(sender), _permit: capacity };
         if self.admission.send(Input::Request(request)).is_ok()
             && let Ok(answers) = receiver.await
         {
@@ -276,9 +276,9 @@ impl StreamSubmitter {
             return Ok(());
         }
         let count = transactions.len().min(QUEUED_TRANSACTIONS_MAX) as u32;
-        let room = self.pool.room.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
+        let capacity = self.pool.capacity.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
         let reply = Reply::Stream(sink);
-        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _room: room }))
+        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _permit: capacity }))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::state::{Ledger, LedgerMetrics, Receipt, Skip, Skipped};
 use crate::storage::{Database, Family, RECEIPT_BYTES};
 
 /// Timeout for events that must happen.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 fn chain() -> ChainId {
     ChainId::new("demo-1").unwrap()
@@ -44,8 +44,8 @@ struct World {
     _folder: tempfile::TempDir,
 }
 
-/// A pool over a ledger in which account 1 has a balance of 100. The channel to consensus holds `room` batches.
-fn world(room: usize) -> World {
+/// A pool over a ledger in which account 1 has a balance of 100. The channel to consensus holds `capacity` batches.
+fn world(capacity: usize) -> World {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     let genesis = Genesis {
@@ -58,7 +58,7 @@ fn world(room: usize) -> World {
     };
     let registry = bizra_monitoring::Registry::new();
     drop(Ledger::open(database.clone(), &genesis, Digest::default(), LedgerMetrics::new(&registry).unwrap()).unwrap());
-    let (sender, batches) = mpsc::channel(room);
+    let (sender, batches) = mpsc::channel(capacity);
     let metrics = TransactionMetrics::new(&registry).unwrap();
     let (relay, relayed) = mpsc::unbounded_channel();
     let (role, follows) = watch::channel(Role::Orders);
@@ -181,8 +181,8 @@ async fn a_full_consensus_makes_the_node_busy_and_loses_nothing() {
 /// The nonces of the transactions sent to consensus: `count` of them, plus any that follow shortly.
 async fn ordered(world: &mut World, count: usize) -> Vec<u64> {
     let mut nonces = Vec::new();
-    let patience = |come: usize| if come < count { PATIENCE } else { Duration::from_millis(200) };
-    while let Ok(batch) = tokio::time::timeout(patience(nonces.len()), world.batches.recv()).await {
+    let timeout = |received: usize| if received < count { TIMEOUT } else { Duration::from_millis(200) };
+    while let Ok(batch) = tokio::time::timeout(timeout(nonces.len()), world.batches.recv()).await {
         let payload = batch.unwrap().payload;
         let transactions = Payload::parse(&payload).unwrap();
         nonces.extend(transactions.entries().map(|entry| Transaction::decode(entry.transaction).unwrap().terms.nonce));
@@ -227,7 +227,7 @@ async fn a_gap_is_never_ordered_and_the_missing_nonce_is_named() {
 }
 
 #[tokio::test]
-async fn a_nonce_belongs_to_the_first_sound_transaction_with_it_and_the_same_bytes_are_admitted_again() {
+async fn the_first_valid_transaction_takes_the_nonce_and_resubmitting_it_succeeds() {
     let mut world = world(64);
     let mut forged = transfer(1, 0, 7, 99).to_vec();
     *forged.last_mut().unwrap() ^= 1;
@@ -242,11 +242,11 @@ async fn a_nonce_belongs_to_the_first_sound_transaction_with_it_and_the_same_byt
     assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![(0, admission)]))));
     assert_eq!(ordered(&mut world, 1).await, [0], "it is ordered once");
     world.pool.on_finalized(&outcome(1, &[id]));
-    assert!(matches!(events.next().await, Some(Ok(StreamEvent::Receipts(_)))), "who asked again hears of it too");
+    assert!(matches!(events.next().await, Some(Ok(StreamEvent::Receipts(_)))), "the second submitter is notified too");
 }
 
 #[tokio::test]
-async fn whoever_submits_again_while_the_transaction_becomes_final_hears_the_same() {
+async fn resubmitting_during_finalization_returns_the_same_result() {
     let world = world(64);
     let transaction = transfer(1, 0, 1, 99);
     assert_eq!(reasons(&world.pool, vec![transaction.clone()]).await, [""]);
@@ -260,7 +260,7 @@ async fn whoever_submits_again_while_the_transaction_becomes_final_hears_the_sam
 }
 
 #[tokio::test]
-async fn a_stream_is_held_and_never_told_that_the_node_is_busy() {
+async fn a_stream_gets_backpressure_instead_of_busy() {
     let mut world = world(1);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     for nonce in 0..20 {
@@ -279,7 +279,7 @@ async fn a_stream_is_held_and_never_told_that_the_node_is_busy() {
 }
 
 #[tokio::test]
-async fn what_the_node_may_not_order_any_more_goes_to_other_validators() {
+async fn a_returned_payload_is_relayed_to_other_validators() {
     let mut world = world(4);
     let transaction = transfer(1, 0, 5, 9);
     assert_eq!(world.pool.submit(vec![transaction.clone()], TraceId([3; 16])).await[0].result, Ok(()));
@@ -291,7 +291,7 @@ async fn what_the_node_may_not_order_any_more_goes_to_other_validators() {
 }
 
 #[tokio::test]
-async fn a_full_node_answers_what_a_validator_says_and_keeps_the_order() {
+async fn a_full_node_returns_the_validators_results_and_keeps_nonce_order() {
     let mut world = world(4);
     world.role.send_replace(Role::Relays);
     let submit = |nonces: Vec<u64>| {
@@ -306,7 +306,7 @@ async fn a_full_node_answers_what_a_validator_says_and_keeps_the_order() {
         handed.extend(world.relayed.recv().await.unwrap().into_iter().map(|outgoing| (outgoing.nonce, outgoing.id)));
     }
     assert_eq!(handed.iter().map(|(nonce, _)| *nonce).collect::<Vec<_>>(), [0, 1, 2]);
-    assert_eq!(world.pool.next_nonce(&address(1), 0), 3, "it counts what is under way");
+    assert_eq!(world.pool.next_nonce(&address(1), 0), 3, "relayed transactions count");
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!early.is_finished() && !both.is_finished() && !again.is_finished());
     let poor = Err(Rejection::InsufficientBalance { balance: 0 });
@@ -318,7 +318,7 @@ async fn a_full_node_answers_what_a_validator_says_and_keeps_the_order() {
 }
 
 #[tokio::test]
-async fn a_stream_at_a_full_node_hears_of_the_admission_and_of_the_receipt() {
+async fn a_stream_at_a_full_node_receives_the_admission_and_the_receipt() {
     let mut world = world(4);
     world.role.send_replace(Role::Relays);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
@@ -332,7 +332,7 @@ async fn a_stream_at_a_full_node_hears_of_the_admission_and_of_the_receipt() {
 }
 
 #[tokio::test]
-async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
+async fn a_stream_receives_the_admission_then_the_receipt_and_ends() {
     let mut world = world(4);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     let transaction = transfer(1, 0, 5, 9);
@@ -352,7 +352,7 @@ async fn a_stream_hears_the_admission_and_then_the_receipt_and_ends() {
 
 /// D1: a leader ordered them in reverse.
 #[tokio::test]
-async fn what_was_ordered_before_its_turn_leaves_again_in_the_right_order() {
+async fn transactions_ordered_too_early_are_resubmitted_in_nonce_order() {
     let mut world = world(4);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     let run: Vec<_> = (0..3).map(|nonce| transfer(1, nonce, 5, 9)).collect();
@@ -375,7 +375,7 @@ async fn what_was_ordered_before_its_turn_leaves_again_in_the_right_order() {
 }
 
 #[tokio::test]
-async fn who_waits_for_a_transaction_submitted_elsewhere_hears_of_it() {
+async fn a_waiter_gets_the_receipt_of_a_transaction_submitted_elsewhere() {
     let world = world(4);
     let id = TransactionId([5; 32]);
     let mut waiter = world.pool.wait_for(id).unwrap();
@@ -384,16 +384,18 @@ async fn who_waits_for_a_transaction_submitted_elsewhere_hears_of_it() {
 }
 
 #[tokio::test]
-async fn what_a_node_does_with_a_transaction_is_up_to_its_role() {
+async fn the_role_of_the_node_determines_how_it_handles_a_transaction() {
     let world = world(1);
     let first = || vec![transfer(1, 0, 1, 9)];
     world.role.send_replace(Role::Refuses);
-    assert_eq!(reasons(&world.pool, first()).await, ["Unavailable"], "it is not where the chain is");
+    assert_eq!(reasons(&world.pool, first()).await, ["Unavailable"], "the node is not in sync");
     world.role.send_replace(Role::Relays);
     let (mut submitter, mut events) = world.pool.relayed_stream();
     submitter.submit(first()).await.unwrap();
-    let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else { unreachable!("it is told") };
-    assert_eq!(answers[0].1.result, Err(Rejection::NotAValidator), "nothing is handed on twice");
+    let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else {
+        unreachable!("the stream gets a result")
+    };
+    assert_eq!(answers[0].1.result, Err(Rejection::NotAValidator), "nothing is relayed twice");
     drop(world.relayed);
     assert_eq!(reasons(&world.pool, first()).await, ["Unavailable"], "the node stops");
     world.role.send_replace(Role::Orders);
@@ -403,20 +405,20 @@ async fn what_a_node_does_with_a_transaction_is_up_to_its_role() {
 }
 
 #[tokio::test]
-async fn what_expires_while_pending_is_given_up() {
+async fn a_transaction_that_expires_while_pending_is_dropped() {
     let mut world = world(4);
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     submitter.submit(vec![transfer(1, 0, 5, 2)]).await.unwrap();
     world.batches.recv().await.unwrap();
     events.next().await;
     world.pool.on_finalized(&outcome(2, &[]));
-    let event = tokio::time::timeout(PATIENCE, events.next()).await.unwrap();
-    let Some(Ok(StreamEvent::Admissions(admissions))) = event else { unreachable!("the stream is told") };
+    let event = tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
+    let Some(Ok(StreamEvent::Admissions(admissions))) = event else { unreachable!("the stream gets a result") };
     assert_eq!(admissions[0].1.result, Err(Rejection::Expired { expiry_height: 2 }));
 }
 
 #[tokio::test]
-async fn what_would_only_wait_longer_is_refused_until_the_chain_goes_on() {
+async fn a_full_backlog_rejects_requests_until_the_chain_advances() {
     let mut world = world(1_024);
     let first: Vec<_> = (0..1_024).map(|nonce| transfer(1, nonce, 0, 99)).collect();
     assert!(reasons(&world.pool, first.clone()).await.iter().all(|reason| reason.is_empty()));
@@ -430,7 +432,7 @@ async fn what_would_only_wait_longer_is_refused_until_the_chain_goes_on() {
         nonce += 1_024;
         assert!(nonce < 65_536, "nothing is ever refused");
     };
-    assert!(refused.iter().all(|&reason| reason == "Busy"), "no request is taken in part");
+    assert!(refused.iter().all(|&reason| reason == "Busy"), "no request is partially admitted");
     while world.batches.try_recv().is_ok() {}
     let ids: Vec<_> = first.iter().map(|bytes| TransactionId::of(bytes)).collect();
     world.pool.on_finalized(&outcome(1, &ids));

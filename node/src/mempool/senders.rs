@@ -65,7 +65,7 @@ impl Senders {
 
     /// Evicts senders that have had nothing pending since the last call. Eviction is delayed because a recently read
     /// account may not yet reflect a transaction that was just applied.
-    pub(super) fn tidy(&mut self) {
+    pub(super) fn evict_idle(&mut self) {
         self.0.retain(|_, known| !std::mem::replace(&mut known.idle, known.pending.is_empty()));
     }
 }
@@ -77,7 +77,7 @@ mod tests {
     const SENDER: Address = Address([1; 32]);
 
     #[test]
-    fn the_next_nonce_follows_what_is_pending_and_final() {
+    fn the_next_nonce_accounts_for_pending_and_finalized_transactions() {
         let mut senders = Senders::default();
         assert_eq!(senders.next(&SENDER, 5), 5);
         (5..8).for_each(|nonce| senders.insert(SENDER, nonce, 2));
@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn who_has_nothing_pending_is_forgotten_after_a_while() {
+    fn an_idle_sender_is_evicted_after_two_cleanups() {
         let mut senders = Senders::default();
         senders.insert(SENDER, 0, 0);
-        senders.tidy();
+        senders.evict_idle();
         senders.remove(&SENDER, 0, true);
-        senders.tidy();
+        senders.evict_idle();
         assert_eq!(senders.next(&SENDER, 0), 1);
-        senders.tidy();
+        senders.evict_idle();
         assert!(senders.0.is_empty());
     }
 }

@@ -8,7 +8,7 @@ use ahash::HashMap;
 use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 
-use super::admission::{Admission, Rejection, Sound};
+use super::admission::{Admission, Rejection, Validated};
 use super::answers::{AnswerTo, Answers};
 use super::pending::PendingSet;
 use super::relaying::Outgoing;
@@ -26,7 +26,7 @@ pub(super) struct Submission {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
     pub(super) answer: AnswerTo,
-    pub(super) sound: Sound,
+    pub(super) validated: Validated,
 }
 
 struct Held {
@@ -74,11 +74,11 @@ impl Sequencer {
 
     /// Admits, holds or rejects a transaction, then admits the transactions that were waiting for it.
     pub(super) fn place(&mut self, submission: Submission, account: &Account, round: &mut Round<'_>) {
-        let sender = submission.sound.sender;
-        match round.judge(&submission.sound, account) {
-            Turn::Early(expected) => self.hold(submission, expected, round),
-            turn => {
-                round.settle(submission, turn);
+        let sender = submission.validated.sender;
+        match round.evaluate(&submission.validated, account) {
+            Decision::Early(expected) => self.hold(submission, expected, round),
+            decision => {
+                round.settle(submission, decision);
                 self.follow(&sender, account, round);
             }
         }
@@ -94,15 +94,15 @@ impl Sequencer {
             if held.is_empty() {
                 self.held.remove(sender);
             }
-            let turn = round.judge(&submission.sound, account);
-            round.settle(submission, turn);
+            let decision = round.evaluate(&submission.validated, account);
+            round.settle(submission, decision);
         }
     }
 
     fn hold(&mut self, submission: Submission, expected: u64, round: &mut Round<'_>) {
-        let Sound { sender, nonce, .. } = submission.sound;
+        let Validated { sender, nonce, .. } = submission.validated;
         if self.count >= HELD_MAX || self.held.get(&sender).map_or(0, BTreeMap::len) >= HELD_PER_SENDER_MAX {
-            return round.settle(submission, Turn::Never(Rejection::NonceTooHigh { expected }));
+            return round.settle(submission, Decision::Reject(Rejection::NonceTooHigh { expected }));
         }
         self.count += 1;
         self.arrivals += 1;
@@ -111,7 +111,7 @@ impl Sequencer {
     }
 
     /// Rejects the transactions that were held too long, or all held transactions if `reason` is set.
-    pub(super) fn give_up(&mut self, reason: Option<&Rejection>, round: &mut Round<'_>) {
+    pub(super) fn reject(&mut self, reason: Option<&Rejection>, round: &mut Round<'_>) {
         let now = round.now;
         let is_over = |held: &Held| reason.is_some() || now.saturating_duration_since(held.since) >= HELD_TIME_MAX;
         for (sender, held) in &mut self.held {
@@ -119,7 +119,7 @@ impl Sequencer {
                 self.count -= 1;
                 let expected = round.pending.senders().next(sender, expected);
                 let rejection = reason.cloned().unwrap_or(Rejection::NonceTooHigh { expected });
-                round.settle(submission, Turn::Never(rejection));
+                round.settle(submission, Decision::Reject(rejection));
             }
         }
         self.held.retain(|_, held| !held.is_empty());
@@ -127,58 +127,60 @@ impl Sequencer {
 }
 
 /// The sequencer's decision on a transaction.
-enum Turn {
+enum Decision {
     /// Its nonce is the next one.
-    Now,
+    Admit,
     /// The same bytes are pending already.
-    Again,
+    Duplicate,
     /// Its nonce is above the next nonce, given here.
     Early(u64),
-    Never(Rejection),
+    Reject(Rejection),
 }
 
 impl Round<'_> {
-    fn judge(&self, sound: &Sound, account: &Account) -> Turn {
-        let Sound { id, sender, nonce, fee, cost, .. } = *sound;
+    fn evaluate(&self, validated: &Validated, account: &Account) -> Decision {
+        let Validated { id, sender, nonce, fee, cost, .. } = *validated;
         if self.pending.contains(&id) {
-            return Turn::Again;
+            return Decision::Duplicate;
         }
         let senders = self.pending.senders();
         if senders.is_taken(&sender, nonce) {
-            return Turn::Never(Rejection::NonceTaken { nonce });
+            return Decision::Reject(Rejection::NonceTaken { nonce });
         }
         let next = senders.next(&sender, account.nonce);
         if nonce < next {
-            return Turn::Never(Rejection::NonceTooLow { expected: next });
+            return Decision::Reject(Rejection::NonceTooLow { expected: next });
         }
         // A sender with pending transactions may be about to receive funds, so its balance must cover only their fees.
         let covers = |cost: Option<u64>| cost.is_some_and(|cost| cost <= account.balance);
         let alone = !senders.has_pending(&sender);
         if !covers(senders.fees(&sender).checked_add(fee)) || alone && !covers(cost) {
-            return Turn::Never(Rejection::InsufficientBalance { balance: account.balance });
+            return Decision::Reject(Rejection::InsufficientBalance { balance: account.balance });
         }
-        if nonce > next { Turn::Early(next) } else { Turn::Now }
+        if nonce > next { Decision::Early(next) } else { Decision::Admit }
     }
 
-    fn settle(&mut self, submission: Submission, turn: Turn) {
-        let Submission { bytes, trace, answer, sound } = submission;
-        let Sound { id, sender, nonce, .. } = sound;
-        let result = match turn {
-            Turn::Now if self.relays => {
-                self.pending.insert(&sound, None);
+    fn settle(&mut self, submission: Submission, decision: Decision) {
+        let Submission { bytes, trace, answer, validated } = submission;
+        let Validated { id, sender, nonce, .. } = validated;
+        let result = match decision {
+            Decision::Admit if self.relays => {
+                self.pending.insert(&validated, None);
                 self.outgoing.push(Outgoing { id, sender, nonce, trace, bytes });
                 return self.answers.relay(id, answer);
             }
-            Turn::Again if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
-            Turn::Now => {
-                self.pending.insert(&sound, answer.sink());
+            Decision::Duplicate if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
+            Decision::Admit => {
+                self.pending.insert(&validated, answer.sink());
                 self.admitted.push((trace, bytes));
                 Ok(())
             }
-            Turn::Again => self.pending.join(&id, answer.sink()),
-            Turn::Never(rejection @ Rejection::NonceTooLow { .. }) => return self.late.push((id, answer, rejection)),
-            Turn::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
-            Turn::Never(rejection) => Err(rejection),
+            Decision::Duplicate => self.pending.join(&id, answer.sink()),
+            Decision::Reject(rejection @ Rejection::NonceTooLow { .. }) => {
+                return self.late.push((id, answer, rejection));
+            }
+            Decision::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
+            Decision::Reject(rejection) => Err(rejection),
         };
         self.answers.answer(answer, Admission { id: Some(id), result });
     }

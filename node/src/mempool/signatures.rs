@@ -85,9 +85,9 @@ impl SignatureChecker {
         items: impl Iterator<Item = &'i Item<'a>>,
         mut coefficients: Coefficients,
     ) -> bool {
-        let room = 2 * items.size_hint().0 + 1;
-        let (mut scalars, mut points) = (Vec::with_capacity(room), Vec::with_capacity(room));
-        let mut senders: HashMap<[u8; 32], usize> = HashMap::with_capacity(room / 2);
+        let capacity = 2 * items.size_hint().0 + 1;
+        let (mut scalars, mut points) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
+        let mut senders: HashMap<[u8; 32], usize> = HashMap::with_capacity(capacity / 2);
         let mut base = Scalar::ZERO;
         for Item { transaction, challenge } in items {
             let commitment = CompressedEdwardsY(commitment(transaction)).decompress();

@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_is_changed_both_ways_of_checking_agree(at in 66..196_usize, bit in 0..8_u32, seed: u8) {
+    fn batch_and_single_verification_agree_on_any_bit_flip(at in 66..196_usize, bit in 0..8_u32, seed: u8) {
         let mut bytes = transaction(seed, 1).to_vec();
         bytes[at] ^= 1 << bit;
         // Some changes make the transaction undecodable.

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn one_bad_signature_condemns_its_own_payload_only() {
+    fn a_bad_signature_invalidates_only_its_own_payload() {
         let good = |seed: u8| payload(&[transaction(chain(), seed, 0), transaction(chain(), seed, 1)]);
         let bad = payload(&[transaction(chain(), 8, 0), forged(8), transaction(chain(), 8, 2)]);
         let results = PayloadVerifier::new(chain()).verify(&[good(1), good(2), bad.clone(), good(3), bad]);

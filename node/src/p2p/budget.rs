@@ -73,7 +73,7 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     #[test]
-    fn a_burst_is_free_and_what_is_beyond_waits_for_the_rate() {
+    fn a_burst_is_free_and_the_excess_waits_for_the_rate() {
         let budget = Budget::new(1_000, 5_000);
         assert_eq!(budget.spend_at(0, 5_000), 0);
         assert_eq!(budget.spend_at(0, 1_000), SECOND);
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rest_refills_the_budget_but_never_beyond_its_burst() {
+    fn idle_time_refills_the_budget_up_to_its_burst() {
         let budget = Budget::new(1_000, 5_000);
         budget.spend_at(0, 5_000);
         assert_eq!(budget.spend_at(3_600 * SECOND, 5_000), 0);

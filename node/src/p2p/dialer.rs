@@ -27,7 +27,7 @@ use super::peer::Peer;
 use super::queue::Lane;
 use super::throttle::Throttle;
 use super::tls::TlsMaterial;
-use super::{NetworkEvent, NetworkHandle, Own};
+use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::identity::connection::{EXPORTER_LABEL, Exporter, Proof, Role, Statement};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,15 +45,15 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// A peer that opens an inbound stream is up, so it is dialed immediately regardless of the backoff. This is the
 /// minimum interval between such dials, so a peer that keeps opening streams is dialed hardly more often than a silent
 /// one.
-const HURRY_INTERVAL: Duration = Duration::from_secs(2);
+const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
 /// A connection attempt that has lasted this long may be directed at the peer's previous address.
-const ATTEMPT_PATIENCE: Duration = Duration::from_millis(250);
+const STALE_ATTEMPT_AFTER: Duration = Duration::from_millis(250);
 
 /// Sends one lane to one peer.
 pub(super) struct Dialer {
     pub(super) peer: Arc<Peer>,
     pub(super) lane: Lane,
-    pub(super) own: Arc<Own>,
+    pub(super) own: Arc<LocalIdentity>,
     pub(super) tls: TlsMaterial,
     pub(super) handle: NetworkHandle,
     pub(super) events: mpsc::Sender<NetworkEvent>,
@@ -140,13 +140,13 @@ impl Dialer {
         let mut backoff = BACKOFF_FIRST;
         let mut address = self.peer.address.subscribe();
         let mut arrivals = self.peer.lane(self.lane).incoming.newest.subscribe();
-        let mut hurried = None;
+        let mut redialed_at = None;
         loop {
             let target = address.borrow_and_update().clone();
             arrivals.mark_unchanged();
             let opened = tokio::select! {
                 opened = self.open(&target) => opened,
-                () = arrival(&mut arrivals, hurried, ATTEMPT_PATIENCE) => Err(DialError::Arrived),
+                () = arrival(&mut arrivals, redialed_at, STALE_ATTEMPT_AFTER) => Err(DialError::Arrived),
             };
             let error = match opened {
                 Ok(open) => {
@@ -166,7 +166,7 @@ impl Dialer {
                 Err(error) => error,
             };
             if matches!(error, DialError::Arrived) {
-                (hurried, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
+                (redialed_at, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
                 continue;
             }
             let unproven = matches!(error, DialError::WrongProof | DialError::OwnKey);
@@ -179,8 +179,8 @@ impl Dialer {
                 () = tokio::time::sleep(jittered(backoff)) => {
                     backoff = if unproven { BACKOFF_MAX } else { backoff.saturating_mul(2).min(BACKOFF_MAX) };
                 }
-                () = arrival(&mut arrivals, hurried, Duration::ZERO), if !unproven => {
-                    (hurried, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
+                () = arrival(&mut arrivals, redialed_at, Duration::ZERO), if !unproven => {
+                    (redialed_at, backoff) = (Some(Instant::now()), BACKOFF_FIRST);
                 }
             }
         }
@@ -256,7 +256,7 @@ impl Dialer {
     }
 
     fn hello(&self, exporter: &Exporter) -> Frame {
-        let Own { genesis_hash, node_name, key } = &*self.own;
+        let LocalIdentity { genesis_hash, node_name, key } = &*self.own;
         let proof = key.prove(&Statement {
             genesis_hash: *genesis_hash,
             role: Role::Dialer,
@@ -314,10 +314,10 @@ pub(super) async fn channel(connection: TlsStream<TcpStream>, address: &str) -> 
 }
 
 /// Resolves when the peer has opened a stream since `arrivals` was last read. Waits at least `delay`, and at least
-/// `HURRY_INTERVAL` since `hurried`.
-async fn arrival(arrivals: &mut watch::Receiver<u64>, hurried: Option<Instant>, patience: Duration) {
-    let left = hurried.map_or(Duration::ZERO, |at| HURRY_INTERVAL.saturating_sub(at.elapsed()));
-    tokio::time::sleep(left.max(patience)).await;
+/// `REDIAL_INTERVAL` since `redialed_at`.
+async fn arrival(arrivals: &mut watch::Receiver<u64>, redialed_at: Option<Instant>, delay: Duration) {
+    let left = redialed_at.map_or(Duration::ZERO, |at| REDIAL_INTERVAL.saturating_sub(at.elapsed()));
+    tokio::time::sleep(left.max(delay)).await;
     if arrivals.changed().await.is_err() {
         // The peer was removed, so the dialer is about to stop.
         std::future::pending::<()>().await;
@@ -336,14 +336,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_peer_that_comes_by_is_dialled_at_once_but_not_over_and_over() {
+    async fn an_inbound_stream_triggers_a_dial_at_a_limited_rate() {
         let streams = watch::Sender::new(0);
         let mut arrivals = streams.subscribe();
         let soon = Duration::from_millis(100);
-        assert!(timeout(soon, arrival(&mut arrivals, None, Duration::ZERO)).await.is_err(), "nobody has come");
+        assert!(timeout(soon, arrival(&mut arrivals, None, Duration::ZERO)).await.is_err(), "no inbound stream yet");
         streams.send_modify(|streams| *streams += 1);
         assert!(timeout(soon, arrival(&mut arrivals, Some(Instant::now()), Duration::ZERO)).await.is_err());
-        assert!(timeout(soon, arrival(&mut arrivals, None, ATTEMPT_PATIENCE)).await.is_err());
+        assert!(timeout(soon, arrival(&mut arrivals, None, STALE_ATTEMPT_AFTER)).await.is_err());
         assert!(timeout(soon, arrival(&mut arrivals, None, Duration::ZERO)).await.is_ok());
         assert!(timeout(soon, arrival(&mut arrivals, None, Duration::ZERO)).await.is_err(), "once");
     }

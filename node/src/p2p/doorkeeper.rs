@@ -14,12 +14,12 @@ const HANDSHAKES_BURST: u64 = 500;
 const ADDRESSES_MAX: usize = 1_024;
 
 /// The handshake budgets by address. Used by one task only.
-pub(super) struct Doorkeeper {
+pub(super) struct HandshakeLimiter {
     known: HashMap<IpAddr, Budget>,
     others: Budget,
 }
 
-impl Doorkeeper {
+impl HandshakeLimiter {
     pub(super) fn new() -> Self {
         Self { known: HashMap::new(), others: budget() }
     }
@@ -31,8 +31,8 @@ impl Doorkeeper {
             // An address with a full budget is equivalent to an untracked one.
             self.known.retain(|_, budget| !budget.is_full());
         }
-        let room = self.known.len() < ADDRESSES_MAX || self.known.contains_key(&address);
-        let budget = if room { self.known.entry(address).or_insert_with(budget) } else { &mut self.others };
+        let is_tracked = self.known.len() < ADDRESSES_MAX || self.known.contains_key(&address);
+        let budget = if is_tracked { self.known.entry(address).or_insert_with(budget) } else { &mut self.others };
         let admitted = !budget.is_overdrawn();
         if admitted {
             budget.spend(1);
@@ -51,28 +51,28 @@ mod tests {
 
     use super::*;
 
-    fn admitted(doorkeeper: &mut Doorkeeper, address: &str) -> u64 {
+    fn admitted(limiter: &mut HandshakeLimiter, address: &str) -> u64 {
         let address = address.parse().unwrap();
-        (0..2 * HANDSHAKES_BURST).filter(|_| doorkeeper.admits(address)).count() as u64
+        (0..2 * HANDSHAKES_BURST).filter(|_| limiter.admits(address)).count() as u64
     }
 
     #[test]
-    fn an_address_that_knocks_without_end_uses_up_its_own_budget_only() {
-        let mut doorkeeper = Doorkeeper::new();
+    fn a_flooding_address_exhausts_only_its_own_budget() {
+        let mut limiter = HandshakeLimiter::new();
         let some = HANDSHAKES_BURST..HANDSHAKES_BURST + HANDSHAKES_PER_SECOND;
-        assert!(some.contains(&admitted(&mut doorkeeper, "10.0.0.1")));
-        assert!(some.contains(&admitted(&mut doorkeeper, "10.0.0.2")));
-        assert!(some.contains(&admitted(&mut doorkeeper, "2001:db8::1")));
-        assert!(admitted(&mut doorkeeper, "2001:db8::2") < HANDSHAKES_PER_SECOND, "the same household");
-        assert!(admitted(&mut doorkeeper, "::ffff:10.0.0.1") < HANDSHAKES_PER_SECOND, "the same address");
+        assert!(some.contains(&admitted(&mut limiter, "10.0.0.1")));
+        assert!(some.contains(&admitted(&mut limiter, "10.0.0.2")));
+        assert!(some.contains(&admitted(&mut limiter, "2001:db8::1")));
+        assert!(admitted(&mut limiter, "2001:db8::2") < HANDSHAKES_PER_SECOND, "the same IPv6 prefix");
+        assert!(admitted(&mut limiter, "::ffff:10.0.0.1") < HANDSHAKES_PER_SECOND, "the same address");
     }
 
     #[test]
     fn the_number_of_remembered_addresses_is_bounded() {
-        let mut doorkeeper = Doorkeeper::new();
+        let mut limiter = HandshakeLimiter::new();
         for number in 0..4 * ADDRESSES_MAX as u32 {
-            doorkeeper.admits(IpAddr::V4(number.into()));
-            assert!(doorkeeper.known.len() <= ADDRESSES_MAX);
+            limiter.admits(IpAddr::V4(number.into()));
+            assert!(limiter.known.len() <= ADDRESSES_MAX);
         }
     }
 }

@@ -88,8 +88,8 @@ impl NetworkHandle {
 
     /// True if a request of this peer that needs `lookups` database reads fits its request budget (see
     /// [`Senders::answer`]). Otherwise the caller drops the request, and the peer retries or asks another node.
-    pub fn may_ask(&self, peer: PeerId, lookups: u64) -> bool {
-        let may = find(&self.shared.directory.table(), peer).is_some_and(|peer| peer.may_ask(lookups));
+    pub fn allows_request(&self, peer: PeerId, lookups: u64) -> bool {
+        let may = find(&self.shared.directory.table(), peer).is_some_and(|peer| peer.allows_request(lookups));
         if !may {
             self.shared.metrics.questions_refused.inc();
         }
@@ -115,7 +115,7 @@ impl NetworkHandle {
 pub(super) fn note_malformed(peer: &Peer, metrics: &NetworkMetrics) {
     if peer.note_malformed() {
         metrics.shut_out.inc();
-        let seconds = peer.shut_out().map_or(0, |left| left.as_secs());
+        let seconds = peer.ban_remaining().map_or(0, |left| left.as_secs());
         tracing::warn!(peer = peer.name, seconds, "a peer is banned temporarily: too many malformed frames");
     }
 }

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_holds_most_places_makes_room() {
+    async fn the_address_with_the_most_handshakes_loses_its_oldest() {
         let mut handshakes = Handshakes::default();
         let mut begin = |address: &str| {
             let task = tokio::spawn(std::future::pending::<()>());
@@ -51,7 +51,7 @@ mod tests {
         let (made_room, newcomer) = begin("10.0.0.3");
         assert!(made_room);
         let mut silent = silent.into_iter().map(|(_, task)| task);
-        assert!(silent.next().unwrap().await.unwrap_err().is_cancelled(), "the oldest of the greediest");
+        assert!(silent.next().unwrap().await.unwrap_err().is_cancelled(), "the oldest of the busiest address");
         assert!(!honest.is_finished() && !newcomer.is_finished() && silent.all(|task| !task.is_finished()));
     }
 }

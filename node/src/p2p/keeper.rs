@@ -10,12 +10,12 @@ use super::metrics::NetworkMetrics;
 use super::peer::Directory;
 use super::queue::Lane;
 use super::tls::TlsMaterial;
-use super::{NetworkEvent, NetworkHandle, Own};
+use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::configuration::PeerConfiguration;
 
-/// Owns the diallers.
-pub(super) struct Keeper {
-    pub(super) own: Arc<Own>,
+/// Owns the dialers.
+pub(super) struct DialerManager {
+    pub(super) own: Arc<LocalIdentity>,
     pub(super) directory: Arc<Directory>,
     pub(super) metrics: Arc<NetworkMetrics>,
     pub(super) tls: TlsMaterial,
@@ -25,7 +25,7 @@ pub(super) struct Keeper {
     pub(super) dialers: JoinSet<()>,
 }
 
-impl Keeper {
+impl DialerManager {
     /// Follows the configured list until the network stops, then waits for the dialers.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<PeerConfiguration>>) {
         let mut stopped = self.stopped.clone();

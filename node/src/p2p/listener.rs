@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
 use super::NetworkError;
-use super::doorkeeper::Doorkeeper;
+use super::doorkeeper::HandshakeLimiter;
 use super::handshakes::Handshakes;
 use super::peer::Directory;
 use super::queue::Lane;
@@ -74,7 +74,7 @@ impl Guests {
     fn admit(&self, names: &[String]) -> Option<OwnedSemaphorePermit> {
         let table = self.directory.as_ref().map(|directory| directory.table());
         let known = table.iter().flat_map(|table| table.iter()).find(|peer| names.contains(&peer.name));
-        Arc::clone(known.map_or(&self.others, |peer| &peer.places)).try_acquire_owned().ok()
+        Arc::clone(known.map_or(&self.others, |peer| &peer.connection_slots)).try_acquire_owned().ok()
     }
 
     fn note_refusal(&self, address: SocketAddr, error: &io::Error) {
@@ -115,7 +115,7 @@ pub(crate) fn accept(
 ) -> ReceiverStream<io::Result<Connection>> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
-        let (mut handshakes, mut doorkeeper) = (Handshakes::default(), Doorkeeper::new());
+        let (mut handshakes, mut limiter) = (Handshakes::default(), HandshakeLimiter::new());
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -130,7 +130,7 @@ pub(crate) fn accept(
                     continue;
                 }
             };
-            if !doorkeeper.admits(address.ip()) {
+            if !limiter.admits(address.ip()) {
                 guests.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
                 continue;
             }

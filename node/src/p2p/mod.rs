@@ -104,7 +104,7 @@ pub enum NetworkEvent {
     Frame(Inbound),
     /// The peer accepted this node's stream, so frames are now being sent.
     Connected(PeerId),
-    /// Our stream to the peer ended; it is dialled again while it is configured.
+    /// Our stream to the peer ended; it is dialed again while it is configured.
     Disconnected(PeerId),
     /// The peer proved that it holds the private key of this consensus public key. The event precedes the frames sent
     /// under that proof, and repeats only if the key changes.
@@ -164,7 +164,7 @@ pub struct NetworkConfig {
 
 /// This node's identity.
 #[derive(Debug)]
-struct Own {
+struct LocalIdentity {
     genesis_hash: Digest,
     node_name: String,
     key: Arc<ConsensusKey>,
@@ -208,12 +208,12 @@ impl Network {
         let metrics = Arc::new(metrics::NetworkMetrics::register(registry)?);
         let directory = Arc::new(peer::Directory::default());
         let handle = NetworkHandle::new(Arc::clone(&directory), Arc::clone(&metrics));
-        let own = Arc::new(Own { genesis_hash, node_name, key: consensus_key });
+        let own = Arc::new(LocalIdentity { genesis_hash, node_name, key: consensus_key });
         let (stop, stopped) = watch::channel(false);
-        let (wanted, wishes) = watch::channel(peers);
+        let (wanted, wanted_peers) = watch::channel(peers);
         let mut tasks = JoinSet::new();
 
-        let mut keeper = keeper::Keeper {
+        let mut keeper = keeper::DialerManager {
             own: Arc::clone(&own),
             directory: Arc::clone(&directory),
             metrics: Arc::clone(&metrics),
@@ -224,8 +224,8 @@ impl Network {
             dialers: JoinSet::new(),
         };
         // Apply the peer list before the first frame can be sent or received.
-        keeper.apply(&wishes.borrow().clone()).await;
-        tasks.spawn(keeper.run(wishes));
+        keeper.apply(&wanted_peers.borrow().clone()).await;
+        tasks.spawn(keeper.run(wanted_peers));
 
         let guests = listener::Guests::peers(Arc::clone(&directory), metrics.connections_refused.clone());
         let connector = Connector { directory: Arc::clone(&directory), tls: tls.clone() };
@@ -237,7 +237,7 @@ impl Network {
             metrics,
             events: inbound,
             stopped: stopped.clone(),
-            stranger_warning: Throttle::default(),
+            unknown_peer_warning: Throttle::default(),
         };
         tasks.spawn(receiver::serve(service, relay.clone(), connections, stopped));
         Ok(Self { handle, local_address, connector, relay, wanted, stop, tasks })
@@ -268,9 +268,9 @@ impl Network {
         interval: Duration,
     ) -> watch::Receiver<SigningConfiguration> {
         let (wanted, stopped) = (self.wanted.clone(), self.stop.subscribe());
-        let (signing, wish) = watch::channel(configuration.signing);
+        let (signing, signing_mode) = watch::channel(configuration.signing);
         self.tasks.spawn(reload::follow(file, configuration, interval, wanted, signing, stopped));
-        wish
+        signing_mode
     }
 
     /// The sending side; may be cloned and called from any thread.

@@ -21,12 +21,12 @@ pub(crate) struct OpenedLater<S> {
     service: Arc<OnceLock<Routes>>,
     name: PhantomData<fn() -> S>,
     /// The peers whose certificates are accepted. If `None`, any client that can connect is accepted.
-    guests: Option<Arc<Directory>>,
+    allowed_peers: Option<Arc<Directory>>,
 }
 
 impl<S> OpenedLater<S> {
-    pub(crate) fn new(guests: Option<Arc<Directory>>) -> Self {
-        Self { service: Arc::default(), name: PhantomData, guests }
+    pub(crate) fn new(allowed_peers: Option<Arc<Directory>>) -> Self {
+        Self { service: Arc::default(), name: PhantomData, allowed_peers }
     }
 
     /// Installs the service. A node has only one, so later calls are ignored.
@@ -35,7 +35,7 @@ impl<S> OpenedLater<S> {
     }
 
     fn admits(&self, request: &http::Request<Body>) -> bool {
-        self.guests.as_ref().is_none_or(|directory| {
+        self.allowed_peers.as_ref().is_none_or(|directory| {
             let caller = request.extensions().get::<Caller>();
             caller.is_some_and(|caller| directory.table().iter().any(|peer| caller.names.contains(&peer.name)))
         })
@@ -44,7 +44,7 @@ impl<S> OpenedLater<S> {
 
 impl<S> Clone for OpenedLater<S> {
     fn clone(&self) -> Self {
-        Self { service: Arc::clone(&self.service), name: PhantomData, guests: self.guests.clone() }
+        Self { service: Arc::clone(&self.service), name: PhantomData, allowed_peers: self.allowed_peers.clone() }
     }
 }
 

@@ -26,7 +26,7 @@ const LOOKUP_COST_BYTES: usize = 16 << 10;
 const MALFORMED_MAX: u32 = 16;
 const MALFORMED_WINDOW: Duration = Duration::from_mins(1);
 /// Duration of a ban. The peer's inbound streams are rejected, and outbound streams to it continue.
-const SHUT_OUT_TIME: Duration = Duration::from_secs(30);
+const BAN_DURATION: Duration = Duration::from_secs(30);
 
 /// One peer.
 #[derive(Debug)]
@@ -38,12 +38,12 @@ pub(super) struct Peer {
     /// True once the peer is removed from the configuration, which ends all its streams and dialers.
     pub(super) removed: watch::Sender<bool>,
     /// Connections it may still open to this node.
-    pub(super) places: Arc<Semaphore>,
+    pub(super) connection_slots: Arc<Semaphore>,
     pub(super) warning: Throttle,
     lanes: [PeerLane; Lane::COUNT],
     connected: AtomicBool,
     answers: Budget,
-    conduct: Mutex<Conduct>,
+    ban_state: Mutex<BanState>,
     key: Mutex<Option<[u8; 32]>>,
 }
 
@@ -67,10 +67,10 @@ pub(super) struct Incoming {
 }
 
 #[derive(Debug)]
-struct Conduct {
+struct BanState {
     malformed: u32,
     since: Instant,
-    shut_out_until: Option<Instant>,
+    banned_until: Option<Instant>,
 }
 
 impl Incoming {
@@ -99,12 +99,12 @@ impl Peer {
             name,
             address: watch::Sender::new(address),
             removed: watch::Sender::new(false),
-            places: Arc::new(Semaphore::new(CONNECTIONS_PER_NAME_MAX)),
+            connection_slots: Arc::new(Semaphore::new(CONNECTIONS_PER_NAME_MAX)),
             warning: Throttle::default(),
             lanes: Lane::ALL.map(|lane| PeerLane { outgoing: Queue::new(lane), incoming: Incoming::new(lane) }),
             connected: AtomicBool::new(false),
             answers: Budget::new(ANSWERS_BYTES_PER_SECOND, ANSWERS_BURST_BYTES),
-            conduct: Mutex::new(Conduct { malformed: 0, since: Instant::now(), shut_out_until: None }),
+            ban_state: Mutex::new(BanState { malformed: 0, since: Instant::now(), banned_until: None }),
             key: Mutex::default(),
         }
     }
@@ -138,7 +138,7 @@ impl Peer {
     }
 
     /// True if a request of this peer may be served, in which case the lookups are charged to its budget.
-    pub(super) fn may_ask(&self, lookups: u64) -> bool {
+    pub(super) fn allows_request(&self, lookups: u64) -> bool {
         let may = !self.answers.is_overdrawn();
         if may {
             self.answers.spend(LOOKUP_COST_BYTES.saturating_mul(lookups as usize));
@@ -157,37 +157,37 @@ impl Peer {
     }
 
     fn note_malformed_at(&self, now: Instant) -> bool {
-        let mut conduct = lock(&self.conduct);
-        if now.saturating_duration_since(conduct.since) > MALFORMED_WINDOW {
-            conduct.malformed = 0;
-            conduct.since = now;
+        let mut ban_state = lock(&self.ban_state);
+        if now.saturating_duration_since(ban_state.since) > MALFORMED_WINDOW {
+            ban_state.malformed = 0;
+            ban_state.since = now;
         }
-        conduct.malformed = conduct.malformed.saturating_add(1);
-        if conduct.malformed < MALFORMED_MAX {
+        ban_state.malformed = ban_state.malformed.saturating_add(1);
+        if ban_state.malformed < MALFORMED_MAX {
             return false;
         }
-        conduct.malformed = 0;
-        conduct.since = now;
-        conduct.shut_out_until = Some(now + SHUT_OUT_TIME);
-        drop(conduct);
-        self.rouse();
+        ban_state.malformed = 0;
+        ban_state.since = now;
+        ban_state.banned_until = Some(now + BAN_DURATION);
+        drop(ban_state);
+        self.wake_streams();
         true
     }
 
     /// The remaining duration of the peer's ban, if any.
-    pub(super) fn shut_out(&self) -> Option<Duration> {
-        let until = lock(&self.conduct).shut_out_until?;
+    pub(super) fn ban_remaining(&self) -> Option<Duration> {
+        let until = lock(&self.ban_state).banned_until?;
         let left = until.saturating_duration_since(Instant::now());
         (!left.is_zero()).then_some(left)
     }
 
     fn remove(&self) {
         self.removed.send_replace(true);
-        self.rouse();
+        self.wake_streams();
     }
 
     /// Wakes the peer's streams so that they check whether they may continue.
-    fn rouse(&self) {
+    fn wake_streams(&self) {
         for lane in &self.lanes {
             lane.incoming.newest.send_modify(|_| {});
         }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn who_stays_keeps_its_id_and_no_id_is_given_twice() {
+    fn remaining_peers_keep_their_ids_and_ids_are_never_reused() {
         let directory = Directory::default();
         directory.change(list(&["a", "b"]));
         let changes = directory.change(list(&["c", "b"]));
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_address_is_told_to_who_dials() {
+    fn a_new_address_reaches_the_dialer() {
         let directory = Directory::default();
         directory.change(list(&["a"]));
         let mut address = directory.table()[0].address.subscribe();
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_shut_out_after_many_malformed_frames_and_not_for_a_few_an_hour() {
+    fn a_peer_is_banned_for_a_flood_of_malformed_frames_but_not_for_a_few() {
         let peer = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
         let start = Instant::now();
         for minute in 0..60 {
@@ -311,21 +311,21 @@ mod tests {
                 assert!(!peer.note_malformed_at(start + Duration::from_secs(minute * 61)));
             }
         }
-        assert!(peer.shut_out().is_none());
+        assert!(peer.ban_remaining().is_none());
         let flood = (0..MALFORMED_MAX).filter(|_| peer.note_malformed_at(start + Duration::from_hours(2)));
         assert_eq!(flood.count(), 1);
-        assert!(peer.shut_out().is_some());
+        assert!(peer.ban_remaining().is_some());
     }
 
     #[test]
-    fn questions_are_answered_until_look_ups_or_answers_have_overdrawn_the_budget() {
+    fn requests_are_served_until_lookups_or_responses_overdraw_the_budget() {
         let hours = 10_000 * ANSWERS_BURST_BYTES;
         let curious = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
-        assert!(curious.may_ask(hours / LOOKUP_COST_BYTES as u64));
-        assert!(!curious.may_ask(1));
+        assert!(curious.allows_request(hours / LOOKUP_COST_BYTES as u64));
+        assert!(!curious.allows_request(1));
         let greedy = Peer::new(PeerId(1), "b".to_owned(), "b:1".to_owned());
-        assert!(greedy.may_ask(1));
+        assert!(greedy.allows_request(1));
         greedy.answered(hours as usize);
-        assert!(!greedy.may_ask(1));
+        assert!(!greedy.allows_request(1));
     }
 }

@@ -17,7 +17,7 @@ use super::metrics::NetworkMetrics;
 use super::opened::OpenedLater;
 use super::peer::{Directory, Peer};
 use super::throttle::Throttle;
-use super::{FRAME_MAX_BYTES, Inbound, NetworkEvent, Own};
+use super::{FRAME_MAX_BYTES, Inbound, LocalIdentity, NetworkEvent};
 use crate::identity::connection::{Proof, Role, Statement};
 
 /// The protobuf wrapping of the longest frame: a tag and a length.
@@ -40,12 +40,12 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The gRPC service `Peer`.
 pub(super) struct Receiver {
-    pub(super) own: Arc<Own>,
+    pub(super) own: Arc<LocalIdentity>,
     pub(super) directory: Arc<Directory>,
     pub(super) metrics: Arc<NetworkMetrics>,
     pub(super) events: mpsc::Sender<NetworkEvent>,
     pub(super) stopped: watch::Receiver<bool>,
-    pub(super) stranger_warning: Throttle,
+    pub(super) unknown_peer_warning: Throttle,
 }
 
 /// Why a stream is rejected.
@@ -60,7 +60,7 @@ enum Refusal {
     #[error("{name:?} is on the chain with genesis or last restart {theirs}, but this node is on {ours}")]
     WrongChain { name: String, theirs: bizra_simplex::types::Digest, ours: bizra_simplex::types::Digest },
     #[error("{name:?} is banned for {seconds} more seconds after too many malformed frames")]
-    ShutOut { name: String, seconds: u64 },
+    Banned { name: String, seconds: u64 },
     #[error("{0:?} does not prove for this connection that it holds the consensus key it claims")]
     WrongProof(String),
     #[error("{0:?} holds this node's consensus key (copied volume); stop one of the two and rotate its key")]
@@ -76,7 +76,7 @@ impl Refusal {
             Self::UnknownName(_) => "unknown_name",
             Self::WrongCertificate { .. } => "wrong_certificate",
             Self::WrongChain { .. } => "wrong_chain",
-            Self::ShutOut { .. } => "shut_out",
+            Self::Banned { .. } => "shut_out",
             Self::WrongProof(_) => "wrong_proof",
             Self::OwnKey(_) => "own_key",
         }
@@ -87,7 +87,7 @@ impl Refusal {
             Self::Hello(_) => Code::InvalidArgument,
             Self::UnknownName(_) | Self::WrongCertificate { .. } | Self::OwnKey(_) => Code::PermissionDenied,
             Self::WrongChain { .. } => Code::FailedPrecondition,
-            Self::ShutOut { .. } => Code::ResourceExhausted,
+            Self::Banned { .. } => Code::ResourceExhausted,
             Self::WrongProof(_) => Code::Unauthenticated,
         }
     }
@@ -109,14 +109,14 @@ impl Receiver {
             let (theirs, ours) = (hello.genesis_hash, self.own.genesis_hash);
             return Err(Refusal::WrongChain { name, theirs, ours });
         }
-        if let Some(left) = peer.shut_out() {
-            return Err(Refusal::ShutOut { name, seconds: left.as_secs() + 1 });
+        if let Some(left) = peer.ban_remaining() {
+            return Err(Refusal::Banned { name, seconds: left.as_secs() + 1 });
         }
         Ok(Arc::clone(peer))
     }
 
     /// Authenticates the peer that sent a Hello, including its key proof.
-    async fn welcome(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
+    async fn authenticate(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let peer = self.known(hello, caller)?;
         let wait = peer.lane(hello.lane).incoming.rate.spend(HELLO_COST_BYTES);
         if !wait.is_zero() {
@@ -143,7 +143,7 @@ impl Receiver {
         self.metrics.stream_refused(refusal.reason());
         let table = self.directory.table();
         let peer = table.iter().find(|peer| Some(peer.name.as_str()) == name);
-        if peer.map_or(&self.stranger_warning, |peer| &peer.warning).allows() {
+        if peer.map_or(&self.unknown_peer_warning, |peer| &peer.warning).allows() {
             tracing::warn!(peer = name, reason = %refusal, "rejected a peer's stream");
         }
         Status::new(refusal.code(), refusal.to_string())
@@ -168,7 +168,7 @@ impl Receiver {
             .ok_or_else(|| Status::invalid_argument("the stream ended without a Hello"))?;
         let hello = Hello::decode(&first.payload).map_err(|error| self.refuse(&error.into(), None))?;
         let peer = self
-            .welcome(&hello, &caller)
+            .authenticate(&hello, &caller)
             .await
             .map_err(|refusal| self.refuse(&refusal, Some(hello.node_name.as_str())))?;
         let (lane, incoming) = (hello.lane, &peer.lane(hello.lane).incoming);
@@ -181,7 +181,7 @@ impl Receiver {
             *stream += 1;
             this_stream = *stream;
         });
-        may_go_on(&peer, *newest.borrow_and_update() == this_stream)?;
+        check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
         let mut stopped = self.stopped.clone();
         // Report the key before any frame of this stream, so that consensus knows the sender. Reserve the channel slot
         // first, so that a recorded key is always reported, even if this stream is dropped here.
@@ -195,7 +195,7 @@ impl Receiver {
             let frame = tokio::select! {
                 frame = frames.message() => frame,
                 _ = newest.changed() => {
-                    may_go_on(&peer, *newest.borrow_and_update() == this_stream)?;
+                    check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
                     continue;
                 }
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
@@ -223,7 +223,7 @@ impl Receiver {
             tokio::select! {
                 delivered = deliver => delivered?,
                 // A frame of a closing stream may be dropped.
-                _ = newest.changed() => may_go_on(&peer, *newest.borrow_and_update() == this_stream)
+                _ = newest.changed() => check_may_continue(&peer, *newest.borrow_and_update() == this_stream)
                     .and(Err(Status::aborted("the stream was interrupted")))?,
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
             }
@@ -232,10 +232,10 @@ impl Receiver {
 }
 
 /// Checks whether a stream that was woken may continue.
-fn may_go_on(peer: &Peer, is_newest: bool) -> Result<(), Status> {
+fn check_may_continue(peer: &Peer, is_newest: bool) -> Result<(), Status> {
     if *peer.removed.borrow() {
         Err(Status::permission_denied("no longer a configured peer of this node"))
-    } else if peer.shut_out().is_some() {
+    } else if peer.ban_remaining().is_some() {
         Err(Status::resource_exhausted("banned temporarily: too many malformed frames"))
     } else if is_newest {
         Ok(())

@@ -27,7 +27,7 @@ pub(super) async fn follow(
         // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the file is only a few
         // kilobytes.
         let read = tokio::fs::read(&follower.file).await;
-        let changes = follower.look(read.and_then(|bytes| text::decode(&bytes)));
+        let changes = follower.reload_from(read.and_then(|bytes| text::decode(&bytes)));
         if let Some(peers) = changes.peers {
             wanted.send_replace(peers);
         }
@@ -54,7 +54,7 @@ struct Follower {
 
 impl Follower {
     /// Returns the settings that changed since the last read.
-    fn look(&mut self, read: std::io::Result<String>) -> Changes {
+    fn reload_from(&mut self, read: std::io::Result<String>) -> Changes {
         let read = read.map_err(|error| error.to_string());
         if self.seen.as_ref() == Some(&read) {
             return Changes::default();
@@ -124,34 +124,34 @@ mod tests {
     }
 
     #[test]
-    fn new_peers_are_taken_up_once() {
+    fn new_peers_are_applied_once() {
         let mut follower = follower();
-        assert_eq!(follower.look(Ok(text("v0", &["v1"]))), Changes::default());
-        let new = follower.look(Ok(text("v0", &["v1", "v2"]))).peers.unwrap();
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), Changes::default());
+        let new = follower.reload_from(Ok(text("v0", &["v1", "v2"]))).peers.unwrap();
         assert_eq!(new.iter().map(|peer| peer.name.as_str()).collect::<Vec<_>>(), ["v1", "v2"]);
-        assert_eq!(follower.look(Ok(text("v0", &["v1", "v2"]))), Changes::default());
-        assert_eq!(follower.look(Ok(text("v0", &[]))).peers, Some(Vec::new()));
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1", "v2"]))), Changes::default());
+        assert_eq!(follower.reload_from(Ok(text("v0", &[]))).peers, Some(Vec::new()));
     }
 
     #[test]
-    fn a_fence_is_taken_up_and_an_unreadable_file_does_not_lift_it() {
+    fn a_fence_is_applied_and_an_unreadable_file_does_not_lift_it() {
         let mut follower = follower();
         let fenced = format!("signing = \"fenced\"\n{}", text("v0", &["v1"]));
         let order = |signing| Changes { peers: None, signing: Some(signing) };
-        assert_eq!(follower.look(Ok(fenced.clone())), order(SigningConfiguration::Fenced));
-        assert_eq!(follower.look(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert_eq!(follower.look(Ok("signing = \"perhaps\"".to_owned())), Changes::default());
-        assert_eq!(follower.look(Ok(fenced)), Changes::default());
-        assert_eq!(follower.look(Ok(text("v0", &["v1"]))), order(SigningConfiguration::Allowed));
+        assert_eq!(follower.reload_from(Ok(fenced.clone())), order(SigningConfiguration::Fenced));
+        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
+        assert_eq!(follower.reload_from(Ok("signing = \"perhaps\"".to_owned())), Changes::default());
+        assert_eq!(follower.reload_from(Ok(fenced)), Changes::default());
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), order(SigningConfiguration::Allowed));
     }
 
     #[test]
     fn a_file_that_is_not_valid_or_of_another_node_changes_nothing() {
         let mut follower = follower();
         for bad in [text("v0", &["v0"]), text("v0", &["v2", "v2"]), text("v9", &["v2"]), "peers = 1".to_owned()] {
-            assert_eq!(follower.look(Ok(bad)), Changes::default());
+            assert_eq!(follower.reload_from(Ok(bad)), Changes::default());
         }
-        assert_eq!(follower.look(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert!(follower.look(Ok(text("v0", &["v2"]))).peers.is_some());
+        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
+        assert!(follower.reload_from(Ok(text("v0", &["v2"]))).peers.is_some());
     }
 }

@@ -202,7 +202,7 @@ mod tests {
     use crate::identity::Authority;
 
     #[tokio::test]
-    async fn new_certificates_are_taken_up_and_bad_ones_are_not() {
+    async fn new_certificates_are_loaded_and_invalid_ones_are_not() {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
         let files = CertificateFiles {

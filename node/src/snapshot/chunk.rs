@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn inner_nodes_do_not_pass_for_chunks() {
+    fn inner_nodes_are_not_accepted_as_chunk_hashes() {
         let hashes: Vec<Digest> = (0..4_u8).map(|number| chunk_hash(&[number])).collect();
         let inner: Vec<Digest> = hashes.chunks(2).map(merkle::root).collect();
         assert_eq!(merkle::root(&inner), merkle::root(&hashes));

@@ -22,9 +22,9 @@ use crate::block_store::BlockStore;
 use crate::storage::{Database, StorageError, cannot};
 
 /// Name of the file that marks a corrupt database.
-const MARK: &str = "FOUND-CORRUPT";
+const CORRUPT_MARKER: &str = "FOUND-CORRUPT";
 /// Name of the file that stores the ID of the last reset.
-const ORDER: &str = "reset-order";
+const RESET_ID_FILE: &str = "reset-order";
 
 /// The condition for a reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ impl DatabaseFolders {
     }
 
     /// Removes a partially downloaded snapshot.
-    pub fn forget_joining(&self) -> Result<(), StorageError> {
+    pub fn remove_joining(&self) -> Result<(), StorageError> {
         Self::remove(&self.joining())
     }
 
@@ -128,13 +128,13 @@ impl DatabaseFolders {
 
     /// Marks the database as corrupt. The node calls this when it stops because of corruption.
     pub fn mark_corrupt(&self) -> Result<(), StorageError> {
-        let path = self.database().join(MARK);
+        let path = self.database().join(CORRUPT_MARKER);
         File::create(&path).and_then(|mark| mark.sync_all()).map_err(cannot("create", &path))
     }
 
     /// Removes the marker after the database was opened successfully.
     pub fn unmark_corrupt(&self) -> Result<(), StorageError> {
-        let path = self.database().join(MARK);
+        let path = self.database().join(CORRUPT_MARKER);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(cannot("remove", &path)(error)),
             _ => Ok(()),
@@ -143,14 +143,14 @@ impl DatabaseFolders {
 
     /// True if the node stopped because this database is corrupt.
     pub fn is_marked_corrupt(&self) -> bool {
-        self.database().join(MARK).exists()
+        self.database().join(CORRUPT_MARKER).exists()
     }
 
     /// Moves the database aside, at most once for the ID `order`. Only the most recent such database is kept, so
     /// repeated resets cannot fill the volume. The ID is recorded first: after a crash in between, nothing has changed,
     /// and the requester can see that.
     pub fn obey(&self, order: &str, when: ResetWhen) -> Result<Obeyed, StorageError> {
-        let noted = self.data_dir.join(ORDER);
+        let noted = self.data_dir.join(RESET_ID_FILE);
         if fs::read_to_string(&noted).is_ok_and(|before| before == order) {
             return Ok(Obeyed::Before);
         }
@@ -162,14 +162,14 @@ impl DatabaseFolders {
         if !self.database().exists() || (when == ResetWhen::FoundCorrupt && !self.is_marked_corrupt()) {
             return Ok(Obeyed::NotNeeded);
         }
-        self.forget_derived()?;
+        self.remove_derived()?;
         let aside = self.data_dir.join("database.set-aside");
         Self::remove(&aside)?;
         self.rename(&self.database(), &aside)?;
         Ok(Obeyed::Now)
     }
 
-    fn forget_derived(&self) -> Result<(), StorageError> {
+    fn remove_derived(&self) -> Result<(), StorageError> {
         [self.joining(), self.joined(), self.replaced(), self.snapshots()]
             .iter()
             .try_for_each(|path| Self::remove(path))
@@ -178,7 +178,7 @@ impl DatabaseFolders {
     /// Moves the database aside or removes it, and removes the data derived from it. The signer directory is not
     /// touched. Returns the database's new path, or `None` if it was removed or did not exist.
     pub fn reset(&self, remove: bool) -> Result<Option<PathBuf>, StorageError> {
-        self.forget_derived()?;
+        self.remove_derived()?;
         if remove {
             Self::remove(&self.database())?;
             return Ok(None);
@@ -204,8 +204,8 @@ fn carry_over(from: &Path, to: &Path, genesis: &Block) {
         for (key, vote) in &votes {
             new.put_vote(&mut writes, *key, vote)?;
         }
-        for (key, told) in &evidence {
-            new.put_evidence(&mut writes, *key, &told.first, &told.second)?;
+        for (key, equivocation) in &evidence {
+            new.put_evidence(&mut writes, *key, &equivocation.first, &equivocation.second)?;
         }
         writes.commit_synced()?;
         Ok(votes.len() + evidence.len())
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_obeyed_once() {
+    fn a_reset_runs_once_per_id() {
         let (data, folders) = folders();
         assert_eq!(folders.obey("pod-1", ResetWhen::Always).unwrap(), Obeyed::Now);
         assert!(!folders.database().exists());
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_database_is_never_taken_for_the_damaged_one() {
+    fn a_healthy_database_is_never_mistaken_for_the_corrupt_one() {
         let (_data, folders) = folders();
         assert_eq!(folders.obey("pod-1", ResetWhen::FoundCorrupt).unwrap(), Obeyed::NotNeeded);
         folders.mark_corrupt().unwrap();

@@ -23,29 +23,29 @@ use crate::state::{put_item, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
 
 /// Response timeouts in milliseconds. A chunk gets longer because it may wait for the sender's rate limit.
-const ANSWER_PATIENCE: u64 = 3_000;
-const CHUNK_PATIENCE: u64 = 10_000;
+const RESPONSE_TIMEOUT_MILLIS: u64 = 3_000;
+const CHUNK_TIMEOUT_MILLIS: u64 = 10_000;
 
 /// Maximum chunks in flight, in total and per peer.
-const CHUNKS_FLYING_MAX: usize = 8;
+const CHUNKS_IN_FLIGHT_MAX: usize = 8;
 const CHUNKS_PER_PEER_MAX: usize = 2;
 
 /// How long a peer is not queried, in milliseconds, after an invalid response and after an empty one.
-const LIAR_PAUSE: u64 = 60_000;
-const EMPTY_PAUSE: u64 = 2_000;
+const INVALID_PAUSE_MILLIS: u64 = 60_000;
+const EMPTY_PAUSE_MILLIS: u64 = 2_000;
 
 /// Milliseconds without progress after which a download is abandoned, because peers have moved on to a newer snapshot.
-const STALLED: u64 = 30_000;
+const STALL_TIMEOUT_MILLIS: u64 = 30_000;
 
 /// Interval between checks of whether a snapshot is needed, in milliseconds.
-const LOOK_INTERVAL: u64 = 2_000;
+const CHECK_INTERVAL_MILLIS: u64 = 2_000;
 
 /// Number of epochs whose validators are kept: the epoch of a snapshot's cut-off, the epoch whose last block names its
 /// root, and the next one.
-const EPOCHS_REMEMBERED: usize = 3;
+const EPOCHS_KEPT: usize = 3;
 
 /// Number of peers that must report nothing newer before a boundary counts as the latest.
-const AGREEING: usize = 2;
+const AGREEING_PEERS_MIN: usize = 2;
 
 const TARGET_KEY: &[u8] = b"join";
 const CHUNK_KEY: u8 = b'j';
@@ -78,7 +78,7 @@ pub(super) struct Chain {
 
 /// The current heights of this node and the network, and the connected peers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surroundings {
+pub(super) struct SyncStatus {
     pub(super) executed: Height,
     pub(super) network: Height,
     pub(super) connected: Vec<PeerId>,
@@ -106,7 +106,7 @@ struct Fetching {
     epoch: TrustedEpoch,
     manifest: Vec<Digest>,
     missing: BTreeSet<u32>,
-    flying: BTreeMap<u32, (PeerId, Millis)>,
+    in_flight: BTreeMap<u32, (PeerId, Millis)>,
     asked: Option<(PeerId, Millis)>,
     sealed: bool,
     last_progress: Millis,
@@ -149,7 +149,7 @@ pub(super) struct Joiner {
     /// Peers that must not be queried before the given time.
     paused: BTreeMap<PeerId, Millis>,
     turn: usize,
-    looked: bool,
+    checked: bool,
     sends: Vec<(PeerId, PeerMessage)>,
 }
 
@@ -174,7 +174,7 @@ impl Joiner {
             proven: None,
             paused: BTreeMap::new(),
             turn: 0,
-            looked: false,
+            checked: false,
             sends: Vec::new(),
         };
         joiner.pass_restarts()?;
@@ -194,7 +194,7 @@ impl Joiner {
 
     fn remember(&mut self, epoch: TrustedEpoch) {
         self.epochs.push_back(epoch);
-        if self.epochs.len() > EPOCHS_REMEMBERED {
+        if self.epochs.len() > EPOCHS_KEPT {
             self.epochs.pop_front();
         }
     }
@@ -248,17 +248,17 @@ impl Joiner {
         self.paused.insert(peer, until);
     }
 
-    fn distrust(&mut self, peer: PeerId, now: Millis, what: &dyn std::fmt::Display) {
+    fn penalize(&mut self, peer: PeerId, now: Millis, what: &dyn std::fmt::Display) {
         tracing::warn!(%peer, "invalid response from a peer; not querying it for one minute: {what}");
-        self.pause(peer, now.plus(LIAR_PAUSE));
+        self.pause(peer, now.plus(INVALID_PAUSE_MILLIS));
     }
 
     /// Handles timeouts and sends the next requests.
-    pub(super) fn tick(&mut self, now: Millis, around: &Surroundings) -> Result<(), StorageError> {
+    pub(super) fn tick(&mut self, now: Millis, status: &SyncStatus) -> Result<(), StorageError> {
         match &mut self.phase {
             Phase::Idle(until) => {
                 if *until <= now {
-                    self.look(now, around);
+                    self.check_if_needed(now, status);
                 }
             }
             Phase::Walking { asked, agreeing } => {
@@ -268,29 +268,29 @@ impl Joiner {
                 let silent = asked.take().map(|(peer, _)| peer);
                 let agreed: BTreeMap<PeerId, Height> = agreeing.clone();
                 if let Some(peer) = silent {
-                    self.pause(peer, now.plus(EMPTY_PAUSE));
+                    self.pause(peer, now.plus(EMPTY_PAUSE_MILLIS));
                 }
-                if !agreed.is_empty() && agreed.len() >= AGREEING.min(around.connected.len()) {
-                    return self.decide(now, around, &agreed);
+                if !agreed.is_empty() && agreed.len() >= AGREEING_PEERS_MIN.min(status.connected.len()) {
+                    return self.decide(now, status, &agreed);
                 }
-                let peer = self.choose(now, &around.connected, |peer| !agreed.contains_key(&peer));
+                let peer = self.choose(now, &status.connected, |peer| !agreed.contains_key(&peer));
                 let next = self.next_epoch();
                 if let (Some(peer), Phase::Walking { asked, .. }) = (peer, &mut self.phase) {
-                    *asked = Some((peer, now.plus(ANSWER_PATIENCE)));
+                    *asked = Some((peer, now.plus(RESPONSE_TIMEOUT_MILLIS)));
                     self.sends.push((peer, PeerMessage::FetchBoundaries(next)));
                 }
             }
             Phase::Fetching(fetching) => {
-                if now.0.saturating_sub(fetching.last_progress.0) > STALLED {
+                if now.0.saturating_sub(fetching.last_progress.0) > STALL_TIMEOUT_MILLIS {
                     tracing::warn!(
                         height = fetching.cutoff.0,
                         "no peer holds the snapshot any more; looking for a newer one"
                     );
                     self.phase = Phase::Idle(now);
-                    self.looked = false;
-                    return self.folders.forget_joining();
+                    self.checked = false;
+                    return self.folders.remove_joining();
                 }
-                self.ask(now, &around.connected);
+                self.ask(now, &status.connected);
             }
             Phase::Done => {}
         }
@@ -298,14 +298,14 @@ impl Joiner {
     }
 
     /// Starts requesting boundaries if a snapshot may be needed.
-    fn look(&mut self, now: Millis, around: &Surroundings) {
-        let behind = around.network.0.saturating_sub(around.executed.0);
-        let first = self.policy.empty && !self.looked;
+    fn check_if_needed(&mut self, now: Millis, status: &SyncStatus) {
+        let behind = status.network.0.saturating_sub(status.executed.0);
+        let first = self.policy.empty && !self.checked;
         let far = !self.policy.archive && behind > self.chain.epoch_blocks.min(self.policy.behind_blocks);
         if first || far {
             self.phase = Phase::Walking { asked: None, agreeing: BTreeMap::new() };
         } else {
-            self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
+            self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
         }
     }
 
@@ -313,21 +313,21 @@ impl Joiner {
     fn decide(
         &mut self,
         now: Millis,
-        around: &Surroundings,
+        status: &SyncStatus,
         agreed: &BTreeMap<PeerId, Height>,
     ) -> Result<(), StorageError> {
-        self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
-        self.looked = true;
+        self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
+        self.checked = true;
         let Some(Proven { cutoff, root, epoch, boundary }) = self.proven.clone() else { return Ok(()) };
-        let ahead = cutoff.0.saturating_sub(around.executed.0);
+        let ahead = cutoff.0.saturating_sub(status.executed.0);
         // Range sync cannot help if all peers have pruned the next block.
-        let forgotten = agreed.values().all(|oldest| *oldest > around.executed.next());
+        let forgotten = agreed.values().all(|oldest| *oldest > status.executed.next());
         if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
             return Ok(());
         }
         let (database, resumed) = self.open_joining(cutoff, root)?;
         tracing::info!(
-            height = cutoff.0, executed = %around.executed, %root, resumed,
+            height = cutoff.0, executed = %status.executed, %root, resumed,
             "joining the chain at a snapshot from peers"
         );
         self.phase = Phase::Fetching(Box::new(Fetching {
@@ -338,7 +338,7 @@ impl Joiner {
             epoch,
             manifest: Vec::new(),
             missing: BTreeSet::new(),
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             asked: None,
             sealed: false,
             last_progress: now,
@@ -362,7 +362,7 @@ impl Joiner {
                 Err(error) => return Err(error),
             }
         }
-        self.folders.forget_joining()?;
+        self.folders.remove_joining()?;
         let database = Database::open(&path)?;
         let mut writes = database.writes();
         writes.put(Family::Ledger, TARGET_KEY, &target)?;
@@ -374,7 +374,7 @@ impl Joiner {
     fn ask(&mut self, now: Millis, connected: &[PeerId]) {
         let Phase::Fetching(fetching) = &mut self.phase else { return };
         let mut late = Vec::new();
-        fetching.flying.retain(|_, (peer, due)| {
+        fetching.in_flight.retain(|_, (peer, due)| {
             let waits = *due > now;
             if !waits {
                 late.push(*peer);
@@ -387,9 +387,9 @@ impl Joiner {
         let (cutoff, sealed, asked) = (fetching.cutoff, fetching.sealed, fetching.asked.is_some());
         let manifest = !fetching.manifest.is_empty();
         let wanted: Vec<u32> = fetching.missing.iter().copied().collect();
-        let mut flying = std::mem::take(&mut fetching.flying);
+        let mut in_flight = std::mem::take(&mut fetching.in_flight);
         for peer in late {
-            self.pause(peer, now.plus(EMPTY_PAUSE));
+            self.pause(peer, now.plus(EMPTY_PAUSE_MILLIS));
         }
         let mut asked_now = None;
         if sealed || !manifest {
@@ -397,19 +397,19 @@ impl Joiner {
             if let Some(peer) = peer {
                 let message = if sealed { PeerMessage::FetchRange(cutoff) } else { PeerMessage::FetchManifest(cutoff) };
                 self.sends.push((peer, message));
-                asked_now = Some((peer, now.plus(ANSWER_PATIENCE)));
+                asked_now = Some((peer, now.plus(RESPONSE_TIMEOUT_MILLIS)));
             }
         } else {
-            let free: Vec<u32> = wanted.into_iter().filter(|index| !flying.contains_key(index)).collect();
-            for index in free.into_iter().take(CHUNKS_FLYING_MAX.saturating_sub(flying.len())) {
-                let busy = |peer| flying.values().filter(|(other, _)| *other == peer).count() >= CHUNKS_PER_PEER_MAX;
+            let free: Vec<u32> = wanted.into_iter().filter(|index| !in_flight.contains_key(index)).collect();
+            for index in free.into_iter().take(CHUNKS_IN_FLIGHT_MAX.saturating_sub(in_flight.len())) {
+                let busy = |peer| in_flight.values().filter(|(other, _)| *other == peer).count() >= CHUNKS_PER_PEER_MAX;
                 let Some(peer) = self.choose(now, connected, |peer| !busy(peer)) else { break };
                 self.sends.push((peer, PeerMessage::FetchChunk(cutoff, index)));
-                flying.insert(index, (peer, now.plus(CHUNK_PATIENCE)));
+                in_flight.insert(index, (peer, now.plus(CHUNK_TIMEOUT_MILLIS)));
             }
         }
         if let Phase::Fetching(fetching) = &mut self.phase {
-            fetching.flying = flying;
+            fetching.in_flight = in_flight;
             fetching.asked = fetching.asked.take().or(asked_now);
         }
     }
@@ -420,7 +420,7 @@ impl Joiner {
         now: Millis,
         from: PeerId,
         message: PeerMessage,
-        around: &Surroundings,
+        status: &SyncStatus,
     ) -> Result<(), StorageError> {
         match message {
             PeerMessage::Boundaries(oldest, epoch, links) => self.boundaries(now, from, oldest, epoch, links),
@@ -429,7 +429,7 @@ impl Joiner {
             PeerMessage::Range(blocks, certificate) => self.range(now, from, &blocks, &certificate)?,
             _ => return Ok(()),
         }
-        self.tick(now, around)
+        self.tick(now, status)
     }
 
     fn boundaries(&mut self, now: Millis, from: PeerId, oldest: Height, epoch: Epoch, links: Vec<Link>) {
@@ -451,7 +451,7 @@ impl Joiner {
             }
             match trusted.advance(&link, verify_signatures) {
                 Ok(next) => self.remember(next),
-                Err(error) => return self.distrust(from, now, &error),
+                Err(error) => return self.penalize(from, now, &error),
             }
             self.walked.push(link);
             self.note_proven();
@@ -468,11 +468,11 @@ impl Joiner {
             return Ok(());
         }
         if hashes.is_empty() {
-            self.pause(from, now.plus(EMPTY_PAUSE));
+            self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
         if snapshot_root(&hashes) != fetching.root {
-            self.distrust(from, now, &"the manifest does not match the snapshot root in the boundary");
+            self.penalize(from, now, &"the manifest does not match the snapshot root in the boundary");
             return Ok(());
         }
         let mut missing = BTreeSet::new();
@@ -490,7 +490,7 @@ impl Joiner {
         fetching.manifest = hashes;
         fetching.missing = missing;
         fetching.last_progress = now;
-        self.seal_if_whole(now)
+        self.seal_if_complete(now)
     }
 
     fn chunk(
@@ -502,17 +502,17 @@ impl Joiner {
         chunk: &Bytes,
     ) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = &mut self.phase else { return Ok(()) };
-        let asked = fetching.flying.get(&index).is_some_and(|(peer, _)| *peer == from);
+        let asked = fetching.in_flight.get(&index).is_some_and(|(peer, _)| *peer == from);
         if fetching.cutoff != cutoff || !asked {
             return Ok(());
         }
-        fetching.flying.remove(&index);
+        fetching.in_flight.remove(&index);
         if chunk.is_empty() {
-            self.pause(from, now.plus(EMPTY_PAUSE));
+            self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
         if fetching.manifest.get(index as usize) != Some(&chunk_hash(chunk)) {
-            self.distrust(from, now, &format_args!("chunk {index} does not match its hash in the manifest"));
+            self.penalize(from, now, &format_args!("chunk {index} does not match its hash in the manifest"));
             return Ok(());
         }
         // A quorum vouches for these bytes, so a decoding failure means a format that this build does not support.
@@ -528,10 +528,10 @@ impl Joiner {
         fetching.missing.remove(&index);
         fetching.last_progress = now;
         tracing::debug!(height = cutoff.0, index, missing = fetching.missing.len(), "chunk stored");
-        self.seal_if_whole(now)
+        self.seal_if_complete(now)
     }
 
-    fn seal_if_whole(&mut self, now: Millis) -> Result<(), StorageError> {
+    fn seal_if_complete(&mut self, now: Millis) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = &mut self.phase else { return Ok(()) };
         if !fetching.missing.is_empty() || fetching.sealed {
             return Ok(());
@@ -540,9 +540,9 @@ impl Joiner {
             Err(StorageError::Corrupt(what)) => {
                 // Every chunk was valid on arrival, so the local disk has lost data since.
                 tracing::error!("{what}; downloading the snapshot again");
-                self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
-                self.looked = false;
-                return self.folders.forget_joining();
+                self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
+                self.checked = false;
+                return self.folders.remove_joining();
             }
             sealed => sealed?,
         };
@@ -575,11 +575,11 @@ impl Joiner {
         let begins = recent_block(&fetching.database, fetching.cutoff.0)? == Some(first.digest());
         let headers = Headers { blocks: blocks.to_vec(), finalization: finalization.clone() };
         if let Err(error) = fetching.epoch.headers(&headers, verify_signatures) {
-            self.distrust(from, now, &error);
+            self.penalize(from, now, &error);
             return Ok(());
         }
         if !begins {
-            self.distrust(from, now, &"its blocks do not begin where the snapshot ends");
+            self.penalize(from, now, &"its blocks do not begin where the snapshot ends");
             return Ok(());
         }
         self.install(blocks, finalization)

@@ -165,18 +165,18 @@ fn joiner(data_dir: &std::path::Path, empty: bool) -> Joiner {
     Joiner::new(chain, DatabaseFolders::new(data_dir), policy).unwrap()
 }
 
-fn around() -> Surroundings {
-    Surroundings { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
+fn status() -> SyncStatus {
+    SyncStatus { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
 }
 
 /// Runs the joiner to completion or to the round limit. `reply` simulates the peers.
 fn run(joiner: &mut Joiner, mut reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>) {
     for round in 0..2_000_u64 {
         let now = Millis(round * 100);
-        joiner.tick(now, &around()).unwrap();
+        joiner.tick(now, &status()).unwrap();
         for (peer, request) in joiner.take_sends() {
             if let Some(answer) = reply(peer, &request) {
-                joiner.receive(now, peer, answer, &around()).unwrap();
+                joiner.receive(now, peer, answer, &status()).unwrap();
             }
         }
         if joiner.is_done() {
@@ -202,7 +202,7 @@ fn check_joined(data_dir: &std::path::Path, holder: &Holder) {
     }
     let reader = LedgerReader::new(holder.database.clone());
     assert_eq!(ledger.checkpoint(80).unwrap(), reader.checkpoint(80).unwrap());
-    assert_eq!(blocks.links(Epoch(0), 64).unwrap().len(), 2, "it can show others the way");
+    assert_eq!(blocks.links(Epoch(0), 64).unwrap().len(), 2, "it can serve the epoch links");
 }
 
 #[test]
@@ -232,12 +232,12 @@ fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behi
         let mut joiner = joiner(folder.path(), true);
         joiner.policy.archive = archive;
         for (start, executed) in [(0, 80), (1_000, 1)] {
-            let around = Surroundings { executed: Height(executed), ..around() };
+            let status = SyncStatus { executed: Height(executed), ..status() };
             for round in start..start + 1_000 {
                 let now = Millis(round * 100);
-                joiner.tick(now, &around).unwrap();
+                joiner.tick(now, &status).unwrap();
                 for (peer, request) in joiner.take_sends() {
-                    joiner.receive(now, peer, holder.answer(&request), &around).unwrap();
+                    joiner.receive(now, peer, holder.answer(&request), &status).unwrap();
                 }
                 if joiner.is_done() {
                     break;
@@ -249,7 +249,7 @@ fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behi
 }
 
 #[test]
-fn a_crash_costs_only_the_chunks_under_way() {
+fn a_crash_loses_only_the_chunks_in_flight() {
     let holder = Holder::new();
     let folder = tempfile::tempdir().unwrap();
     let mut first = joiner(folder.path(), true);
@@ -265,12 +265,12 @@ fn a_crash_costs_only_the_chunks_under_way() {
     let mut stored = 0;
     for round in 0..40_u64 {
         let now = Millis(round);
-        first.tick(now, &around()).unwrap();
+        first.tick(now, &status()).unwrap();
         for (peer, request) in first.take_sends() {
             let is_chunk = matches!(request, PeerMessage::FetchChunk(..));
             if !is_chunk || stored < 2 {
                 stored += u32::from(is_chunk);
-                first.receive(now, peer, holder.answer(&request), &around()).unwrap();
+                first.receive(now, peer, holder.answer(&request), &status()).unwrap();
             }
         }
     }
@@ -291,7 +291,7 @@ fn a_crash_costs_only_the_chunks_under_way() {
 }
 
 #[test]
-fn a_liar_costs_one_answer_and_is_left_alone() {
+fn a_peer_that_sends_invalid_data_is_paused() {
     let holder = Holder::new();
     let folder = tempfile::tempdir().unwrap();
     let mut joiner = joiner(folder.path(), true);
@@ -326,7 +326,7 @@ fn a_liar_costs_one_answer_and_is_left_alone() {
         Some(answer)
     });
     assert!(joiner.is_done());
-    assert!((1..=2).contains(&lies), "{lies} lies were asked for: with two chunks under way, two at most");
+    assert!((1..=2).contains(&lies), "{lies} invalid responses; at most two can be in flight");
     check_joined(folder.path(), &holder);
 }
 

@@ -23,7 +23,7 @@ pub struct SnapshotMetrics {
 }
 
 /// Called when a snapshot is ready, because a vote may be waiting for it.
-pub type Made = Box<dyn Fn() + Send>;
+pub type SnapshotCallback = Box<dyn Fn() + Send>;
 
 /// Handle to the thread. Dropping it stops the thread after the current chunk.
 pub struct SnapshotMaker {
@@ -38,7 +38,7 @@ impl SnapshotMaker {
         database: Database,
         blocks: BlockStore,
         store: SnapshotStore,
-        made: Made,
+        made: SnapshotCallback,
         metrics: SnapshotMetrics,
     ) -> std::io::Result<Self> {
         let (wake, woken) = channel();
@@ -73,16 +73,16 @@ impl Drop for SnapshotMaker {
 fn run(
     source: (&Database, &BlockStore),
     store: &SnapshotStore,
-    told: (&Made, &SnapshotMetrics),
+    observers: (&SnapshotCallback, &SnapshotMetrics),
     woken: &Receiver<()>,
     stopped: &AtomicBool,
 ) {
     loop {
-        match make_missing(source, store, told, stopped) {
+        match make_missing(source, store, observers, stopped) {
             Ok(()) => {}
             Err(SnapshotError::Stopped) => return,
             Err(error) => {
-                told.1.failures.inc();
+                observers.1.failures.inc();
                 tracing::error!(%error, "cannot create a snapshot; without it this node cannot vote to end an epoch");
             }
         }
@@ -99,7 +99,7 @@ fn run(
 fn make_missing(
     (database, blocks): (&Database, &BlockStore),
     store: &SnapshotStore,
-    (made, metrics): (&Made, &SnapshotMetrics),
+    (made, metrics): (&SnapshotCallback, &SnapshotMetrics),
     stopped: &AtomicBool,
 ) -> Result<(), SnapshotError> {
     let reader = LedgerReader::new(database.clone());

@@ -20,6 +20,6 @@ pub mod store;
 
 pub use folders::{DatabaseFolders, Obeyed, ResetWhen};
 pub use join::Progress;
-pub use maker::{Made, SnapshotMaker, SnapshotMetrics};
+pub use maker::{SnapshotCallback, SnapshotMaker, SnapshotMetrics};
 pub use service::{SnapshotService, SnapshotSetup};
 pub use store::{SnapshotError, SnapshotStore};

@@ -13,7 +13,7 @@ use bizra_simplex::types::{Digest, Height, Millis};
 use tokio::sync::oneshot;
 
 use super::folders::DatabaseFolders;
-use super::join::{Chain, Joiner, Policy, Progress, Surroundings};
+use super::join::{Chain, Joiner, Policy, Progress, SyncStatus};
 use super::store::SnapshotStore;
 use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
@@ -142,7 +142,7 @@ fn lock(shared: &Mutex<Shared>) -> std::sync::MutexGuard<'_, Shared> {
 }
 
 /// One peer's remaining byte budget and its queued requests.
-struct Account {
+struct PeerBudget {
     bytes: u64,
     refilled: Instant,
     waiting: VecDeque<PeerMessage>,
@@ -152,7 +152,7 @@ struct Worker {
     setup: SnapshotSetup,
     shared: Arc<Mutex<Shared>>,
     joiner: Option<Joiner>,
-    accounts: BTreeMap<PeerId, Account>,
+    peer_budgets: BTreeMap<PeerId, PeerBudget>,
     clock: Instant,
 }
 
@@ -186,13 +186,13 @@ impl Worker {
         } else {
             None
         };
-        Ok(Self { setup, shared, joiner, accounts: BTreeMap::new(), clock: Instant::now() })
+        Ok(Self { setup, shared, joiner, peer_budgets: BTreeMap::new(), clock: Instant::now() })
     }
 
     /// Runs until the node stops (`None`) or a snapshot is complete.
     fn run(mut self, waiting: &Receiver<(PeerId, PeerMessage)>) -> Result<Option<()>, StorageError> {
         loop {
-            let busy = self.accounts.values().any(|account| !account.waiting.is_empty())
+            let busy = self.peer_budgets.values().any(|peer_budget| !peer_budget.waiting.is_empty())
                 || lock(&self.shared).progress.is_some();
             let message = waiting.recv_timeout(if busy { BUSY_INTERVAL } else { IDLE_INTERVAL });
             let now = Millis(self.clock.elapsed().as_millis() as u64);
@@ -202,9 +202,9 @@ impl Worker {
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
             }
             self.serve()?;
-            let around = self.surroundings();
+            let status = self.sync_status();
             let Some(joiner) = &mut self.joiner else { continue };
-            joiner.tick(now, &around)?;
+            joiner.tick(now, &status)?;
             for (to, message) in joiner.take_sends() {
                 self.setup.network.send(to, message.encode());
             }
@@ -217,31 +217,31 @@ impl Worker {
         }
     }
 
-    fn surroundings(&self) -> Surroundings {
+    fn sync_status(&self) -> SyncStatus {
         let (executed, network) = {
             let shared = lock(&self.shared);
             (shared.executed, shared.network)
         };
-        Surroundings { executed, network, connected: self.setup.network.connected() }
+        SyncStatus { executed, network, connected: self.setup.network.connected() }
     }
 
     fn receive(&mut self, now: Millis, from: PeerId, message: PeerMessage) -> Result<(), StorageError> {
         match message {
             PeerMessage::FetchBoundaries(_) | PeerMessage::FetchManifest(_) | PeerMessage::FetchChunk(..) => {
                 let budget = self.setup.configuration.serve_bytes_per_second;
-                let account = self.accounts.entry(from).or_insert_with(|| Account {
+                let peer_budget = self.peer_budgets.entry(from).or_insert_with(|| PeerBudget {
                     bytes: budget,
                     refilled: Instant::now(),
                     waiting: VecDeque::new(),
                 });
-                if account.waiting.len() < REQUESTS_PER_PEER_MAX {
-                    account.waiting.push_back(message);
+                if peer_budget.waiting.len() < REQUESTS_PER_PEER_MAX {
+                    peer_budget.waiting.push_back(message);
                 }
             }
             answer => {
-                let around = self.surroundings();
+                let status = self.sync_status();
                 if let Some(joiner) = &mut self.joiner {
-                    joiner.receive(now, from, answer, &around)?;
+                    joiner.receive(now, from, answer, &status)?;
                 }
             }
         }
@@ -252,24 +252,24 @@ impl Worker {
     fn serve(&mut self) -> Result<(), StorageError> {
         let budget = self.setup.configuration.serve_bytes_per_second;
         let mut answers = Vec::new();
-        for (peer, account) in &mut self.accounts {
-            let earned = account.refilled.elapsed().min(BURST).as_millis() as u64 * budget / 1_000;
+        for (peer, peer_budget) in &mut self.peer_budgets {
+            let earned = peer_budget.refilled.elapsed().min(BURST).as_millis() as u64 * budget / 1_000;
             let most = budget.saturating_mul(BURST.as_secs());
             if earned > 0 {
-                account.bytes = account.bytes.saturating_add(earned).min(most);
-                account.refilled = Instant::now();
+                peer_budget.bytes = peer_budget.bytes.saturating_add(earned).min(most);
+                peer_budget.refilled = Instant::now();
             }
-            while account.bytes > 0
-                && let Some(request) = account.waiting.pop_front()
+            while peer_budget.bytes > 0
+                && let Some(request) = peer_budget.waiting.pop_front()
             {
                 let Some(answer) = answer(&self.setup, &request)? else { continue };
                 let frame = answer.encode();
                 let cost = frame.len() as u64;
                 // An overdraft delays the next response.
-                let debt = cost.saturating_sub(account.bytes);
-                account.bytes = account.bytes.saturating_sub(cost);
-                if debt > 0 {
-                    account.refilled += Duration::from_millis(debt.saturating_mul(1_000) / budget.max(1));
+                let overdraft = cost.saturating_sub(peer_budget.bytes);
+                peer_budget.bytes = peer_budget.bytes.saturating_sub(cost);
+                if overdraft > 0 {
+                    peer_budget.refilled += Duration::from_millis(overdraft.saturating_mul(1_000) / budget.max(1));
                 }
                 answers.push((*peer, frame));
             }

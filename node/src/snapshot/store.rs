@@ -21,7 +21,7 @@ use crate::storage::{Database, StorageError};
 /// yet. A node that started an epoch ago may still be downloading the oldest one.
 pub const SNAPSHOTS_KEPT: usize = 3;
 
-const MAKING: &str = "making-";
+const TEMPORARY_PREFIX: &str = "making-";
 const CHUNKS: &str = "chunks";
 const MANIFEST: &str = "manifest";
 const MANIFEST_VERSION: u8 = 1;
@@ -137,7 +137,7 @@ impl SnapshotStore {
         self.lock().insert(cutoff, Kept { root: manifest.root(), manifest: Arc::new(manifest) });
     }
 
-    fn forget_old(&self, needed: u64) -> Result<(), SnapshotError> {
+    fn remove_old(&self, needed: u64) -> Result<(), SnapshotError> {
         loop {
             let oldest = {
                 let mut kept = self.lock();
@@ -195,7 +195,7 @@ impl SnapshotStore {
         if let Some(root) = self.root(cutoff) {
             return Ok(root);
         }
-        let making = self.folder.join(format!("{MAKING}{cutoff}"));
+        let making = self.folder.join(format!("{TEMPORARY_PREFIX}{cutoff}"));
         if making.exists() {
             fs::remove_dir_all(&making).map_err(failed("remove", &making))?;
         }
@@ -229,7 +229,7 @@ impl SnapshotStore {
         crate::folder::sync(&self.folder).map_err(failed("sync", &self.folder))?;
         let root = manifest.root();
         self.add(cutoff, manifest);
-        self.forget_old(needed)?;
+        self.remove_old(needed)?;
         Ok(root)
     }
 }

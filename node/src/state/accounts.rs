@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cache_forgets_the_longest_untouched_and_stays_bounded() {
+    fn the_cache_evicts_the_least_recently_used_and_stays_bounded() {
         let mut cache = AccountCache { generation_max: 2, ..AccountCache::default() };
         for number in 0..100_u8 {
             cache.put(Address([number; 32]), Account { balance: u64::from(number), nonce: 0 });

@@ -33,12 +33,12 @@ pub(super) fn note(writes: &mut Writes<'_>, record: &TransactionRecord) -> Resul
 }
 
 /// Records that the index is complete up to an executed block.
-pub(super) fn note_indexed(writes: &mut Writes<'_>, height: u64) -> Result<(), StorageError> {
+pub(super) fn mark_indexed(writes: &mut Writes<'_>, height: u64) -> Result<(), StorageError> {
     writes.put(Family::Ledger, INDEXED_KEY, &height.to_be_bytes())
 }
 
 /// Records that the rules in force at a cut-off charge for failed transactions.
-pub(super) fn note_cutoff(writes: &mut Writes<'_>, cutoff: u64) -> Result<(), StorageError> {
+pub(super) fn mark_cutoff(writes: &mut Writes<'_>, cutoff: u64) -> Result<(), StorageError> {
     writes.put(Family::Ledger, &numbered(CHARGED, cutoff), &[])
 }
 
@@ -70,7 +70,7 @@ pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageErr
             std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
         }
     }
-    note_indexed(&mut writes, executed)?;
+    mark_indexed(&mut writes, executed)?;
     writes.commit_synced()
 }
 

@@ -53,7 +53,7 @@ pub enum LedgerError {
 }
 
 /// Maximum number of checkpoints kept in memory. It exceeds the number that one turn can execute.
-const CHECKPOINTS_REMEMBERED: usize = 64;
+const CACHED_CHECKPOINTS_MAX: usize = 64;
 
 /// The ledger's state and the only writer of its families.
 pub struct Ledger {
@@ -108,11 +108,11 @@ impl bizra_ledger::State for BlockState<'_> {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
         }
         // Every other transaction with a receipt has consumed its nonce.
-        let stands = |place: usize| {
+        let blocks_reexecution = |place: usize| {
             let receipt = self.receipts.get(place).and_then(Option::as_ref);
-            receipt.is_some_and(|receipt| stands(receipt, height))
+            receipt.is_some_and(|receipt| blocks_reexecution(receipt, height))
         };
-        Ok((0..).zip(ids).map(|(place, id)| self.unwritten.has_executed(id) || stands(place)).collect())
+        Ok((0..).zip(ids).map(|(place, id)| self.unwritten.has_executed(id) || blocks_reexecution(place)).collect())
     }
 }
 
@@ -222,7 +222,7 @@ impl Ledger {
             )));
         }
 
-        self.forget_written()?;
+        self.clear_committed()?;
         let restarted = self.begin_restarted(block)?;
         let transactions = Ordered::of(batches.iter().map(|batch| &batch.payload[..]))?;
         let mut state = self.state;
@@ -233,7 +233,7 @@ impl Ledger {
             domain: &|epoch| Self::domain(&restarts, genesis_hash, epoch),
             verify: &bizra_transaction::verify,
         };
-        let mut beneath = BlockState {
+        let mut block_state = BlockState {
             entries: &mut self.entries,
             database: &self.database,
             unwritten: &self.unwritten,
@@ -241,9 +241,15 @@ impl Ledger {
             old_failures: self.old_failures,
             receipts: Vec::new(),
         };
-        let executed =
-            bizra_ledger::execute(block, &transactions, &mut sums, &mut self.registry, &mut beneath, &surroundings)?;
-        let known = beneath.receipts;
+        let executed = bizra_ledger::execute(
+            block,
+            &transactions,
+            &mut sums,
+            &mut self.registry,
+            &mut block_state,
+            &surroundings,
+        )?;
+        let known = block_state.receipts;
         let Executed { accounts, charges_failures, skipped_views, receipts: placed, skipped, mut effects, reports } =
             executed;
         effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
@@ -269,7 +275,7 @@ impl Ledger {
             receipts.push(receipt);
         }
         if height == state.next_cutoff && charges_failures {
-            failures::note_cutoff(writes, height)?;
+            failures::mark_cutoff(writes, height)?;
         }
         state.executed = height;
         state.transactions = state.transactions.saturating_add(receipts.len() as u64);
@@ -289,7 +295,7 @@ impl Ledger {
             self.recent.pop_front();
         }
         writes.put(Family::Ledger, STATE_KEY, &state.encode())?;
-        failures::note_indexed(writes, height)?;
+        failures::mark_indexed(writes, height)?;
         writes.put(Family::Ledger, &summary_key(height), &summary.encode())?;
         if self.registry.set_at_cutoff(height).is_some() {
             writes.put(Family::Ledger, &totals_key(height), &state.encode())?;
@@ -304,7 +310,7 @@ impl Ledger {
         if height.is_multiple_of(CHECKPOINT_INTERVAL) {
             let checkpoint = self.seal(writes)?;
             self.checkpoints.insert(height, checkpoint);
-            if self.checkpoints.len() > CHECKPOINTS_REMEMBERED {
+            if self.checkpoints.len() > CACHED_CHECKPOINTS_MAX {
                 self.checkpoints.pop_first();
             }
         } else {
@@ -335,7 +341,7 @@ impl Ledger {
     }
 
     /// Clears the unwritten effects once they are committed.
-    fn forget_written(&mut self) -> Result<(), StorageError> {
+    fn clear_committed(&mut self) -> Result<(), StorageError> {
         let written = self.database.get(Family::Ledger, STATE_KEY)?.map(|bytes| State::decode(&bytes)).transpose()?;
         if written == Some(self.state) {
             self.unwritten.clear();
@@ -355,7 +361,7 @@ impl Ledger {
 
 /// True if an earlier receipt prevents a transaction from being executed again at this height. A receipt that is not
 /// from an earlier height belongs to a turn that a power loss rolled back. It can remain if the disk loses synced data.
-fn stands(record: &[u8], height: u64) -> bool {
+fn blocks_reexecution(record: &[u8], height: u64) -> bool {
     TransactionRecord::height(record).is_ok_and(|executed| executed < height && height - executed <= RECEIPT_BLOCKS)
 }
 

@@ -100,7 +100,7 @@ fn failures(outcome: &BlockOutcome) -> Vec<Option<Failure>> {
 }
 
 #[test]
-fn a_block_moves_money_once_and_conserves_it() {
+fn a_block_moves_funds_once_and_conserves_them() {
     let mut world = world();
     let batches = [batch(&[transfer(1, 3, 0, 10), transfer(2, 3, 0, 20)]), batch(&[transfer(3, 1, 0, 5)])];
     let outcome = world.run(1, &batches);
@@ -128,7 +128,7 @@ fn a_record_leads_to_the_bytes_of_its_transaction() {
 }
 
 #[test]
-fn a_receipt_that_outlived_its_block_keeps_nothing_out() {
+fn a_receipt_of_a_rolled_back_block_does_not_prevent_execution() {
     let paid = transfer(1, 3, 0, 10);
     let (mut lost, mut world) = (world(), world());
     lost.run(1, &[batch(std::slice::from_ref(&paid))]);
@@ -162,22 +162,22 @@ fn skipped(outcome: &BlockOutcome) -> Vec<(u32, Skip)> {
 
 /// D1 from version 3 on.
 #[test]
-fn what_comes_too_early_is_skipped_and_applied_in_its_turn() {
+fn an_early_transaction_is_skipped_and_applied_when_its_nonce_is_next() {
     let parameters = Parameters { protocol_version: 3, ..Parameters::default() };
     let mut world = world_of(&Genesis { parameters, ..genesis() });
-    let (first, second, dear) = (transfer(1, 3, 0, 10), transfer(1, 3, 1, 10), transfer(1, 3, 2, 1_000));
+    let (first, second, overspent) = (transfer(1, 3, 0, 10), transfer(1, 3, 1, 10), transfer(1, 3, 2, 1_000));
     let outcome = world.run(1, &[batch(&[second.clone(), first.clone(), transfer(7, 3, 0, 0)])]);
     assert_eq!(failures(&outcome), [None]);
     assert_eq!(skipped(&outcome), [(0, Skip::Early), (2, Skip::Unpaid)]);
     assert_eq!((&outcome.skipped[0].bytes, outcome.skipped[0].trace), (&second, TraceId([9; 16])));
     assert_eq!(world.reader().transaction(&TransactionId::of(&second)).unwrap(), None);
 
-    let outcome = world.run(2, &[batch(&[second, first, dear.clone()])]);
+    let outcome = world.run(2, &[batch(&[second, first, overspent.clone()])]);
     assert_eq!(failures(&outcome), [None, Some(Failure::InsufficientBalance)]);
     assert_eq!(skipped(&outcome), [(1, Skip::Used)]);
     let AtHeight::Found(account, _) = world.reader().account(&address(1), None).unwrap() else { panic!() };
-    assert_eq!((account.balance, account.nonce), (100 - 20 - 3, 3), "the failure has paid and used its nonce");
-    assert_eq!(skipped(&world.run(3, &[batch(&[dear])])), [(0, Skip::Used)]);
+    assert_eq!((account.balance, account.nonce), (100 - 20 - 3, 3), "the failure paid its fee and used its nonce");
+    assert_eq!(skipped(&world.run(3, &[batch(&[overspent])])), [(0, Skip::Used)]);
     verify_conservation(&world.database).unwrap();
 }
 

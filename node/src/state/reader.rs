@@ -156,13 +156,13 @@ impl LedgerReader {
                 None => self.database.get(Family::State, &key.0)?,
             };
             let executed = self.totals()?.height;
-            let former = history::value_at(&self.database, key, wanted, executed)?;
+            let previous = history::value_at(&self.database, key, wanted, executed)?;
             let oldest = oldest_retained(&self.database)?;
             if wanted < oldest {
                 return Ok(AtHeight::Pruned { oldest });
             }
             if self.totals()?.height / CHECKPOINT_INTERVAL == executed / CHECKPOINT_INTERVAL {
-                let value = former.map_or(now, |former| former.bytes().map(<[u8]>::to_vec));
+                let value = previous.map_or(now, |previous| previous.bytes().map(<[u8]>::to_vec));
                 return Ok(AtHeight::Found(value, wanted));
             }
         }
@@ -214,10 +214,10 @@ impl LedgerReader {
         let Some(summary) = self.block_summary(height)? else { return Ok(false) };
         let ids: Vec<TransactionId> = receipts.iter().map(|receipt| receipt.id).collect();
         let stored = self.transactions(&ids)?.into_iter().zip(receipts);
-        let alike = stored.into_iter().all(|(stored, receipt)| {
+        let equal = stored.into_iter().all(|(stored, receipt)| {
             stored.is_none_or(|stored| stored.receipt == *receipt || stored.receipt.height > height)
         });
-        Ok(alike && summary == BlockSummary::of(summary.hash, receipts))
+        Ok(equal && summary == BlockSummary::of(summary.hash, receipts))
     }
 
     /// True if a transaction failed without consuming its nonce (protocol versions 1 and 2) and only its receipt blocks

@@ -43,22 +43,22 @@ pub fn rebuildable(oldest: u64) -> u64 {
 }
 
 /// The values at a checkpoint of the entries that have changed since.
-fn former(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMap<EntryKey, Value>, StorageError> {
-    let mut former = BTreeMap::new();
+fn previous(source: &Database, checkpoint: u64, executed: u64) -> Result<BTreeMap<EntryKey, Value>, StorageError> {
+    let mut previous = BTreeMap::new();
     for item in source.scan(Family::History, &[])? {
         let (key, value) = item?;
         let (entry, sealed) = split_history_key(&key)?;
-        if sealed > checkpoint && !former.contains_key(&entry) {
+        if sealed > checkpoint && !previous.contains_key(&entry) {
             let (_, old) = decode_history(sealed, &value)?.into_iter().next().ok_or_else(|| corrupt("history"))?;
-            former.insert(entry, old);
+            previous.insert(entry, old);
         }
     }
     for height in executed - executed % CHECKPOINT_INTERVAL + 1..=executed {
         for change in read_log(source, height)? {
-            former.entry(change.key).or_insert(change.old);
+            previous.entry(change.key).or_insert(change.old);
         }
     }
-    Ok(former)
+    Ok(previous)
 }
 
 /// Writes the state at `checkpoint` to the empty database `target`, so that a ledger can be opened on it, and compares
@@ -72,7 +72,7 @@ pub fn rebuild(
 ) -> Result<(), CommitmentError> {
     let state = source.get(Family::Ledger, STATE_KEY)?.unwrap_or_default();
     let now = State::decode(&state)?;
-    let mut former = former(source, checkpoint, now.executed)?;
+    let mut previous = previous(source, checkpoint, now.executed)?;
     let mut lattice = LtHash::default();
     let mut staked: u64 = 0;
     let mut writes = target.writes();
@@ -97,17 +97,17 @@ pub fn rebuild(
         let (address, value) = item?;
         let address = Address((*address).try_into().map_err(|_| corrupt("the address of an account"))?);
         let key = EntryKey::of(Domain::Account, address);
-        if !former.contains_key(&key) {
+        if !previous.contains_key(&key) {
             put(key, &value)?;
         }
     }
     for item in state_entries::stored(source)? {
         let (key, value) = item?;
-        if !former.contains_key(&key) {
+        if !previous.contains_key(&key) {
             put(key, &value)?;
         }
     }
-    while let Some((key, old)) = former.pop_first() {
+    while let Some((key, old)) = previous.pop_first() {
         if let Some(value) = old.bytes() {
             put(key, value)?;
         }
@@ -176,7 +176,7 @@ pub fn compare_ledgers(
     replayed: &Database,
     base: u64,
 ) -> Result<Result<u64, Difference>, StorageError> {
-    let mut alike = 0;
+    let mut equal = 0;
     let is_indexed = failures::is_indexed(stored)?;
     for family in [Family::Accounts, Family::State, Family::History, Family::Transactions, Family::Ledger] {
         let counts = move |item: &Result<Entry, StorageError>| match item {
@@ -192,7 +192,7 @@ pub fn compare_ledgers(
                 (None, None) => break,
                 (Some((key, value)), Some((other, wanted))) if key == other => {
                     if value == wanted {
-                        alike += 1;
+                        equal += 1;
                         continue;
                     }
                     (key, "differs from the replayed value")
@@ -204,7 +204,7 @@ pub fn compare_ledgers(
             return Ok(Err(Difference { family, key: hex::encode(difference.0), what: difference.1 }));
         }
     }
-    Ok(Ok(alike))
+    Ok(Ok(equal))
 }
 
 /// True if the blocks above `base` determine the entry. Undecodable entries are included so that they are reported.

@@ -75,13 +75,13 @@ pub struct SnapshotItem {
 type Stored = Option<Vec<u8>>;
 
 /// The source of a snapshot: a point-in-time view of a database that has executed at least the cut-off.
-struct Reading<'v> {
+struct SnapshotSource<'v> {
     view: &'v View<'v>,
     cutoff: u64,
     executed: u64,
 }
 
-impl Reading<'_> {
+impl SnapshotSource<'_> {
     fn required(&self, key: &[u8], what: &str) -> Result<Vec<u8>, StorageError> {
         let value = self.view.get(Family::Ledger, key)?;
         value.ok_or_else(|| StorageError::Corrupt(format!("{what} of cut-off {} is missing", self.cutoff)))
@@ -101,7 +101,7 @@ impl Reading<'_> {
     }
 
     /// Entries that the checkpoints above the cut-off changed, as they were at the cut-off.
-    fn former(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
+    fn historical(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
         let sealed_since = self.executed - self.executed % CHECKPOINT_INTERVAL > self.cutoff;
         let mut history = if sealed_since { Some(self.view.history()?) } else { None };
         let mut next = move || -> Result<Option<(EntryKey, Stored)>, StorageError> {
@@ -124,7 +124,7 @@ impl Reading<'_> {
         Ok(std::iter::from_fn(move || next().transpose()))
     }
 
-    fn present(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
+    fn current(&self) -> Result<impl Iterator<Item = Result<(EntryKey, Stored), StorageError>> + '_, StorageError> {
         let accounts = self.view.scan(Family::Accounts, &[])?.map(|item| {
             let (address, value) = item?;
             let id = (*address).try_into().map_err(|_| corrupt("the address of an account"))?;
@@ -185,7 +185,7 @@ pub fn read_snapshot<E: From<StorageError>>(
     let view = database.view();
     let state = view.get(Family::Ledger, STATE_KEY)?.unwrap_or_default();
     let executed = State::decode(&state)?.executed;
-    let reading = Reading { view: &view, cutoff, executed };
+    let reading = SnapshotSource { view: &view, cutoff, executed };
     let height = cutoff.to_be_bytes().to_vec();
     let checkpoint = reading.required(&checkpoint_key(cutoff), "the checkpoint")?;
     take(SnapshotItem { section: Section::Checkpoint, key: height.clone(), value: checkpoint })?;
@@ -196,7 +196,7 @@ pub fn read_snapshot<E: From<StorageError>>(
         take(SnapshotItem { section: Section::Block, key: height.to_be_bytes().to_vec(), value })?;
     }
     let logged = reading.logged()?.into_iter().map(Ok);
-    for entry in merge(merge(reading.former()?, logged), reading.present()?) {
+    for entry in merge(merge(reading.historical()?, logged), reading.current()?) {
         if let (key, Some(value)) = entry? {
             take(SnapshotItem { section: Section::Entry, key: key.0.to_vec(), value })?;
         }
@@ -208,7 +208,7 @@ pub fn read_snapshot<E: From<StorageError>>(
     }
     database.settle(Family::Transactions)?;
     let view = database.view();
-    let reading = Reading { view: &view, ..reading };
+    let reading = SnapshotSource { view: &view, ..reading };
     for receipt in merge(reading.superseded()?.into_iter().map(Ok), reading.receipts()?) {
         take_receipt(receipt?)?;
     }

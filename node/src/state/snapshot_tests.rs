@@ -15,9 +15,9 @@ fn snapshot(database: &Database, cutoff: u64) -> Vec<SnapshotItem> {
 }
 
 /// A long chain whose entries also change, appear and disappear after the second cut-off.
-fn long_life() -> World {
+fn long_chain() -> World {
     let mut world = world();
-    busy(&mut world, false);
+    run_busy_chain(&mut world, false);
     let parameters = Parameters { unbonding_epochs: 3, ..*world.ledger.parameters() };
     assert_eq!(world.act(1, &Operation::UpdateParameters(parameters)), None);
     assert_eq!(world.act(5, &Operation::DeactivateValidator), None);
@@ -30,10 +30,10 @@ fn long_life() -> World {
 
 #[test]
 fn a_snapshot_is_the_same_whenever_it_is_read() {
-    let life = long_life();
+    let chain = long_chain();
     let mut again = world();
     let mut first = None;
-    for (block, batches) in &life.executed {
+    for (block, batches) in &chain.executed {
         let mut writes = again.database.writes();
         again.ledger.execute(block, batches, &mut writes).unwrap();
         writes.commit_unsynced().unwrap();
@@ -41,17 +41,17 @@ fn a_snapshot_is_the_same_whenever_it_is_read() {
         if [64, 71, 79, 80, 81, 96, 133, 171].contains(&block.height.0) {
             let now = snapshot(&again.database, 64);
             let first = first.get_or_insert_with(|| now.clone());
-            assert!(*first == now, "another snapshot at height {}", block.height);
+            assert!(*first == now, "the snapshot differs at height {}", block.height);
         }
     }
     let items = first.unwrap();
     assert!(items.is_sorted_by_key(|item| (item.section, item.key.clone())));
     let count = |section| items.iter().filter(|item| item.section == section).count();
     assert_eq!((count(Section::Checkpoint), count(Section::Totals), count(Section::Block)), (1, 1, 65));
-    let transactions = life.executed.iter().take(64).filter(|(block, _)| !block.batches.is_empty()).count();
+    let transactions = chain.executed.iter().take(64).filter(|(block, _)| !block.batches.is_empty()).count();
     assert_eq!(count(Section::Receipt), transactions, "a block has one transaction or none");
-    assert!(snapshot(&life.database, 96) != items);
-    assert!(read_snapshot(&life.database, 65, |_| Ok::<_, StorageError>(())).is_err(), "no cut-off");
+    assert!(snapshot(&chain.database, 96) != items);
+    assert!(read_snapshot(&chain.database, 65, |_| Ok::<_, StorageError>(())).is_err(), "no cut-off");
 }
 
 #[test]
@@ -75,23 +75,23 @@ fn a_receipt_that_was_replaced_after_the_cutoff_is_in_the_snapshot_as_it_was() {
 }
 
 #[test]
-fn a_ledger_from_a_snapshot_goes_on_as_one_that_executed_everything() {
-    let life = long_life();
+fn a_ledger_from_a_snapshot_matches_one_that_executed_every_block() {
+    let chain = long_chain();
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     let mut writes = database.writes();
-    let items = snapshot(&life.database, 64);
+    let items = snapshot(&chain.database, 64);
     for item in &items {
         put_item(&mut writes, item).unwrap();
     }
     writes.commit_unsynced().unwrap();
     let checkpoint = seal_snapshot(&database, 64).unwrap();
-    assert_eq!(Some(checkpoint), life.reader().checkpoint(64).unwrap());
+    assert_eq!(Some(checkpoint), chain.reader().checkpoint(64).unwrap());
 
     let mut joined = open_ledger(&database);
     assert_eq!(joined.executed(), Height(64));
-    let repeated = life.executed[63].1.clone();
-    for (position, (block, batches)) in life.executed.iter().enumerate().skip(64) {
+    let repeated = chain.executed[63].1.clone();
+    for (position, (block, batches)) in chain.executed.iter().enumerate().skip(64) {
         // A transaction whose receipt exists only in the snapshot is skipped, not evaluated again.
         if position == 64 {
             let block = Block { batches: vec![repeated[0].digest(GENESIS_HASH)], ..block.clone() };
@@ -103,16 +103,16 @@ fn a_ledger_from_a_snapshot_goes_on_as_one_that_executed_everything() {
         writes.commit_unsynced().unwrap();
         let height = block.height.0;
         if height.is_multiple_of(16) {
-            assert_eq!(joined.checkpoint(height).unwrap(), life.reader().checkpoint(height).unwrap(), "at {height}");
+            assert_eq!(joined.checkpoint(height).unwrap(), chain.reader().checkpoint(height).unwrap(), "at {height}");
         }
     }
     verify_commitment(&database).unwrap();
     verify_conservation(&database).unwrap();
     let reader = LedgerReader::new(database.clone());
     assert_eq!(reader.oldest().unwrap(), 65);
-    assert_eq!(snapshot(&database, 96), snapshot(&life.database, 96), "its own snapshots are everybody's");
+    assert_eq!(snapshot(&database, 96), snapshot(&chain.database, 96), "snapshots are identical on all nodes");
     assert!(matches!(reader.account(&address(7), Some(64)).unwrap(), AtHeight::Pruned { oldest: 65 }));
-    assert_eq!(reader.account(&address(7), Some(70)).unwrap(), life.reader().account(&address(7), Some(70)).unwrap());
+    assert_eq!(reader.account(&address(7), Some(70)).unwrap(), chain.reader().account(&address(7), Some(70)).unwrap());
 }
 
 fn join(items: &[SnapshotItem], cutoff: u64) -> (tempfile::TempDir, Database) {
@@ -130,7 +130,7 @@ fn join(items: &[SnapshotItem], cutoff: u64) -> (tempfile::TempDir, Database) {
 /// D1, P2: a transaction that failed under version 2 did not consume its nonce and is public. Version 3 must not
 /// execute it.
 #[test]
-fn what_failed_under_an_older_version_stays_out_and_is_all_that_snapshots_hold_of_the_past() {
+fn failures_of_older_versions_stay_blocked_and_are_the_only_receipts_in_snapshots() {
     let mut world = world();
     let early = world.transfer(6, 7, 1, 1);
     assert_eq!(world.run(std::slice::from_ref(&early)).receipts[0].failure, Some(Failure::BadNonce));
@@ -141,7 +141,7 @@ fn what_failed_under_an_older_version_stays_out_and_is_all_that_snapshots_hold_o
     world.pay(7, 6, 1);
     world.run_to(70);
     let receipts = |items: &[SnapshotItem]| items.iter().filter(|item| item.section == Section::Receipt).count();
-    assert_eq!(receipts(&snapshot(&world.database, 32)), 2, "its epoch goes on by the rules of version 2");
+    assert_eq!(receipts(&snapshot(&world.database, 32)), 2, "its epoch still runs under version 2");
     let items = snapshot(&world.database, 64);
     assert_eq!(receipts(&items), 1);
 
@@ -167,9 +167,9 @@ fn what_failed_under_an_older_version_stays_out_and_is_all_that_snapshots_hold_o
 }
 
 #[test]
-fn a_snapshot_with_another_value_is_not_sealed() {
-    let life = long_life();
-    let mut items = snapshot(&life.database, 64);
+fn a_snapshot_with_a_modified_value_is_not_sealed() {
+    let chain = long_chain();
+    let mut items = snapshot(&chain.database, 64);
     let entry = items.iter_mut().find(|item| item.section == Section::Entry).unwrap();
     entry.value[7] ^= 1;
     let folder = tempfile::tempdir().unwrap();

@@ -170,7 +170,7 @@ fn the_commitment_of_two_entries_never_changes() {
 }
 
 #[test]
-fn a_stake_of_the_genesis_is_a_part_of_the_supply_and_can_be_taken_back() {
+fn a_genesis_stake_is_part_of_the_supply_and_can_be_released() {
     let mut world = world();
     let mut staked = genesis();
     (staked.genesis.validators[0].power, staked.genesis.validators[0].stake) =
@@ -224,7 +224,7 @@ fn a_validator_joins_at_the_next_cutoff_and_leaves_again() {
     assert_eq!(world.act(5, &Operation::DeactivateValidator), None);
     world.run_to(64);
     assert_eq!(world.set_owners(64).len(), 4);
-    assert_eq!(world.act(5, &Operation::DeregisterValidator), Some(Failure::StillValidating), "it may vote still");
+    assert_eq!(world.act(5, &Operation::DeregisterValidator), Some(Failure::StillValidating), "it may still vote");
     world.run_to(96);
     assert_eq!(world.act(5, &Operation::DeregisterValidator), None);
     assert_eq!(world.act(5, &Operation::ReleaseStake { amount: 50_000 }), None);
@@ -241,7 +241,7 @@ fn a_validator_joins_at_the_next_cutoff_and_leaves_again() {
 /// E4: one of four equal validators may release almost all of its power. If a second one did, the other two would each
 /// hold a third, so its power and the stake that backs it stay.
 #[test]
-fn released_stake_is_paid_once_the_power_that_rests_on_it_is_gone() {
+fn released_stake_is_paid_once_it_no_longer_backs_any_power() {
     let mut world = newest_world();
     assert_eq!(world.act(1, &Operation::ReleaseStake { amount: 99_000 }), None);
     world.run_to(32);
@@ -264,7 +264,7 @@ fn a_name_is_nobodys_until_its_validator_has_been_active() {
             assert_eq!(world.act(owner, &reserve(2_000)), None);
         }
         assert_eq!(world.act(5, &register), None);
-        assert_eq!(world.act(6, &register), Some(Failure::NameTaken), "no more at stake");
+        assert_eq!(world.act(6, &register), Some(Failure::NameTaken), "its stake is not larger");
         assert_eq!(world.act(6, &reserve(1)), None);
         if !gives_way {
             assert_eq!(world.act(6, &register), Some(Failure::NameTaken));
@@ -283,7 +283,7 @@ fn a_name_is_nobodys_until_its_validator_has_been_active() {
         let proof = world.recent_proof(6, 106);
         assert_eq!(world.act(6, &Operation::ActivateValidator(proof)), None);
         assert_eq!(world.act(7, &reserve(900_000)), None);
-        assert_eq!(world.act(7, &register), Some(Failure::NameTaken), "whatever is at stake");
+        assert_eq!(world.act(7, &register), Some(Failure::NameTaken), "regardless of the stake");
         world.run_to(32);
         verify_commitment(&world.database).unwrap();
     }
@@ -406,7 +406,7 @@ fn parameters_need_more_than_two_thirds_and_hold_from_the_cutoff() {
 }
 
 /// Runs a long chain with joins, payments, a jailing and cut-offs.
-fn busy(world: &mut World, restart: bool) {
+fn run_busy_chain(world: &mut World, restart: bool) {
     world.join(5, 50_000);
     for round in 0..90 {
         if restart && round % 7 == 0 {
@@ -426,8 +426,8 @@ fn busy(world: &mut World, restart: bool) {
 fn the_commitment_is_that_of_the_whole_state_and_survives_restarts() {
     let (mut one, mut other) = (world(), world());
     assert_eq!(verify_commitment(&one.database).unwrap().height, Height(0));
-    busy(&mut one, false);
-    busy(&mut other, true);
+    run_busy_chain(&mut one, false);
+    run_busy_chain(&mut other, true);
     let checkpoint = verify_commitment(&one.database).unwrap();
     assert_eq!(checkpoint.height, Height(80));
     assert_eq!(one.ledger.checkpoint(80).unwrap(), Some(checkpoint));
@@ -443,7 +443,7 @@ fn the_commitment_is_that_of_the_whole_state_and_survives_restarts() {
 #[test]
 fn version_1_of_every_stored_form_never_changes() {
     let mut world = world();
-    busy(&mut world, false);
+    run_busy_chain(&mut world, false);
     // One entry of every key kind, in key order, from a chain that produces all kinds.
     let mut now = String::new();
     for (family, name) in [
@@ -470,7 +470,7 @@ fn version_1_of_every_stored_form_never_changes() {
 #[test]
 fn several_blocks_in_one_turn_have_the_checkpoint_of_one_turn_each() {
     let mut separate = world();
-    busy(&mut separate, false);
+    run_busy_chain(&mut separate, false);
     let mut together = world();
     let database = together.database.clone();
     let mut writes = database.writes();
@@ -491,7 +491,7 @@ fn several_blocks_in_one_turn_have_the_checkpoint_of_one_turn_each() {
 }
 
 #[test]
-fn every_retained_height_is_remembered_and_the_rest_is_refused() {
+fn retained_heights_can_be_queried_and_other_heights_are_rejected() {
     let mut world = world();
     let mut expected = vec![1_000_000];
     for round in 0..90_u64 {
@@ -542,12 +542,12 @@ fn a_transaction_is_proven_against_its_checkpoint_only() {
     assert_eq!((proof.height, proof.checkpoint), (3, 16));
     assert_eq!(proof.verify(root(16)), Ok(None));
     assert!(proof.verify(root(0)).is_err());
-    let mut lie = proof.clone();
-    lie.outcome = Failure::BadNonce as u8;
-    assert!(lie.verify(root(16)).is_err());
-    let mut lie = proof.clone();
-    lie.height = 4;
-    assert!(lie.verify(root(16)).is_err());
+    let mut forged = proof.clone();
+    forged.outcome = Failure::BadNonce as u8;
+    assert!(forged.verify(root(16)).is_err());
+    let mut forged = proof.clone();
+    forged.height = 4;
+    assert!(forged.verify(root(16)).is_err());
     // Its checkpoint is not executed yet.
     assert_eq!(reader.proof(&ids[18].1, &[ids[18].1]).unwrap(), None);
 }

@@ -33,7 +33,7 @@ pub(super) enum Found<'a> {
     /// The deferred value, or `None` if the key was deleted.
     Here(Option<&'a [u8]>),
     /// The key has no deferred update, so read the database.
-    Elsewhere,
+    NotDeferred,
 }
 
 impl Deferred {
@@ -43,7 +43,7 @@ impl Deferred {
             Family::Transactions => self.receipts.get(key).map(|receipt| Some(receipt.as_slice())),
             family => self.families[family as usize].get(key).map(Option::as_deref),
         };
-        found.map_or(Found::Elsewhere, Found::Here)
+        found.map_or(Found::NotDeferred, Found::Here)
     }
 
     /// The deferred updates of a family from a key on, in key order.

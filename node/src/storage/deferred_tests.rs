@@ -44,7 +44,7 @@ fn assert_has_the_turn(database: &Database) {
 }
 
 #[test]
-fn deferred_effects_are_read_at_once_and_a_crash_loses_all_of_them_and_nothing_else() {
+fn deferred_effects_are_readable_at_once_and_a_crash_loses_only_them() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     with_a_turn(&database);
@@ -59,7 +59,7 @@ fn deferred_effects_are_read_at_once_and_a_crash_loses_all_of_them_and_nothing_e
 }
 
 #[test]
-fn effects_that_are_due_take_the_earlier_ones_along() {
+fn due_effects_are_written_with_all_earlier_deferred_effects() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     with_a_turn(&database);
@@ -77,7 +77,7 @@ fn effects_that_are_due_take_the_earlier_ones_along() {
 
 /// Queries at a height rely on this: a reader that sees a block's history also sees its height, and vice versa.
 #[test]
-fn readers_find_a_turn_whole_also_while_effects_move() {
+fn readers_see_a_turn_atomically_while_effects_move() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     let number = |family| {

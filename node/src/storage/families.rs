@@ -16,7 +16,7 @@ use super::Horizons;
 pub enum Family {
     /// `consensus`: certificates and proposals above the last finalized block, and the highest votes seen.
     Consensus,
-    /// `block_store`: finalised blocks by height, finalisations by height.
+    /// `block_store`: finalized blocks by height, finalizations by height.
     Blocks,
     /// `block_store`: batches by digest.
     Batches,
@@ -97,7 +97,7 @@ impl Family {
             // rewrites each entry a few times, while leveled compaction would rewrite it more and more often.
             options.set_compaction_style(DBCompactionStyle::Universal);
             options.set_universal_compaction_options(&merging());
-            options.set_level_zero_file_num_compaction_trigger(MERGED_TOGETHER);
+            options.set_level_zero_file_num_compaction_trigger(MERGE_WIDTH);
             // A full compaction takes minutes and must not stall writes.
             options.set_level_zero_slowdown_writes_trigger(2 * TABLES_MAX);
             options.set_level_zero_stop_writes_trigger(4 * TABLES_MAX);
@@ -141,7 +141,7 @@ pub(super) const COMPRESSION: DBCompressionType = DBCompressionType::Lz4;
 /// about twentyfold. By default, RocksDB includes previously merged tables as soon as the new ones add up to the same
 /// size. That happens by chance after an hour or two, and the resulting full compaction costs every validator minutes
 /// of work at the same time.
-const MERGED_TOGETHER: i32 = 20;
+const MERGE_WIDTH: i32 = 20;
 
 /// Number of tables in a universally compacted family above which RocksDB repeatedly merges the newest ones regardless
 /// of size. A week at full load leaves about 80.
@@ -149,7 +149,7 @@ const TABLES_MAX: i32 = 256;
 
 /// Limit on pruned data still on disk in a universally compacted family, as a percentage of the data that the last full
 /// compaction kept.
-pub(super) const FORGOTTEN_PERCENT_MAX: i32 = 400;
+pub(super) const PRUNED_PERCENT_MAX: i32 = 400;
 
 /// A size amplification limit that only a family with unlimited retention can reach.
 const NEVER_PERCENT: i32 = 1_000_000;
@@ -167,8 +167,8 @@ const BLOB_BYTES_MIN: u64 = 1 << 10;
 fn merging() -> UniversalCompactOptions {
     let mut merging = UniversalCompactOptions::default();
     merging.set_size_ratio(0);
-    merging.set_min_merge_width(MERGED_TOGETHER);
-    merging.set_max_merge_width(MERGED_TOGETHER);
+    merging.set_min_merge_width(MERGE_WIDTH);
+    merging.set_max_merge_width(MERGE_WIDTH);
     // Until data is pruned, a full compaction frees no space.
     merging.set_max_size_amplification_percent(NEVER_PERCENT);
     merging
@@ -207,7 +207,7 @@ mod tests {
     const ENTRIES: u64 = 200;
 
     #[test]
-    fn no_merge_takes_in_most_of_the_chain_after_an_hour() {
+    fn no_compaction_rewrites_most_of_the_chain_after_an_hour() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         let family = database.family(Family::History).unwrap();

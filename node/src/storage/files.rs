@@ -54,19 +54,19 @@ fn check_log(bytes: &[u8]) -> Result<u64, usize> {
         let mut offset = 0;
         while offset < block.len() {
             let rest = &block[offset..];
-            let damaged = number * BLOCK_BYTES + offset;
+            let corrupted = number * BLOCK_BYTES + offset;
             let is_last = rest.len() + offset < BLOCK_BYTES;
             if rest.len() < HEADER_BYTES && !is_last && rest.iter().all(|&byte| byte == 0) {
                 // The rest of the block is too short for a header.
                 break;
             }
-            let header = rest.first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
+            let header = rest.first_chunk::<HEADER_BYTES>().ok_or(corrupted)?;
             let [crc @ .., low, high, kind] = *header;
             let end = HEADER_BYTES + usize::from(u16::from_le_bytes([low, high]));
             // Logs are never recycled (see `logs`), so the checksum covers the type and the payload.
-            let payload = rest.get(HEADER_BYTES..end).ok_or(damaged)?;
+            let payload = rest.get(HEADER_BYTES..end).ok_or(corrupted)?;
             if masked_crc([&[kind], payload]) != u32::from_le_bytes(crc) {
-                return Err(damaged);
+                return Err(corrupted);
             }
             records += 1;
             offset += end;
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flip_anywhere_in_a_log_and_a_cut_off_tail_are_found() {
+    fn a_bit_flip_anywhere_in_a_log_and_a_truncated_tail_are_detected() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         for number in 0..300_u32 {
@@ -136,17 +136,17 @@ mod tests {
         drop(database);
         let is_log = |path: &std::path::PathBuf| path.extension().is_some_and(|extension| extension == "log");
         let log = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).find(is_log).unwrap();
-        let sound = std::fs::read(log).unwrap();
-        let records = check_log(&sound).unwrap();
+        let valid = std::fs::read(log).unwrap();
+        let records = check_log(&valid).unwrap();
         assert!(records >= 300);
-        let mut bytes = sound.clone();
-        for at in (0..sound.len()).step_by(40_009) {
+        let mut bytes = valid.clone();
+        for at in (0..valid.len()).step_by(40_009) {
             bytes[at] ^= 1 << (at % 8);
             assert!(check_log(&bytes).is_err(), "byte {at}");
-            bytes[at] = sound[at];
+            bytes[at] = valid[at];
         }
         for cut in 1..50 {
-            let whole = check_log(&sound[..sound.len() - cut]);
+            let whole = check_log(&valid[..valid.len() - cut]);
             assert!(whole.is_err() || whole.unwrap() < records);
         }
     }

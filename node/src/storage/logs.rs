@@ -109,24 +109,24 @@ mod tests {
     }
 
     #[test]
-    fn a_type_of_recycled_logs_is_refused_instead_of_read_for_ever_or_taken_for_the_end() {
+    fn a_recycled_record_type_is_rejected_as_corruption() {
         for is_log in [|name: &str| name.starts_with("MANIFEST-"), |name: &str| name.rsplit('.').next() == Some("log")]
         {
             let folder = database();
             let path = log(folder.path(), is_log);
-            let sound = std::fs::read(&path).unwrap();
-            let second = 7 + usize::from(u16::from_le_bytes([sound[4], sound[5]]));
+            let valid = std::fs::read(&path).unwrap();
+            let second = 7 + usize::from(u16::from_le_bytes([valid[4], valid[5]]));
             for record in [0, second] {
-                let mut damaged = sound.clone();
+                let mut corrupted = valid.clone();
                 // Type 1, a full record, becomes 5, a full record of a recycled log.
-                damaged[record + 6] ^= 4;
-                std::fs::write(&path, damaged).unwrap();
+                corrupted[record + 6] ^= 4;
+                std::fs::write(&path, corrupted).unwrap();
                 for result in [Database::open(folder.path()), Database::open_read_only(folder.path())] {
                     let error = result.err().unwrap();
                     assert!(matches!(error, StorageError::Corrupt(_)), "{error}");
                 }
             }
-            std::fs::write(&path, sound).unwrap();
+            std::fs::write(&path, valid).unwrap();
             Database::open(folder.path()).unwrap();
         }
     }
@@ -142,15 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn a_log_torn_anywhere_in_its_last_record_is_none_of_its_business() {
+    fn a_torn_last_record_passes_the_header_check() {
         let folder = database();
         let path = log(folder.path(), |name| name.rsplit('.').next() == Some("log"));
-        let sound = std::fs::read(&path).unwrap();
+        let valid = std::fs::read(&path).unwrap();
         for cut in 1..20 {
-            std::fs::write(&path, &sound[..sound.len() - cut]).unwrap();
+            std::fs::write(&path, &valid[..valid.len() - cut]).unwrap();
             check(folder.path()).unwrap();
         }
-        std::fs::write(&path, [&sound[..], &[0; 100]].concat()).unwrap();
+        std::fs::write(&path, [&valid[..], &[0; 100]].concat()).unwrap();
         check(folder.path()).unwrap();
     }
 }

@@ -24,7 +24,7 @@ pub(crate) use bizra_ledger::Fields;
 pub use bizra_ledger::StorageError;
 use deferred::{Deferred, Found};
 pub use families::Family;
-use families::{COMPRESSION, FORGOTTEN_PERCENT_MAX};
+use families::{COMPRESSION, PRUNED_PERCENT_MAX};
 pub use files::{FilesReport, check_files};
 pub(crate) use merge::merge;
 pub use recent::RECEIPT_BYTES;
@@ -221,7 +221,7 @@ impl Database {
         for (place, key) in keys.enumerate() {
             values.push(match deferred.get(family, key) {
                 Found::Here(value) => value.map(<[u8]>::to_vec),
-                Found::Elsewhere => {
+                Found::NotDeferred => {
                     let recent = self.unsorted(family, key)?;
                     missing.extend(recent.is_none().then_some((place, key)));
                     recent
@@ -313,7 +313,7 @@ impl Database {
     pub fn forget_through(&self, history: u64, transactions: u64) -> Result<(), StorageError> {
         self.horizons.transactions.fetch_max(transactions, Ordering::Relaxed);
         if self.horizons.history.fetch_max(history, Ordering::Relaxed) == 0 && history > 0 {
-            let merging = format!("{{max_size_amplification_percent={FORGOTTEN_PERCENT_MAX};}}");
+            let merging = format!("{{max_size_amplification_percent={PRUNED_PERCENT_MAX};}}");
             self.set_options(&[("compaction_options_universal", merging)])?;
         }
         Ok(())
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_that_are_pruned_in_their_order_leave_the_disk() {
+    fn bodies_pruned_in_order_free_their_disk_space() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         // Digests arrive in random order.

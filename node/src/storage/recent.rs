@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use ahash::{HashMap, HashMapExt as _};
 use rocksdb::{DB, IteratorMode, WriteBatch, WriteOptions};
 
-use super::sorter::{Sorter, take_in};
+use super::sorter::{Sorter, ingest};
 use super::{Entry, Family, StorageError, failed, family_named};
 
 /// Name of the family that holds one value of receipts per turn.
@@ -159,7 +159,7 @@ impl Recent {
 /// Performs steps 2 and 3. Only one sort runs at a time.
 fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(), StorageError> {
     let (table, next) = {
-        let _nobody_writes = lock(writing);
+        let _writing = lock(writing);
         let mut tables = write(tables);
         let empty = Table::with_capacity(tables.growing.len().min(ENTRIES_MAX));
         let mut table = std::mem::replace(&mut tables.growing, empty);
@@ -173,7 +173,7 @@ fn sort(database: &DB, tables: &RwLock<Tables>, writing: &Mutex<()>) -> Result<(
     if !table.is_empty() {
         let mut entries: Vec<(&Key, &Value)> = table.iter().collect();
         entries.sort_unstable_by_key(|(key, _)| **key);
-        take_in(database, Family::Transactions, TABLE_NAME, entries.into_iter().map(Ok))?;
+        ingest(database, Family::Transactions, TABLE_NAME, entries.into_iter().map(Ok))?;
         database
             .delete_range_cf(family_named(database, RECENT)?, 0_u64.to_be_bytes(), next.to_be_bytes())
             .map_err(failed)?;
@@ -240,7 +240,7 @@ mod tests {
 
     /// RocksDB ingests a table by creating a hard link. A crash may leave the original name behind.
     #[test]
-    fn a_leftover_that_is_a_table_in_use_is_not_written_over() {
+    fn a_leftover_link_to_a_live_table_is_not_overwritten() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         put(&database, 0..1_000, 1);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn other_widths_are_refused() {
+    fn wrong_key_and_value_lengths_are_rejected() {
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         assert!(database.writes().put(Family::Transactions, &[1; 31], &[0; RECEIPT_BYTES]).is_err());

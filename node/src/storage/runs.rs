@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use rocksdb::{DB, IteratorMode, Snapshot, WriteBatch};
 
-use super::sorter::{Sorter, take_in};
+use super::sorter::{Sorter, ingest};
 use super::{Entry, Family, StorageError, failed, family_named};
 
 /// Name of the family of runs.
@@ -246,7 +246,7 @@ fn merge(database: &DB, weight: &AtomicUsize) -> Result<(), StorageError> {
     let family = family_named(database, RUNS)?;
     let mut removal = WriteBatch::default();
     merged.runs.iter().for_each(|(checkpoint, _)| removal.delete_cf(family, checkpoint));
-    take_in(database, Family::History, TABLE_NAME, merged)?;
+    ingest(database, Family::History, TABLE_NAME, merged)?;
     database.write(removal).map_err(failed)?;
     // Almost everything in the write buffer is now deleted, so this flush writes almost nothing to disk.
     database.flush_cf(family).map_err(failed)

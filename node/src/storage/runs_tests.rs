@@ -92,7 +92,7 @@ fn a_crash_between_table_and_removal_leaves_everything_once() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     (0..30).for_each(|checkpoint| seal(&database, checkpoint));
-    take_in(&database.db, Family::History, TABLE_NAME, runs(&database)).unwrap();
+    ingest(&database.db, Family::History, TABLE_NAME, runs(&database)).unwrap();
     drop(database);
     let database = Database::open(folder.path()).unwrap();
     (30..40).for_each(|checkpoint| seal(&database, checkpoint));
@@ -102,7 +102,7 @@ fn a_crash_between_table_and_removal_leaves_everything_once() {
 }
 
 #[test]
-fn a_view_keeps_its_moment_whatever_is_merged() {
+fn a_view_is_unaffected_by_later_merges() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     seal(&database, 0);
@@ -136,7 +136,7 @@ fn readers_miss_nothing_while_runs_move() {
 }
 
 #[test]
-fn version_1_of_a_run_never_changes_and_nothing_else_passes_for_one() {
+fn version_1_of_a_run_never_changes_and_corruption_is_detected() {
     let mut run = Run::default();
     run.push(&name(0xaa), |bytes| bytes.push(7));
     run.push(&name(0xbb), |_| ());
@@ -146,8 +146,8 @@ fn version_1_of_a_run_never_changes_and_nothing_else_passes_for_one() {
     assert_eq!(find(&bytes).unwrap(), Some(vec![7]));
     // Corrupt the version, both end offsets and the entry count.
     for place in [0, 68, 72, 76] {
-        let mut damaged = bytes.clone();
-        damaged[place] ^= 0x80;
-        assert!(matches!(find(&damaged), Err(StorageError::Corrupt(_))), "{place}");
+        let mut corrupted = bytes.clone();
+        corrupted[place] ^= 0x80;
+        assert!(matches!(find(&corrupted), Err(StorageError::Corrupt(_))), "{place}");
     }
 }

@@ -33,7 +33,7 @@ const NEEDED_MAX: usize = 4;
 
 /// The location of a body. Encoded locations sort in file order.
 #[derive(Clone, Copy)]
-struct Place {
+struct Location {
     segment: u64,
     offset: u64,
     bytes: u64,
@@ -41,7 +41,7 @@ struct Place {
     sum: u32,
 }
 
-impl Place {
+impl Location {
     fn encode(self) -> Vec<u8> {
         let numbers = [self.segment, self.offset, self.bytes].map(u64::to_be_bytes);
         [numbers.as_flattened(), &self.sum.to_be_bytes()].concat()
@@ -117,7 +117,7 @@ impl Segments {
         };
         let path = path_of(database, tail.segment);
         for (key, body) in bodies {
-            let place = Place {
+            let place = Location {
                 segment: tail.segment,
                 offset: tail.bytes,
                 bytes: body.len() as u64,
@@ -138,7 +138,7 @@ impl Segments {
 /// if the body was removed after the value was read.
 pub(super) fn resolve(database: &DB, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
-    read(database, Place::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
+    read(database, Location::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
         Some(now) if now == value => Err(error),
         Some(now) => resolve(database, key, now),
         None => Ok(None),
@@ -150,7 +150,7 @@ pub(super) fn read_all(database: &DB) -> Result<(), StorageError> {
     // Databases of older versions have none.
     let Some(segments) = database.cf_handle(SEGMENTS) else { return Ok(()) };
     for entry in database.iterator_cf(segments, IteratorMode::Start) {
-        read(database, Place::decode(&entry.map_err(failed)?.0)?)?;
+        read(database, Location::decode(&entry.map_err(failed)?.0)?)?;
     }
     Ok(())
 }
@@ -178,12 +178,12 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
 
 /// True if a key points into the segment that ends at `last`. Searches backward, because the last body usually gives
 /// the answer.
-fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
+fn is_needed(database: &DB, last: Location) -> Result<bool, StorageError> {
     let from = last.encode();
     for entry in database.iterator_cf(family_named(database, SEGMENTS)?, IteratorMode::From(&from, Direction::Reverse))
     {
         let (place, key) = entry.map_err(failed)?;
-        let place = Place::decode(&place)?;
+        let place = Location::decode(&place)?;
         if place.segment != last.segment {
             break;
         }
@@ -195,22 +195,22 @@ fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
 }
 
 /// The last location in each segment, oldest segment first.
-fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Place, StorageError>>, StorageError> {
+fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Location, StorageError>>, StorageError> {
     let mut cursor = database.raw_iterator_cf(family_named(database, SEGMENTS)?);
     let mut from = 0_u64;
     let mut next = move || {
         cursor.seek(from.to_be_bytes());
         if let Some(first) = cursor.key() {
-            from = Place::decode(first)?.segment + 1;
+            from = Location::decode(first)?.segment + 1;
             cursor.seek_for_prev(from.to_be_bytes());
         }
         cursor.status().map_err(failed)?;
-        cursor.key().map(Place::decode).transpose()
+        cursor.key().map(Location::decode).transpose()
     };
     Ok(std::iter::from_fn(move || next().transpose()))
 }
 
-fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
+fn read(database: &DB, place: Location) -> Result<Vec<u8>, StorageError> {
     let path = path_of(database, place.segment);
     let file = open_through(&path, place)?;
     let mut body = vec![0; place.bytes as usize];
@@ -223,7 +223,7 @@ fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
 }
 
 /// Opens a segment file and checks that it is long enough to hold `place`.
-fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
+fn open_through(path: &Path, place: Location) -> Result<File, StorageError> {
     let file = File::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => {
             StorageError::Corrupt(format!("{} is missing; the batch bodies in it are lost", path.display()))

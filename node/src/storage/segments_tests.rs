@@ -64,7 +64,7 @@ fn bodies_are_read_wherever_they_are_and_those_of_segments_are_not_in_the_log() 
 }
 
 #[test]
-fn a_full_segment_gets_no_more() {
+fn a_full_segment_is_not_appended_to() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     database.segments.append(&database.db, &mut WriteBatch::default(), &[]).unwrap();
@@ -76,7 +76,7 @@ fn a_full_segment_gets_no_more() {
 }
 
 #[test]
-fn bodies_whose_write_a_crash_has_prevented_are_not_there_and_harm_nothing() {
+fn bodies_appended_before_a_crash_and_never_committed_are_ignored() {
     let folder = tempfile::tempdir().unwrap();
     // First after other bodies, then alone in a new segment.
     for before in [&[1][..], &[]] {
@@ -93,7 +93,7 @@ fn bodies_whose_write_a_crash_has_prevented_are_not_there_and_harm_nothing() {
 }
 
 #[test]
-fn a_segment_goes_with_its_last_body_and_one_that_stays_holds_up_no_other() {
+fn a_segment_is_removed_with_its_last_body_even_if_an_older_one_stays() {
     let folder = tempfile::tempdir().unwrap();
     // Body 5 is stored twice.
     let database = with_segments(folder.path(), &[&[1, 2], &[3, 4], &[5], &[5, 6], &[7]]);
@@ -109,7 +109,7 @@ fn a_segment_goes_with_its_last_body_and_one_that_stays_holds_up_no_other() {
 }
 
 #[test]
-fn who_has_read_a_pointer_just_before_its_segment_went_meets_no_damage() {
+fn a_pointer_read_just_before_its_segment_is_removed_is_not_corruption() {
     let folder = tempfile::tempdir().unwrap();
     let database = with_segments(folder.path(), &[&[1, 2]]);
     let [gone, moved] = [1, 2].map(|key| stored(&database.db, &[key]).unwrap().unwrap());
@@ -121,8 +121,8 @@ fn who_has_read_a_pointer_just_before_its_segment_went_meets_no_damage() {
 }
 
 #[test]
-fn a_segment_that_is_changed_cut_off_or_gone_is_damage() {
-    fn assert_damage<T>(result: Result<T, StorageError>, words: &str) {
+fn a_modified_truncated_or_missing_segment_is_corruption() {
+    fn assert_corrupt<T>(result: Result<T, StorageError>, words: &str) {
         let error = result.err().unwrap();
         assert!(matches!(&error, StorageError::Corrupt(what) if what.contains(words)), "{error}");
     }
@@ -132,12 +132,12 @@ fn a_segment_that_is_changed_cut_off_or_gone_is_damage() {
     let mut bytes = fs::read(&path).unwrap();
     bytes[7_000] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    assert_damage(check_files(folder.path()), "checksum");
-    assert_damage(Database::open(folder.path()).unwrap().get(Family::Batches, &[2]), "checksum");
+    assert_corrupt(check_files(folder.path()), "checksum");
+    assert_corrupt(Database::open(folder.path()).unwrap().get(Family::Batches, &[2]), "checksum");
     fs::write(&path, &bytes[..bytes.len() - 1]).unwrap();
-    assert_damage(Database::open(folder.path()), "truncated");
+    assert_corrupt(Database::open(folder.path()), "truncated");
     fs::remove_file(&path).unwrap();
-    assert_damage(Database::open(folder.path()), "is missing");
-    assert_damage(check_files(folder.path()), "is missing");
-    assert_eq!(segments(folder.path()), [2], "a refusal removes nothing");
+    assert_corrupt(Database::open(folder.path()), "is missing");
+    assert_corrupt(check_files(folder.path()), "is missing");
+    assert_eq!(segments(folder.path()), [2], "a failed open removes nothing");
 }

@@ -64,7 +64,7 @@ fn finish(last: &mut Option<Thread>) -> Result<(), StorageError> {
 
 /// Writes ascending entries to the table file `name` and ingests it into a family. There must be at least one entry,
 /// and all must belong to turns that are already written.
-pub(super) fn take_in(
+pub(super) fn ingest(
     database: &DB,
     family: Family,
     name: &str,

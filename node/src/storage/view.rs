@@ -15,7 +15,7 @@ pub struct View<'a> {
 const CURSOR_STEPS: u32 = 8;
 
 /// Options for a single sequential scan, which must not evict the cache entries that queries use.
-fn once() -> ReadOptions {
+fn scan_options() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_total_order_seek(true);
     options.fill_cache(false);
@@ -25,7 +25,7 @@ fn once() -> ReadOptions {
 impl View<'_> {
     /// A cursor at the first entry of [`Family::History`].
     pub fn history(&self) -> Result<Cursor<'_>, StorageError> {
-        let mut tables = self.snapshot.raw_iterator_cf_opt(self.database.family(Family::History)?, once());
+        let mut tables = self.snapshot.raw_iterator_cf_opt(self.database.family(Family::History)?, scan_options());
         tables.seek_to_first();
         let mut runs = Merged::read(&self.database.db, &self.snapshot)?;
         Ok(Cursor { tables, of_runs: runs.next().transpose()?, runs })
@@ -43,7 +43,7 @@ impl View<'_> {
         from: &'s [u8],
     ) -> Result<impl Iterator<Item = Result<Entry, StorageError>> + 's, StorageError> {
         let mode = rocksdb::IteratorMode::From(from, rocksdb::Direction::Forward);
-        let iterator = self.snapshot.iterator_cf_opt(self.database.family(family)?, once(), mode);
+        let iterator = self.snapshot.iterator_cf_opt(self.database.family(family)?, scan_options(), mode);
         Ok(iterator.map(|item| item.map_err(failed)))
     }
 }

@@ -12,12 +12,12 @@ fn content(database: &Database) -> Vec<crate::storage::Entry> {
 }
 
 /// Simulates a process that opens the database, executes up to a height and crashes. Returns its starting height.
-fn live(
+fn run_process(
     folder: &std::path::Path,
     chain: &World,
     until: u64,
     restarts: &[LedgerRestart],
-    look: impl Fn(&Database),
+    inspect: impl Fn(&Database),
 ) -> u64 {
     let database = Database::open(folder).unwrap();
     let mut ledger = open_ledger(&database).with_restarts(Arc::new(restarts.to_vec()));
@@ -27,18 +27,18 @@ fn live(
         ledger.execute(block, batches, &mut writes).unwrap();
         writes.commit_unsynced().unwrap();
     }
-    look(&database);
+    inspect(&database);
     begun
 }
 
 #[test]
-fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_same() {
+fn a_crashed_process_resumes_at_the_checkpoint_and_reaches_the_same_state() {
     let mut chain = world();
-    busy(&mut chain, false);
+    run_busy_chain(&mut chain, false);
     let (folder, last) = (tempfile::tempdir().unwrap(), chain.ledger.executed().0);
     let mut ended = 0;
     for until in [5, 15, 16, 17, 31, 33, 47, 64, 79, last] {
-        let begun = live(folder.path(), &chain, until, &[], |database| {
+        let begun = run_process(folder.path(), &chain, until, &[], |database| {
             verify_conservation(database).unwrap();
             verify_commitment(database).unwrap();
             let reader = LedgerReader::new(database.clone());
@@ -58,8 +58,8 @@ fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_sa
 fn the_last_block_before_a_restart_is_written_at_once() {
     let (chain, restart) = restart::stopped();
     let (folder, height) = (tempfile::tempdir().unwrap(), restart.height);
-    live(folder.path(), &chain, height, &[restart], |_| {});
-    assert_eq!(live(folder.path(), &chain, height, &[], |_| {}), height);
+    run_process(folder.path(), &chain, height, &[restart], |_| {});
+    assert_eq!(run_process(folder.path(), &chain, height, &[], |_| {}), height);
 }
 
 /// E5: its link is written in the same turn, and `verify` rejects the link of a block that is not executed.

@@ -97,7 +97,7 @@ fn owners_cannot_set_the_version() {
 
 /// V7, E4.
 #[test]
-fn a_report_in_a_block_jails_as_a_transaction_does_and_is_told_once() {
+fn a_report_in_a_block_jails_like_a_transaction_and_is_included_once() {
     let mut world = world();
     assert_eq!(world.act(1, &Operation::ReserveStake { amount: 10_000 }), None);
     assert!(!world.ledger.is_reported(public(101), 0).unwrap());
@@ -113,7 +113,7 @@ fn a_report_in_a_block_jails_as_a_transaction_does_and_is_told_once() {
         if reopened {
             world.ledger = open_ledger(&world.database);
         }
-        assert!(world.ledger.is_reported(public(101), 9).unwrap(), "punished for good");
+        assert!(world.ledger.is_reported(public(101), 9).unwrap(), "punished permanently");
         assert!(world.ledger.is_reported(public(102), 0).unwrap());
         assert!(!world.ledger.is_reported(public(102), 1).unwrap(), "half of the power was jailed: again next epoch");
     }

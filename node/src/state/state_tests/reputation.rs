@@ -62,7 +62,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     }
     let (set, voters) = (world.set(1), world.set(1).voters());
     assert_eq!((voters[3].power, voters[3].reputation), (voters[0].power, absent.reputation));
-    assert_eq!(world.turns(4), Turns::default(), "a cut-off begins the count anew");
+    assert_eq!(world.turns(4), Turns::default(), "a cut-off resets the count");
     // E1: the boundary commits to the leader schedule, and so does the set that is reloaded after a restart.
     let mut whole = set.clone();
     whole.members[3].conduct = Conduct::default();
@@ -99,7 +99,7 @@ fn reputation_follows_the_owner_to_a_new_key() {
 }
 
 #[test]
-fn who_joins_has_all_the_reputation_there_is() {
+fn a_new_validator_has_full_reputation() {
     let mut world = world();
     world.join(5, 30_000);
     world.run_to(32);

@@ -105,13 +105,13 @@ fn a_restart_is_executed_with_the_first_block_after_it() {
     let after = world.ledger.validators_of_epoch(EPOCH + 1).unwrap();
     let as_named = |member: &Member| Member { conduct: Conduct::default(), ..member.clone() };
     let members: Vec<_> = after.members.iter().map(as_named).collect();
-    assert_eq!(members, pinned[0].members, "nobody has changed anything");
+    assert_eq!(members, pinned[0].members, "the set is unchanged");
     assert_eq!(after.members[0].conduct.turns.led, (EPOCH + 1) * 32 - 45, "turns before the restart do not count");
 }
 
 /// A validator that was only partitioned may have voted in the same epoch of the abandoned chain.
 #[test]
-fn votes_of_the_chain_that_was_given_up_contradict_none_of_the_one_that_goes_on() {
+fn votes_of_the_abandoned_chain_do_not_conflict_with_votes_of_the_restarted_one() {
     let (mut world, restart) = stopped();
     let domain = restart.domain;
     next(&mut world, &[restart], EPOCH).unwrap();
@@ -173,7 +173,7 @@ fn of_two_restarts_at_one_block_the_later_one_is_executed() {
 }
 
 #[test]
-fn contradictions_are_judged_in_the_domain_of_their_epoch() {
+fn equivocations_are_verified_in_the_domain_of_their_epoch() {
     let (mut world, restart) = stopped();
     let evidence = |epoch: u64, consensus: u8, domain: Digest| {
         let vote = |digest: u8| {
