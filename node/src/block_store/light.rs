@@ -46,7 +46,7 @@ impl BlockStore {
         Ok(None)
     }
 
-    /// Height of the first finalized header that names this checkpoint; `None` if no header does. `oldest` is the oldest
+    /// Height of the first finalized header that names this checkpoint, if any. `oldest` is the oldest
     /// height that is kept.
     pub fn naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError> {
         // The checkpoint height in headers never decreases from one block to the next.

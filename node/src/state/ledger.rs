@@ -38,7 +38,8 @@ pub enum LedgerError {
     Genesis(String),
     /// The database belongs to another chain.
     #[error(
-        "the database holds the ledger of chain {found} with supply {found_supply}, but the genesis is for chain {wanted} with supply {supply}"
+        "the database holds the ledger of chain {found} with supply {found_supply}, but the genesis is for \
+         chain {wanted} with supply {supply}"
     )]
     AnotherChain {
         /// Chain of the database.
@@ -233,7 +234,7 @@ impl Ledger {
             domain: &|epoch| Self::domain(&restarts, genesis_hash, epoch),
             verify: &bizra_transaction::verify,
         };
-        let mut block_state = BlockState {
+        let mut context = BlockState {
             entries: &mut self.entries,
             database: &self.database,
             unwritten: &self.unwritten,
@@ -241,15 +242,9 @@ impl Ledger {
             old_failures: self.old_failures,
             receipts: Vec::new(),
         };
-        let executed = bizra_ledger::execute(
-            block,
-            &transactions,
-            &mut sums,
-            &mut self.registry,
-            &mut block_state,
-            &surroundings,
-        )?;
-        let known = block_state.receipts;
+        let executed =
+            bizra_ledger::execute(block, &transactions, &mut sums, &mut self.registry, &mut context, &surroundings)?;
+        let known = context.receipts;
         let Executed { accounts, charges_failures, skipped_views, receipts: placed, skipped, mut effects, reports } =
             executed;
         effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));

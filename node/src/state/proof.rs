@@ -64,7 +64,7 @@ fn digests(path: &[String]) -> Option<Vec<Digest>> {
 }
 
 impl InclusionProof {
-    /// Checks that the proof leads to `receipts`, the receipts root that a header names for [`Self::checkpoint`]. Returns
+    /// Checks the proof against `receipts`, the receipts root that a header names for [`Self::checkpoint`]. Returns
     /// the outcome it proves: `None` if the transaction was applied.
     pub fn verify(&self, receipts: Digest) -> Result<Option<Failure>, ProofError> {
         let malformed = |what| move || ProofError::Malformed(what);

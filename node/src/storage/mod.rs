@@ -158,7 +158,7 @@ impl Database {
         })
     }
 
-    /// True if a process, this one included, has the database in `directory` open. RocksDB holds a lock on a file there.
+    /// True if any process, including this one, holds RocksDB's lock file in `directory`.
     pub fn is_in_use(directory: &Path) -> Result<bool, StorageError> {
         let file = match std::fs::OpenOptions::new().read(true).write(true).open(directory.join("LOCK")) {
             Ok(file) => file,
