@@ -25,9 +25,15 @@ use crate::{
     server::{Health, router},
 };
 
-/// Runs BIZRA validator networks on Kubernetes.
+const EXAMPLES: &str = "\
+Examples:
+  bizra-operator run --namespaces team-a,team-b   # Manage the networks in two namespaces
+  bizra-operator crds --out crds                  # Write the CRDs
+  bizra-operator owner-key demo-v0 < owners.seed  # Print the owner key of a validator";
+
+/// Run BIZRA validator networks on Kubernetes.
 #[derive(Parser)]
-#[command(name = "bizra-operator", version)]
+#[command(name = "bizra-operator", version, after_help = EXAMPLES)]
 pub struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -35,82 +41,84 @@ pub struct CommandLine {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs the operator.
+    /// Run the operator.
     Run(RunArguments),
-    /// Writes the custom resource definitions as YAML, one file a kind.
+    /// Write the CRDs as YAML, one file per kind.
     Crds {
-        /// Folder to write to.
+        /// Directory to write to.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Writes the reference of the custom resources' fields as Markdown.
+    /// Write the field reference of the custom resources as Markdown.
     Reference {
         /// File to write.
         #[arg(long)]
         out: PathBuf,
     },
-    /// Lists the operator's metrics as a table in Markdown.
+    /// Print the operator's metrics as a Markdown table.
     Metrics,
-    /// Writes the key of a generated owner account, as `bizra-node` takes keys. Reads the seed, which is under `owners.seed` in the Secret
-    /// `bizra-owners-…` of the operator's namespace, from standard input.
+    /// Print the private key of a generated owner account, in the format that `bizra-node` reads.
+    ///
+    /// Reads the seed from standard input. The seed is the `owners.seed` entry of the `bizra-owners-…` Secret in the
+    /// operator's namespace.
     OwnerKey {
-        /// Name of the Validator whose owner it is.
+        /// Name of the Validator whose owner key to print.
         validator: String,
     },
 }
 
-/// Whose the users and groups of pods are.
+/// The source of the user and group IDs of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "PascalCase")]
 enum PodIds {
-    /// The image's own, the same everywhere.
+    /// Use the fixed IDs of the image.
     Fixed,
-    /// Those that the cluster gives to each namespace, as `OpenShift` does.
+    /// Use the IDs that the cluster assigns to each namespace, as on `OpenShift`.
     Platform,
 }
 
 #[derive(Args)]
 struct RunArguments {
-    /// Namespaces to watch, separated by commas; all, if none is given.
+    /// Comma-separated namespaces to watch; defaults to all namespaces.
     #[arg(long, env = "BIZRA_NAMESPACES", value_delimiter = ',')]
     namespaces: Vec<String>,
-    /// Namespace of the operator: its lease and the certificate authorities of networks are kept there.
+    /// Namespace of the operator, which holds its Lease and the CAs of the networks.
     #[arg(long, env = "POD_NAMESPACE", default_value = "bizra-system")]
     operator_namespace: String,
     /// Name of this replica.
     #[arg(long, env = "POD_NAME", default_value = "bizra-operator")]
     identity: String,
-    /// Whether to take part in a leader election, so that several replicas can run.
+    /// Use leader election, so that several replicas can run.
     #[arg(long, env = "BIZRA_LEADER_ELECTION", default_value_t = true, action = clap::ArgAction::Set)]
     leader_election: bool,
-    /// Address of /healthz, /readyz and /metrics.
+    /// Listen address for /healthz, /readyz and /metrics.
     #[arg(long, env = "BIZRA_HTTP_ADDR", default_value = "[::]:8080")]
     http_addr: SocketAddr,
-    /// Address of this pod, by which the operator knows whether pods speak IPv6.
+    /// IP address of this pod, used to detect whether the pod network is IPv6.
     #[arg(long, env = "POD_IP")]
     pod_ip: Option<IpAddr>,
-    /// Users and groups of the pods it makes.
+    /// Source of the user and group IDs of the pods that the operator creates.
     #[arg(long, env = "BIZRA_POD_IDS", value_enum, default_value = "Fixed")]
     pod_ids: PodIds,
-    /// Image of nodes that name none.
+    /// Image for nodes that do not specify one.
     #[arg(long, env = "BIZRA_DEFAULT_NODE_IMAGE", default_value = "localhost/bizra:dev")]
     default_node_image: String,
-    /// Seconds after which heights are written to a status even if nothing else changed.
+    /// Interval at which heights are written to a status if nothing else changed, in seconds.
     #[arg(long, env = "BIZRA_STATUS_INTERVAL_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     status_interval_seconds: u64,
-    /// Seconds between two questions to a node.
+    /// Interval between status requests to each node, in seconds.
     #[arg(long, env = "BIZRA_PROBE_INTERVAL_SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=300))]
     probe_interval_seconds: u64,
-    /// Seconds a node has to answer.
+    /// Timeout of a status request to a node, in seconds.
     #[arg(long, env = "BIZRA_PROBE_TIMEOUT_SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=60))]
     probe_timeout_seconds: u64,
-    /// Most reconciliations of a kind that are at work at the same time.
+    /// Maximum number of concurrent reconciles per kind.
     #[arg(long, env = "BIZRA_CONCURRENCY", default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..=1000))]
     concurrency: u16,
-    /// Seconds without progress after which a node is repaired.
+    /// Time without progress after which a node is repaired, in seconds.
     #[arg(long, env = "BIZRA_STUCK_AFTER_SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u32).range(10..=86_400))]
     stuck_after_seconds: u32,
-    /// Seconds between two repairs of a node.
+    /// Minimum time between two repairs of a node, in seconds.
     #[arg(long, env = "BIZRA_REPAIR_COOL_DOWN_SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u32).range(10..=86_400))]
     repair_cool_down_seconds: u32,
 }
@@ -118,7 +126,7 @@ struct RunArguments {
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 impl CommandLine {
-    /// Runs it; ends with an error, or when it is stopped.
+    /// Runs the command until it completes, fails or receives a stop signal.
     pub fn run(self) -> ExitCode {
         let result = match self.command {
             Command::Crds { out } => write_definitions(&out),
@@ -129,7 +137,8 @@ impl CommandLine {
         };
         match result {
             Ok(()) => ExitCode::SUCCESS,
-            // Only `run` has a log. Its collector refuses a line that is no JSON, and this one matters most.
+            // Only `run` sets up logging. Log collectors reject lines that are not JSON, and this line is the most
+            // important one.
             Err(error) if tracing::enabled!(tracing::Level::ERROR) => {
                 tracing::error!("stopped: {error}");
                 ExitCode::FAILURE
@@ -166,7 +175,7 @@ fn write_metrics() -> Result<(), Failure> {
 
 fn write_owner_key(validator: &str) -> Result<(), Failure> {
     let text = zeroize::Zeroizing::new(std::io::read_to_string(std::io::stdin())?);
-    let seed = OwnerSeed::parse(&text).ok_or("standard input is not a seed: 64 lower-case hex digits")?;
+    let seed = OwnerSeed::parse(&text).ok_or("standard input is not a valid seed; expected 64 lowercase hex digits")?;
     println!("{}", *seed.owner(validator).to_hex());
     Ok(())
 }
@@ -175,7 +184,7 @@ fn write_owner_key(validator: &str) -> Result<(), Failure> {
 async fn run(arguments: RunArguments) -> Result<(), Failure> {
     logging::start(LogFormat::Json);
     let mut config = kube::Config::infer().await?;
-    // A write that is refused is planned anew, not repeated.
+    // A rejected write is planned again instead of being retried.
     config.default_retry = false;
     let client = Client::try_from(config.clone())?;
     let metrics = Metrics::new()?;
@@ -189,7 +198,8 @@ async fn run(arguments: RunArguments) -> Result<(), Failure> {
     }
 }
 
-/// Waits for the kinds, then for leadership, and operates while it lasts. Asked to stop, it gives leadership back.
+/// Waits for the CRDs and then for leadership, and runs the operator while it is the leader. Releases leadership on a
+/// stop signal.
 async fn lead(
     client: Client,
     config: kube::Config,
@@ -249,7 +259,7 @@ async fn lead(
         }
         lost = leadership.lost() => lost,
     };
-    // Whatever was begun may be going on elsewhere already: the process ends here.
+    // Another replica may already have taken over the work in progress, so the process exits.
     Err(lost.into())
 }
 
@@ -259,21 +269,19 @@ async fn wait_for_kinds(client: &Client, namespaces: &[String]) {
         && is_installed::<NodePool>(client, namespaces).await
         && is_installed::<Validator>(client, namespaces).await)
     {
-        tracing::warn!(
-            "the custom resources of bizra.io cannot be listed yet; install crds/ or check the role bindings"
-        );
+        tracing::warn!("cannot list the bizra.io custom resources yet; install crds/ or check the role bindings");
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
-/// Definitions that are older than this operator would lose what it writes.
+/// Waits until the installed CRDs are current. Older CRDs would drop fields that this operator writes.
 async fn wait_for_fields(client: &Client, metrics: &Metrics, health: &Health) -> Result<(), Failure> {
     let definitions = definitions()?;
     loop {
         let unknown = match unknown_fields(client, &definitions).await {
             Ok(unknown) => unknown,
             Err(error) => {
-                tracing::warn!(%error, "whether the custom resource definitions are current cannot be told");
+                tracing::warn!(%error, "cannot determine whether the CRDs are current");
                 return Ok(());
             }
         };
@@ -282,7 +290,7 @@ async fn wait_for_fields(client: &Client, metrics: &Metrics, health: &Health) ->
             return Ok(());
         }
         let what = format!(
-            "the custom resource definitions are older than this operator and do not know {}; apply those of its version: kubectl apply --server-side --filename crds/",
+            "the CRDs are older than this operator and lack {}; apply the CRDs of this version: kubectl apply --server-side --filename crds/",
             unknown.join(", ")
         );
         tracing::warn!("{what}");
@@ -296,7 +304,7 @@ async fn stop_signal() {
         match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
             Ok(mut signal) => drop(signal.recv().await),
             Err(error) => {
-                tracing::warn!(%error, "SIGTERM cannot be listened to");
+                tracing::warn!(%error, "cannot install the SIGTERM handler");
                 std::future::pending::<()>().await;
             }
         }

@@ -50,28 +50,25 @@ impl Metrics {
             reconciliations: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_reconciliations_total", "Reconciliations."),
+                    Opts::new("bizra_operator_reconciliations_total", "Completed reconciles, by kind and outcome."),
                     &["kind", "outcome"],
                 )?,
             )?,
             reconcile_seconds: register(
                 &registry,
-                HistogramVec::new(
-                    seconds("bizra_operator_reconcile_seconds", "Time of a reconciliation.")?,
-                    &["kind"],
-                )?,
+                HistogramVec::new(seconds("bizra_operator_reconcile_seconds", "Duration of a reconcile.")?, &["kind"])?,
             )?,
             queue_seconds: register(
                 &registry,
                 HistogramVec::new(
-                    seconds("bizra_operator_queue_seconds", "Time an object was due before a worker took it.")?,
+                    seconds("bizra_operator_queue_seconds", "Time that a due object waited for a worker.")?,
                     &["kind"],
                 )?,
             )?,
             queue_depth: register(
                 &registry,
                 IntGaugeVec::new(
-                    Opts::new("bizra_operator_queue_depth", "Objects that are due and wait for a worker."),
+                    Opts::new("bizra_operator_queue_depth", "Objects that are due and waiting for a worker."),
                     &["kind"],
                 )?,
             )?,
@@ -82,10 +79,7 @@ impl Metrics {
             cache_reads: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new(
-                        "bizra_operator_reads_total",
-                        "Reads of controllers, by who answered: a cache, or the API server.",
-                    ),
+                    Opts::new("bizra_operator_reads_total", "Controller reads, by source: a cache or the API server."),
                     &["source"],
                 )?,
             )?,
@@ -106,7 +100,7 @@ impl Metrics {
             probes: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_probes_total", "Questions to nodes' admin ports."),
+                    Opts::new("bizra_operator_probes_total", "Status requests to the admin ports of nodes."),
                     &["result"],
                 )?,
             )?,
@@ -127,7 +121,7 @@ impl Metrics {
             troubles: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_troubles_total", "Troubles of nodes, when they begin."),
+                    Opts::new("bizra_operator_troubles_total", "Node faults, counted when they begin."),
                     &["reason"],
                 )?,
             )?,
@@ -136,7 +130,7 @@ impl Metrics {
                 IntGaugeVec::new(
                     Opts::new(
                         "bizra_operator_trouble",
-                        "1 while an object's condition says of a trouble: QuorumSafe is false, or Stalled, Degraded or JailedValidator is true.",
+                        "1 while a condition of an object reports a fault: QuorumSafe is false, or Stalled, Degraded or JailedValidator is true.",
                     ),
                     &["namespace", "kind", "name", "condition", "reason"],
                 )?,
@@ -145,13 +139,16 @@ impl Metrics {
                 &registry,
                 IntGauge::new(
                     "bizra_operator_definitions_current",
-                    "1 if the custom resource definitions have every field of this version.",
+                    "1 if the installed CRDs have every field of this operator version.",
                 )?,
             )?,
-            leader: register(&registry, IntGauge::new("bizra_operator_leader", "1 while this process leads.")?)?,
+            leader: register(
+                &registry,
+                IntGauge::new("bizra_operator_leader", "1 while this replica is the leader.")?,
+            )?,
             registry,
         };
-        let build = Opts::new("bizra_operator_build_info", "1 for the version of the binary.");
+        let build = Opts::new("bizra_operator_build_info", "Always 1; the label gives the version of the binary.");
         let build = register(&metrics.registry, IntGaugeVec::new(build, &["version"])?)?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         Ok(metrics)

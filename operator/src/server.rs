@@ -16,7 +16,7 @@ pub struct Health {
 impl Health {
     /// Not ready: the custom resources have yet to be found in the API server.
     pub fn new(metrics: Metrics) -> Self {
-        let lacks = "the custom resource definitions of bizra.io are not installed; apply crds/ or the Helm chart";
+        let lacks = "the CRDs of bizra.io are not installed; apply crds/ or the Helm chart";
         Self { lacks: Arc::new(Mutex::new(Some(lacks.to_owned()))), metrics }
     }
 

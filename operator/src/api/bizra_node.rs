@@ -1,4 +1,4 @@
-//! `BizraNode`: one node of a network; one pod, one volume.
+//! `BizraNode`: one node of a network, with one pod and one volume.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -18,7 +18,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Age", "date", ".metadata.creationTimestamp"),
 ];
 
-/// Those that `--output wide` adds.
+/// Additional columns of `--output wide`.
 pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     ("Network", "string", ".spec.networkRef.name"),
     ("Power", "string", ".status.power"),
@@ -26,7 +26,7 @@ pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     ("Key", "string", ".status.publicKey"),
 ];
 
-/// What a node is meant to be. Whether it validates is not said here: the chain knows.
+/// Desired state of a node. The chain, not this spec, determines whether the node is a validator.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[kube(
     group = "bizra.io",
@@ -49,13 +49,14 @@ pub struct BizraNodeSpec {
     }]))]
     pub network_ref: NetworkReference,
 
-    /// Whether the operator works on this node. Paused, it changes nothing of it and goes on to report.
+    /// Whether the operator reconciles this node. If `Paused`, the operator makes no changes to the node but still
+    /// updates its status.
     #[serde(default, skip_serializing_if = "Reconciliation::is_active")]
     #[schemars(extend("default" = "Active"))]
     pub reconciliation: Reconciliation,
 
-    /// Whether the node may sign. A fenced node is up and in sync, and signs nothing: taken up within seconds, without a
-    /// restart of its pod and without a permit.
+    /// Whether the node may sign. A `Fenced` node keeps running and stays in sync, but signs nothing. A change takes
+    /// effect within seconds and needs neither a pod restart nor a permit.
     #[serde(default, skip_serializing_if = "Signing::is_allowed")]
     #[schemars(extend("default" = "Allowed"))]
     pub signing: Signing,
@@ -68,28 +69,28 @@ pub struct BizraNodeSpec {
 /// A Network in the same namespace.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct NetworkReference {
-    /// Its name.
+    /// Name of the Network.
     #[schemars(length(min = 1, max = 40), regex(pattern = OBJECT_NAME))]
     pub name: String,
 }
 
-/// What a node is.
+/// Observed state of a node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BizraNodeStatus {
-    /// Generation of the spec this status is about.
+    /// Generation of the spec that this status describes.
     #[serde(default)]
     pub observed_generation: i64,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,
-    /// Highest block this node has finalised.
+    /// Height of the latest block that this node has finalized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<i64>,
-    /// Blocks by which it is behind the highest height it knows of.
+    /// Number of blocks by which the node is behind the highest height that it knows of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// Height of the latest finalised block whose certificate carries this node's signature.
+    /// Height of the latest finalized block whose certificate includes this node's signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_voted_height: Option<i64>,
     /// Number of connected peers.
@@ -99,87 +100,89 @@ pub struct BizraNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub version: Option<String>,
-    /// Voting power, a decimal number; "0" for a full node.
+    /// Voting power as a decimal string; "0" for a full node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub power: Option<String>,
-    /// Consensus public key, lower-case hex.
+    /// Consensus public key, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub public_key: Option<String>,
-    /// Genesis the node has pinned, lower-case hex.
+    /// Hash of the genesis that the node has pinned, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub genesis_hash: Option<String>,
-    /// The node's TLS signing request, PEM; kept so that certificates can be renewed while the pod runs.
+    /// The node's TLS certificate signing request (CSR), in PEM format. It is stored so that certificates can be
+    /// renewed while the pod runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub certificate_request: Option<String>,
-    /// Revision the pod should have; what it has is its annotation `bizra.io/revision`.
+    /// Desired revision of the pod. The pod's `bizra.io/revision` annotation shows its actual revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub revision: Option<String>,
-    /// Uid of the volume claim in use.
+    /// UID of the PVC in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub volume_id: Option<String>,
-    /// How full the volume is.
+    /// Capacity and free space of the volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeStatus>,
-    /// The latest repair; gone when the node has been well for a while. Remove it to have repairs counted anew.
+    /// The latest repair. It is cleared after the node has been healthy for some time. Remove it to reset the attempt
+    /// counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
 }
 
-/// How full a volume is, by its node's word.
+/// Volume usage, as reported by the node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeStatus {
-    /// Bytes of its file system.
+    /// Size of the file system, in bytes.
     pub total_bytes: i64,
-    /// Bytes that can still be written.
+    /// Free space, in bytes.
     pub free_bytes: i64,
 }
 
-/// A pod that is to be replaced, or was, to repair its node.
+/// A planned or completed pod replacement that repairs a node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Repair {
-    /// What was wrong.
+    /// The fault that caused the repair.
     pub cause: RepairCause,
-    /// What is done.
+    /// The action that repairs the node.
     pub action: RepairAction,
-    /// Uid of the pod that is replaced.
+    /// UID of the pod to replace.
     #[schemars(length(max = 64))]
     pub pod_uid: String,
-    /// When it was decided.
+    /// Time at which the operator decided on the repair.
     pub ordered_at: Time,
-    /// Number of this repair since the node was well.
+    /// Attempt number, counted since the node was last healthy.
     pub attempt: i32,
 }
 
 /// Why a node is repaired.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairCause {
-    /// It stopped, and said that its database is damaged.
+    /// The node exited and reported a corrupt database.
     DatabaseCorrupt,
-    /// It runs and makes no progress, by its kubelet's word.
+    /// The kubelet reports that the node is running but makes no progress.
     Stuck,
-    /// Its volume is gone, or goes when its pod ends, and its keys with it.
+    /// The volume, including the node's keys, is lost or will be deleted when the pod terminates.
     VolumeLost,
-    /// It stopped, and said that its keys or its signing record are gone or refuse.
+    /// The node exited and reported that its keys or its signing record are missing or unusable.
     KeyRefused,
 }
 
 /// How a node is repaired.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairAction {
-    /// A new pod.
+    /// Recreate the pod.
     Restart,
-    /// A new pod whose database is set aside and fetched from peers. Keys and signing record stay.
+    /// Recreate the pod, move the database aside and resync it from peers. The keys and the signing record are kept.
     Resync,
-    /// A new pod on a new volume, with new keys and the database from peers.
+    /// Recreate the pod on a new volume, generate new keys and sync the database from peers.
     NewVolume,
-    /// A new pod with new keys on the same volume. Those that refuse are set aside.
+    /// Recreate the pod with new keys on the same volume. The unusable keys are moved aside.
     NewKeys,
 }

@@ -1,4 +1,4 @@
-//! The custom resources, one kind a file. Nothing here knows how to reconcile.
+//! The custom resource types, one kind per file. This module contains no reconciliation logic.
 
 mod bizra_node;
 mod gateway;
@@ -35,7 +35,7 @@ pub use validator::{
     ValidatorDeletionPolicy, ValidatorSpec, ValidatorStatus,
 };
 
-/// How long a host is waited for.
+/// Default grace period before a host is considered lost.
 pub(crate) fn default_host_grace_seconds() -> i32 {
     300
 }
@@ -48,52 +48,52 @@ pub const VERSION: &str = "v1alpha1";
 
 /// Types of the conditions in a status. `Reconciling` and `Stalled` are true only when abnormal (kstatus).
 pub mod condition {
-    /// The object is what its spec says, as far as the nodes themselves say so.
+    /// The object matches its spec, according to the status that the nodes report.
     pub const READY: &str = "Ready";
-    /// The operator is still working towards the spec.
+    /// The operator is still working toward the desired state.
     pub const RECONCILING: &str = "Reconciling";
-    /// The operator cannot go on without a change by somebody.
+    /// The operator cannot continue without manual intervention.
     pub const STALLED: &str = "Stalled";
-    /// More than two thirds of the voting power are in sync and able to vote.
+    /// Validators with more than two thirds of the voting power are in sync and able to vote.
     pub const QUORUM_SAFE: &str = "QuorumSafe";
     /// At the head of the chain.
     pub const SYNCED: &str = "Synced";
-    /// The pod runs what the spec asks for.
+    /// The pod matches the current spec.
     pub const UP_TO_DATE: &str = "UpToDate";
-    /// One authority is trusted, and every certificate is of its signing.
+    /// Exactly one CA is trusted, and it signed every certificate.
     pub const CERTIFICATES_CURRENT: &str = "CertificatesCurrent";
-    /// The node's key is not among the genesis validators although it is meant to be one: it runs as a full node.
+    /// The node is meant to be a genesis validator, but its key is not in the genesis, so it runs as a full node.
     pub const KEY_NOT_IN_GENESIS: &str = "KeyNotInGenesis";
-    /// Something is wrong with the node that does not pass by itself at once; the reason says what, the message what is
-    /// done about it. Only there while that is so.
+    /// The node has a fault that does not clear immediately. The reason names the fault and the message describes the
+    /// remedy. Present only while true.
     pub const DEGRADED: &str = "Degraded";
-    /// The operator changes nothing, because it was told so. Only there while that is so.
+    /// Reconciliation is paused by the spec. Present only while true.
     pub const PAUSED: &str = "Paused";
-    /// The node signs nothing, by its own word. Only there while it is told not to.
+    /// The node reports that it signs nothing. Present only while a fence is requested.
     pub const FENCED: &str = "Fenced";
-    /// The network has no pods, because it was told so. Only there while that is so.
+    /// The network is hibernated by its spec and has no pods. Present only while true.
     pub const HIBERNATED: &str = "Hibernated";
-    /// As much stake is reserved as the spec asks for.
+    /// The stake that the spec requests is reserved.
     pub const STAKE_RESERVED: &str = "StakeReserved";
-    /// The validator has its place in the registry of the chain.
+    /// The validator is in the chain's registry.
     pub const REGISTERED: &str = "Registered";
-    /// The validator is in the set computed last, with power.
+    /// The validator has voting power in the most recently computed validator set.
     pub const ACTIVE: &str = "Active";
-    /// The registered key is that of the node, and the node may sign with it.
+    /// The registered key is the node's key, and the node may sign with it.
     pub const KEY_HEALTHY: &str = "KeyHealthy";
-    /// The validator signed two conflicting votes, and its key never votes again.
+    /// The validator signed two conflicting votes, and its key can never vote again.
     pub const JAILED: &str = "Jailed";
-    /// If the key of the validator's node is lost, the operator can put another one in its place.
+    /// The operator can replace the key of the validator's node if that key is lost.
     pub const KEY_REPLACEABLE: &str = "KeyReplaceable";
-    /// Another node votes in this one's place, because its host was lost. Only there while that is so.
+    /// Another node votes in place of this one, whose host was lost. Present only while true.
     pub const REPLACED: &str = "Replaced";
-    /// A validator is jailed and nobody has acknowledged it: no other is changed. Only there while that is so.
+    /// A jailing is unacknowledged, so the operator changes no other validator. Present only while true.
     pub const JAILED_VALIDATOR: &str = "JailedValidator";
-    /// At least one gateway serves clients. Only there if the network is to have a gateway.
+    /// At least one gateway replica serves clients. Present only if the spec has a gateway.
     pub const GATEWAY_READY: &str = "GatewayReady";
-    /// Every store that a projection writes is at the end of the chain. Only there if the network has projections.
+    /// The database of every projection has caught up with the chain. Present only if the spec has projections.
     pub const PROJECTIONS_READY: &str = "ProjectionsReady";
-    /// One host or one zone runs validators with a third of the power: without it no block is finalised. Only there while
-    /// that is so.
+    /// One host or zone runs validators with at least a third of the power, so losing it halts the chain. Present only
+    /// while true.
     pub const POWER_CONCENTRATED: &str = "PowerConcentrated";
 }

@@ -1,22 +1,22 @@
-//! What somebody may order besides the desired state itself.
+//! Operating modes: overrides that a user can set in addition to the desired state.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::planted::{self, Bug};
 
-/// Whether the operator works on an object and on what it controls.
+/// Whether the operator reconciles an object and the objects that it controls.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reconciliation {
-    /// It does.
+    /// The operator reconciles normally.
     #[default]
     Active,
-    /// It changes nothing and goes on to report. Certificates are not renewed meanwhile. A deletion is still carried out.
+    /// The operator only updates the status. It does not renew certificates, but it still handles a deletion.
     Paused,
 }
 
 impl Reconciliation {
-    /// True if this is the default, which is left out.
+    /// True for the default, which is not serialized.
     pub fn is_active(&self) -> bool {
         *self == Self::Active
     }
@@ -25,15 +25,15 @@ impl Reconciliation {
 /// Whether a node may sign.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Signing {
-    /// It may, if the chain has made it a validator.
+    /// The node signs if it is in the validator set.
     #[default]
     Allowed,
-    /// It follows and serves the chain and signs neither votes nor batches. It counts as one validator less.
+    /// The node follows and serves the chain, but signs neither votes nor batches. It does not count toward the quorum.
     Fenced,
 }
 
 impl Signing {
-    /// True if this is the default, which is left out.
+    /// True for the default, which is not serialized.
     pub fn is_allowed(&self) -> bool {
         *self == Self::Allowed && !planted::is(Bug::FenceOverwritten)
     }
@@ -42,9 +42,9 @@ impl Signing {
 /// Whether a network runs.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Activity {
-    /// It does.
+    /// The network runs.
     #[default]
     Running,
-    /// It has no pods. Volumes, keys and genesis stay, and it goes on where it was once it runs again.
+    /// The network has no pods. Volumes, keys and genesis are kept, and the chain resumes when the network runs again.
     Hibernated,
 }

@@ -1,4 +1,4 @@
-//! `Network`: a validator network. It controls its genesis validators and holds what all nodes share.
+//! `Network`: a validator network. It controls its genesis validators and holds the settings that all nodes share.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -27,7 +27,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Age", "date", ".metadata.creationTimestamp"),
 ];
 
-/// What a validator network is meant to be.
+/// Desired state of a validator network.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[kube(
     group = "bizra.io",
@@ -49,34 +49,34 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     },
     {
         "rule": "self.genesis == oldSelf.genesis",
-        "message": "the genesis cannot change once the network exists; set spec.genesis back, and move money by transactions"
+        "message": "the genesis cannot change after the network is created; set spec.genesis back, and move funds with transactions"
     }
 ]))]
 pub struct NetworkSpec {
-    /// Name of the chain, signed into every transaction and vote.
+    /// Identifier of the chain, included in the signature of every transaction and vote. Immutable.
     #[schemars(length(min = 1, max = 32), extend("x-kubernetes-validations" = [{
         "rule": "self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')",
-        "message": "a chain id has only a-z, 0-9 and '-', and no '-' at an end"
+        "message": "a chain id may contain only a-z, 0-9 and '-', and must not start or end with '-'"
     }]))]
     pub chain_id: String,
 
-    /// Number of validators, each with the same power to begin with; 3f + 1 validators survive f faults. Once there is a chain, more join
-    /// it and fewer leave it by transactions of their owners, one after the other, the highest ordinal first to go. `Validator`s that
-    /// people make are not counted.
+    /// Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults.
+    /// After genesis, validators join and leave one at a time through transactions from their owners, and the highest
+    /// ordinal leaves first. `Validator` objects that users create are not counted.
     #[serde(default = "default_validators")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "self >= 4",
-            "message": "a network needs at least four validators, because four are the least that survive one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to have no pods for a while"
+            "message": "a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily"
         },
         {
             "rule": "self <= 31",
-            "message": "a network has at most 31 validators of its own; set spec.validators to 31 or less"
+            "message": "a Network manages at most 31 validators; set spec.validators to 31 or less"
         }
     ]))]
     pub validators: i32,
 
-    /// What the chain starts from, besides the validators.
+    /// Initial state of the chain, apart from the validators. Immutable.
     #[serde(default)]
     pub genesis: GenesisSpec,
 
@@ -88,70 +88,77 @@ pub struct NetworkSpec {
     #[serde(default)]
     pub service: ServiceSpec,
 
-    /// A gateway behind that Service, in front of the nodes: identity, limits, deadlines. Left out, clients talk to the nodes themselves.
+    /// A gateway between the client Service and the nodes that enforces authentication, rate limits and timeouts. If
+    /// unset, clients connect directly to the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<GatewaySpec>,
 
-    /// Read models: databases that are kept at the end of the chain. They read from full nodes, so that the network needs a `NodePool`.
+    /// Projections, which keep external databases (read models) up to date with the chain. They read from full nodes,
+    /// so the network needs a `NodePool`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub projections: Vec<ProjectionSpec>,
 
-    /// Who may reach the nodes over the pod network.
+    /// Restricts access to the nodes over the pod network.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
 
-    /// OTLP address (gRPC) of a collector of traces, with its port, such as `http://collector.tracing:4317`. The network's nodes send it the
-    /// spans of blocks, and of transactions whose clients record a trace. Left out, there are none.
+    /// OTLP/gRPC address of a trace collector, including the port, such as `http://collector.tracing:4317`. The nodes
+    /// export spans for blocks, and for transactions whose clients record a trace. If unset, no spans are exported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512), regex(pattern = ENDPOINT))]
     pub traces_endpoint: Option<String>,
 
-    /// Lifetimes of the network's certificates and authorities.
+    /// Lifetimes of the network's certificates and certificate authorities (CAs).
     #[serde(default)]
     pub certificates: CertificatesSpec,
 
-    /// `ConfigMap`s with the documents by which owners have restarted the chain, under `restart.json`, the oldest first. New pods apply them
-    /// before their node starts: without them a node with an empty volume does not find the chain.
+    /// Names of `ConfigMap` objects, oldest first, that hold the documents with which the owners restarted the chain,
+    /// under the key `restart.json`. A new pod applies them before its node starts. Without them, a node with an empty
+    /// volume cannot join the chain.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 253), regex(pattern = OBJECT_NAME)))]
     pub restarts: Vec<String>,
 
-    /// What happens to volumes and genesis when the Network is deleted. `Retain` keeps them, and a Network of the same name and chain
-    /// goes on with the chain; with `Delete` the chain is lost.
+    /// What happens to the volumes and the genesis when the Network is deleted. `Retain` keeps them, so that a new
+    /// Network with the same name and chain ID resumes the chain. `Delete` removes them, and the chain is lost.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 
-    /// Whether the operator works on this network. Paused, it changes nothing of it and of the nodes it controls, and goes on
-    /// to report.
+    /// Whether the operator reconciles this network. If `Paused`, the operator makes no changes to the network or the
+    /// nodes that it controls, but still updates their status.
     #[serde(default)]
     pub reconciliation: Reconciliation,
 
-    /// Whether the network runs. Hibernated, all pods of its nodes are removed at once; volumes, keys and genesis stay.
+    /// Whether the network runs. `Hibernated` deletes the pods of all its nodes at once and keeps the volumes, keys and
+    /// genesis.
     #[serde(default)]
     pub activity: Activity,
 
-    /// How long a restarted node has to be in sync again before a rolling change is stopped. A revision that never was in
-    /// sync anywhere is then rolled back on that node.
+    /// Time in seconds within which a restarted node must be in sync again, or the rolling update stops. If the
+    /// revision has never been in sync on any node, that node is then rolled back.
     #[serde(default = "default_update_deadline")]
     #[schemars(range(min = 10, max = 86_400))]
     pub update_deadline_seconds: i32,
 
-    /// Full nodes that have a changed image before any validator has. Left out, validators get it at once, one after the other.
+    /// Full nodes that run a new image before any validator does. If unset, the validators are updated right away, one
+    /// at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub canary: Option<CanarySpec>,
 
-    /// A revision, as `status.revision` shows it, that may be rolled out although no quorum remains while a node restarts:
-    /// no block is finalised meanwhile. Needed if one validator holds a third of the power.
+    /// A revision, as shown in `status.revision`, that may be rolled out even though restarting a node loses the
+    /// quorum. No block is finalized during such a restart. Required if one validator holds at least a third of the
+    /// voting power.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [{
         "rule": "self.matches('^[0-9a-f]{16}$')",
-        "message": "this is no revision; take the one of status.revision"
+        "message": "not a valid revision; use the value of status.revision"
     }]))]
     pub allow_quorum_loss_for: Option<String>,
 
-    /// Jailings that somebody has looked into, by the `id` that `status.jailings` shows. Until all of them are named here the
-    /// operator changes no validator of its own accord. Only one that the status knows can be added.
+    /// Jailings that an administrator has investigated, by their `id` in `status.jailings`. The operator makes no
+    /// automatic changes to validators until every jailing is listed here. Only an ID that appears in the status can be
+    /// added.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 64),
@@ -169,15 +176,16 @@ fn default_validators() -> i32 {
     4
 }
 
-/// Where a changed image runs first.
+/// The full nodes that run a new image first.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct CanarySpec {
-    /// `NodePool` whose full nodes get the image of the Network first, all of them. Other pools that name no image of their own have that
-    /// of the validators. Nodes of it that validate wait as validators do.
+    /// Name of the `NodePool` whose full nodes all receive the Network's image first. Other pools that do not set an
+    /// image use the validators' image. Nodes of this pool that are validators wait like other validators.
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub pool: String,
-    /// Seconds that each of them has to run it, in sync and without a restart, before the first validator gets it.
+    /// Time in seconds for which every canary node must run the image, in sync and without a restart, before the first
+    /// validator is updated.
     #[serde(default = "default_soak")]
     #[schemars(range(min = 1, max = 2_592_000))]
     pub soak_seconds: i32,
@@ -187,21 +195,22 @@ fn default_soak() -> i32 {
     600
 }
 
-/// What the chain starts from.
+/// Initial state of the chain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct GenesisSpec {
-    /// Accounts with money at height 0.
+    /// Accounts that are funded at height 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["address"]))]
     pub accounts: Vec<GenesisAccountSpec>,
-    /// Accounts with the stake of one validator each, besides those of the genesis validators: for validators that `spec.validators` adds
-    /// later. The operator keeps their keys, as it keeps those of the genesis validators' owners.
+    /// Number of extra owner accounts, each funded with the stake for one validator, for validators that are added
+    /// later through `spec.validators`. The operator manages their keys, as it does for the owners of the genesis
+    /// validators.
     #[serde(default = "default_spare_validators")]
     #[schemars(range(min = 0, max = 96))]
     pub spare_validators: i32,
-    /// Parameters of the ledger at height 0. But for the length of an epoch, owners of more than two thirds of the power can change
-    /// them on the chain.
+    /// Ledger parameters at height 0. Owners with more than two thirds of the voting power can change them on the
+    /// chain, except for the epoch length.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<LedgerParametersSpec>,
 }
@@ -220,19 +229,20 @@ impl Default for GenesisSpec {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct LedgerParametersSpec {
-    /// Blocks from one change of the validator set to the next. An idle chain has a block each second.
+    /// Length of an epoch in blocks. The validator set changes only between epochs. An idle chain produces one block
+    /// per second.
     #[serde(default = "default_epoch_blocks")]
     #[schemars(range(min = 32, max = 1_048_576), extend("multipleOf" = 16))]
     pub epoch_blocks: i32,
-    /// Epochs from the release of a stake to its payment, and how long evidence counts.
+    /// Number of epochs between the release of stake and its payout. Evidence is accepted for the same period.
     #[serde(default = "default_unbonding_epochs")]
     #[schemars(range(min = 1, max = 1_024))]
     pub unbonding_epochs: i32,
-    /// Base units of stake for one unit of voting power. Each genesis validator begins with the stake for one unit.
+    /// Base units of stake per unit of voting power. Each genesis validator starts with the stake for one unit.
     #[serde(default = "default_stake_per_power")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_000_i64))]
     pub stake_per_power: i64,
-    /// Thousandths of its stake that a validator loses which signs two conflicting votes.
+    /// Share of its stake, in thousandths, that a validator loses for signing two conflicting votes.
     #[serde(default = "default_slash_per_mille")]
     #[schemars(range(min = 0, max = 1_000))]
     pub slash_per_mille: i32,
@@ -255,7 +265,7 @@ fn default_slash_per_mille() -> i32 {
 }
 
 impl LedgerParametersSpec {
-    /// As a genesis has them.
+    /// Converts the spec to the genesis parameters.
     pub fn of_genesis(&self) -> Parameters {
         let number = |number: i32| u32::try_from(number).unwrap_or(0);
         Parameters {
@@ -268,19 +278,19 @@ impl LedgerParametersSpec {
     }
 }
 
-/// An account of height 0.
+/// An account that is funded at height 0.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct GenesisAccountSpec {
-    /// Ed25519 public key of the owner, 64 lower-case hex digits.
+    /// Ed25519 public key of the owner, as 64 lowercase hex digits.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [{
         "rule": "self.matches('^[0-9a-f]{64}$')",
-        "message": "an address is 64 hex digits in lower case, as `bizra-node keygen` prints it"
+        "message": "an address must be 64 lowercase hex digits, as printed by `bizra-node keygen`"
     }]))]
     pub address: String,
     /// Balance in base units: a decimal number of at most 18 digits, as a string.
     #[schemars(length(max = 18), extend("x-kubernetes-validations" = [{
         "rule": "self.matches('^(0|[1-9][0-9]*)$')",
-        "message": "a balance is a whole number of base units in quotes, such as \"1000\""
+        "message": "a balance must be a whole number of base units in quotes, such as \"1000\""
     }]))]
     pub balance: String,
 }
@@ -289,68 +299,72 @@ pub struct GenesisAccountSpec {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceSpec {
-    /// How the Service is published.
+    /// Type of the Service.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
     /// Annotations of the Service, for load balancers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub annotations: BTreeMap<String, String>,
-    /// Which load balancers serve a Service of type `LoadBalancer`. Left out, the cluster's own. It cannot change while the Service is there.
+    /// Load balancer implementation for a Service of type `LoadBalancer`. Defaults to the cluster's default
+    /// implementation. It cannot change while the Service exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 316))]
     pub load_balancer_class: Option<String>,
-    /// Addresses that a load balancer lets in, as ranges such as `203.0.113.0/24`. Left out, all.
+    /// Client CIDR ranges that the load balancer admits, such as `203.0.113.0/24`. If unset, all addresses are
+    /// admitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 49)))]
     pub load_balancer_source_ranges: Vec<String>,
-    /// Whether a `NodePort` or `LoadBalancer` leads to pods of the same host alone. Left out, `Cluster`.
+    /// Whether a `NodePort` or `LoadBalancer` Service routes external traffic only to pods on the receiving host
+    /// (`Local`) or to any pod. Defaults to `Cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_traffic_policy: Option<TrafficPolicy>,
-    /// Whether the Service has addresses of IPv4 and IPv6. Left out, `SingleStack`.
+    /// Whether the Service has both IPv4 and IPv6 addresses. Defaults to `SingleStack`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family_policy: Option<IpFamilyPolicy>,
-    /// Which nodes stand behind the Service: all that are ready, or those of `NodePools` alone. Full nodes hand transactions to validators, from the operator's own version on.
+    /// Nodes behind the Service: all ready nodes (`AllNodes`), or only those of `NodePool` objects (`FullNodes`). Full
+    /// nodes forward transactions to validators if they run at least the operator's version.
     #[serde(default)]
     pub backends: ServiceBackends,
-    /// Web pages that browsers let use the REST interface: origins such as `https://wallet.example`, or `*` for all. Nodes
-    /// restart, one after the other, when it changes; those of versions that do not know it refuse to start.
+    /// Origins from which browsers may call the REST API (CORS), such as `https://wallet.example`, or `*` for all. A
+    /// change restarts the nodes one at a time. Node versions that do not support this setting fail to start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 262), regex(pattern = r"^(\*|https?://[!-.0-~]+)$")))]
     pub allowed_origins: Vec<String>,
 }
 
-/// Where traffic from outside may go.
+/// How external traffic is routed.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrafficPolicy {
-    /// To any pod. Pods see the address of a host.
+    /// To any pod. Pods see a host's address as the source.
     Cluster,
-    /// To pods of the host that it came to. They see the client's own address.
+    /// Only to pods on the receiving host. Pods see the client's address.
     Local,
 }
 
-/// Of which families a Service has addresses.
+/// IP families of a Service.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IpFamilyPolicy {
-    /// One, the cluster's first.
+    /// The cluster's primary family.
     SingleStack,
-    /// Both where the cluster has both.
+    /// Both families if the cluster supports both.
     PreferDualStack,
-    /// Both, or there is no Service.
+    /// Both families; otherwise the Service cannot be created.
     RequireDualStack,
 }
 
-/// Which nodes answer clients.
+/// Which nodes serve clients.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ServiceBackends {
     /// Every ready node.
     #[default]
     AllNodes,
-    /// Those of the network's `NodePools`. Validators have the chain to themselves.
+    /// Only the nodes of the network's `NodePool` objects. Validators serve no clients.
     FullNodes,
 }
 
-/// How a Service is published.
+/// Type of a Service.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum ServiceType {
@@ -360,56 +374,58 @@ pub enum ServiceType {
     LoadBalancer,
 }
 
-/// Who may reach the nodes, or their gateway, over the pod network. Enforced by the cluster's network plugin, if it knows `NetworkPolicy`.
+/// Restricts access to the nodes, or to their gateway, over the pod network. The cluster's CNI plugin must enforce
+/// `NetworkPolicy`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct NetworkPolicySpec {
-    /// Whether there is a `NetworkPolicy` that lets through what is named here, and nothing else.
+    /// Whether the operator creates a `NetworkPolicy` that allows only the traffic listed here.
     #[serde(default)]
     pub mode: NetworkPolicyMode,
 
-    /// Who may use the client ports, gRPC and HTTP: peers as in a `NetworkPolicy`. Left out, whoever reaches the Service if
-    /// that is a `NodePort` or `LoadBalancer`, and otherwise the pods of this namespace. An empty list is nobody.
+    /// `NetworkPolicy` peers that may use the gRPC and HTTP client ports. If unset, a `NodePort` or `LoadBalancer`
+    /// Service admits every source, and any other Service admits the pods of this namespace. An empty list admits no
+    /// clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub clients: Option<Vec<NetworkPolicyPeer>>,
 
-    /// Who may read the metrics: peers as in a `NetworkPolicy`. Left out, pods of any namespace that are labelled
-    /// `app.kubernetes.io/name: prometheus`. An empty list is nobody; the kubelet's probes always come through.
+    /// `NetworkPolicy` peers that may read the metrics. Defaults to pods in any namespace with the label
+    /// `app.kubernetes.io/name: prometheus`. An empty list admits no peers. Kubelet probes are always allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub monitoring: Option<Vec<NetworkPolicyPeer>>,
 }
 
-/// Whether the nodes are closed off.
+/// Whether the nodes are isolated.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NetworkPolicyMode {
-    /// What is not allowed is denied, in both directions.
+    /// Deny all ingress and egress traffic that is not explicitly allowed.
     #[default]
     DefaultDeny,
-    /// There is no policy of the operator's; one it made is removed.
+    /// The operator creates no policy, and deletes any that it created earlier.
     Disabled,
 }
 
-/// Lifetimes of the network's certificates and of the authorities that sign them. Both are replaced when two thirds are
-/// over, without a restart; authorities with an overlap in which old and new are trusted.
+/// Lifetimes of the network's certificates and of the CAs that sign them. Both are renewed without a restart after two
+/// thirds of their lifetime. During a CA rotation, both the old and the new CA are trusted.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "self.authorityLifetimeSeconds >= 4 * self.nodeLifetimeSeconds",
-    "message": "an authority must outlive the certificates it signs and its own replacement; set certificates.authorityLifetimeSeconds to at least four times certificates.nodeLifetimeSeconds"
+    "message": "a CA must outlive the certificates that it signs and its own rotation; set certificates.authorityLifetimeSeconds to at least four times certificates.nodeLifetimeSeconds"
 }]))]
 pub struct CertificatesSpec {
-    /// How long a node's certificate is valid.
+    /// Lifetime of a node certificate, in seconds.
     #[serde(default = "default_node_lifetime")]
     #[schemars(range(min = 90, max = 31_536_000))]
     pub node_lifetime_seconds: i32,
 
-    /// How long an authority is valid.
+    /// Lifetime of a CA certificate, in seconds.
     #[serde(default = "default_authority_lifetime")]
     #[schemars(range(min = 360, max = 630_720_000))]
     pub authority_lifetime_seconds: i32,
 
-    /// Raise it to have the authorities replaced now.
+    /// Increase this number to rotate the CAs immediately.
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub rotation: i32,
@@ -441,7 +457,7 @@ impl CertificatesSpec {
         Duration::from_secs(u64::try_from(self.node_lifetime_seconds).unwrap_or(0))
     }
 
-    /// How long an authority is valid.
+    /// How long a CA certificate is valid.
     pub fn authority_lifetime(&self) -> Duration {
         Duration::from_secs(u64::try_from(self.authority_lifetime_seconds).unwrap_or(0))
     }
@@ -450,97 +466,98 @@ impl CertificatesSpec {
 /// What happens to the data of a deleted Network.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DeletionPolicy {
-    /// Volumes and genesis stay; a Network of the same name and chain continues the chain.
+    /// The volumes and the genesis are kept. A new Network with the same name and chain ID resumes the chain.
     #[default]
     Retain,
     /// Volumes and genesis are deleted. The chain is lost.
     Delete,
 }
 
-/// What a validator network is.
+/// Observed state of a validator network.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkStatus {
-    /// Generation of the spec this status is about.
+    /// Generation of the spec that this status describes.
     #[serde(default)]
     pub observed_generation: i64,
-    /// Namespace of the operator that looks after the network. Others leave it alone.
+    /// Namespace of the operator that manages this network. Other operators ignore the network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub operator: Option<String>,
-    /// Where clients reach the network.
+    /// URLs at which clients reach the network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Endpoints>,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,
-    /// How many validators are wanted, exist, and work.
+    /// Numbers of desired, ready and voting validators.
     #[serde(default)]
     pub validators: ValidatorCounts,
     /// Voting power, as the nodes report it.
     #[serde(default)]
     pub quorum: QuorumStatus,
-    /// Highest finalised height any node reports.
+    /// Highest finalized height that any node reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<i64>,
-    /// Blocks by which the slowest reporting validator is behind.
+    /// Number of blocks by which the slowest reporting validator is behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
-    /// Version of the running nodes; several, if they differ, separated by commas.
+    /// Version of the running nodes, or a comma-separated list if their versions differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub version: Option<String>,
-    /// SHA-256 of the genesis file, lower-case hex.
+    /// SHA-256 hash of the genesis file, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub genesis_hash: Option<String>,
-    /// Revision of the nodes' template that the spec asks for.
+    /// Desired revision of the node template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub revision: Option<String>,
-    /// The latest revision that was in sync on a validator.
+    /// The latest revision with which a validator was in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub good_revision: Option<String>,
-    /// The one node that may be down for a planned change.
+    /// Permit for the single node that may be down for a planned change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permit: Option<Permit>,
-    /// The revision whose roll-out was stopped, and why.
+    /// The revision whose rollout was stopped, and the cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_revision: Option<FailedRevision>,
-    /// Nodes that are not as they should be, at most ten.
+    /// Nodes that are not ready, at most ten.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub offenders: Vec<Offender>,
-    /// Validators that the chain has jailed. One stays until it is acknowledged and no node has its key any more.
+    /// Validators that the chain has jailed. An entry remains until it is acknowledged and no node uses its key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub jailings: Vec<Jailing>,
-    /// The latest validator set that was proven from the genesis. Whoever looks after the network next goes on from there.
+    /// The latest validator set that the operator has verified, starting from the genesis. The next operator to manage
+    /// the network resumes verification from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validator_set: Option<ProvenSet>,
 }
 
-/// URLs of the Service for clients: those of its load balancer once it has one, otherwise those within the cluster.
+/// URLs of the client Service: the load balancer's address once it is assigned, otherwise the in-cluster address.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct Endpoints {
-    /// Of gRPC.
+    /// URL of the gRPC API.
     #[schemars(length(max = 300))]
     pub grpc: String,
-    /// Of REST, and of the explorer.
+    /// URL of the REST API and the explorer.
     #[schemars(length(max = 300))]
     pub http: String,
 }
 
-/// A validator set, by its hash.
+/// A validator set, identified by its hash.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct ProvenSet {
-    /// The epoch it validates.
+    /// Epoch in which the set is active.
     pub epoch: i64,
-    /// The hash that the epoch before has signed, lower-case hex.
+    /// Hash of the set, as signed in the previous epoch, in lowercase hex.
     #[schemars(length(max = 64))]
     pub hash: String,
-    /// Hash of the block that the epoch begins on, lower-case hex.
+    /// Hash of the block that the epoch builds on, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub block: Option<String>,
@@ -550,75 +567,77 @@ pub struct ProvenSet {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Jailing {
-    /// What `spec.acknowledgedJailings` calls it: the key and the height, which nobody knows before.
+    /// ID to list in `spec.acknowledgedJailings`. It consists of the key and the height, so it cannot be known in
+    /// advance.
     #[schemars(length(max = 84))]
     pub id: String,
     /// Name of the `Validator`.
     #[schemars(length(max = 63))]
     pub validator: String,
-    /// Name of the `BizraNode` it was of when it was found.
+    /// Name of the validator's `BizraNode` when the jailing was detected.
     #[schemars(length(max = 63))]
     pub node: String,
-    /// The consensus key, lower-case hex. It never votes again.
+    /// The jailed consensus key, in lowercase hex. It can never vote again.
     #[schemars(length(max = 64))]
     pub public_key: String,
-    /// The block that jailed it.
+    /// Height of the block that jailed the validator.
     pub height: i64,
-    /// True if its node is not fenced, because too much of the power would sign nothing then. `spec.signing` of the `BizraNode` fences it.
+    /// True if the operator has not fenced the node, because too much voting power would stop signing. To fence it
+    /// anyway, set `spec.signing` on the `BizraNode`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fence_withheld: bool,
 }
 
-/// Leave to take one voting node down. There is at most one at a time.
+/// Permission to take one voting node down. A network has at most one permit at a time.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Permit {
-    /// What the node is taken down for.
+    /// Why the node is taken down.
     #[serde(default)]
     pub purpose: PermitPurpose,
     /// Name of the `BizraNode`.
     #[schemars(length(max = 63))]
     pub node: String,
-    /// Uid of the pod that may be evicted; empty if the node had none.
+    /// UID of the pod that may be evicted; empty if the node had no pod.
     #[schemars(length(max = 64))]
     pub pod_uid: String,
-    /// Revision of the template the node is to have.
+    /// Target revision of the node template.
     #[schemars(length(max = 64))]
     pub revision: String,
-    /// The pod may be evicted until then.
+    /// Time until which the pod may be evicted.
     pub expires_at: Time,
-    /// The node has to be in sync again until then.
+    /// Time by which the node must be in sync again.
     pub deadline_at: Time,
 }
 
 /// What a permit is for.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PermitPurpose {
-    /// To be made from another revision.
+    /// Recreate the pod with another revision.
     #[default]
     Change,
-    /// To be restarted, because it is stuck.
+    /// Restart a stuck node.
     Restart,
-    /// To have its database set aside and fetched from peers.
+    /// Move the database aside and resync it from peers.
     Resync,
-    /// To lose keys that are gone or refuse, and get new ones.
+    /// Replace missing or unusable keys.
     NewKeys,
 }
 
-/// A revision whose roll-out was stopped.
+/// A revision whose rollout was stopped.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct FailedRevision {
-    /// The revision.
+    /// The revision that failed.
     #[schemars(length(max = 64))]
     pub revision: String,
-    /// The node that did not come back with it.
+    /// The node that did not return to sync with this revision.
     #[schemars(length(max = 63))]
     pub node: String,
-    /// What that node was last seen to be.
+    /// Last observed state of that node.
     #[schemars(length(max = 512))]
     pub message: String,
-    /// The revision the node was rolled back to; none if the failed one had been in sync elsewhere.
+    /// Revision that the node was rolled back to. Unset if the failed revision had been in sync on another node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub rolled_back_to: Option<String>,
@@ -627,13 +646,13 @@ pub struct FailedRevision {
 /// Numbers of validators.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorCounts {
-    /// Wanted by the spec.
+    /// Number of validators that the spec requests.
     #[serde(default)]
     pub desired: i32,
-    /// In sync and able to vote, by their own word.
+    /// Number of validators that report being in sync and able to vote.
     #[serde(default)]
     pub ready: i32,
-    /// Whose signature is in a recent certificate.
+    /// Number of validators whose signature is in a recent certificate.
     #[serde(default)]
     pub voting: i32,
 }
@@ -650,7 +669,7 @@ pub struct QuorumStatus {
     #[serde(default)]
     #[schemars(length(max = 20))]
     pub ready_power: String,
-    /// The least power that finalises a block.
+    /// Minimum power required to finalize a block.
     #[serde(default)]
     #[schemars(length(max = 20))]
     pub needed_power: String,
@@ -662,7 +681,7 @@ impl Default for QuorumStatus {
     }
 }
 
-/// A node that is not as it should be.
+/// A node that is not ready.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct Offender {
     /// Name of the `BizraNode`.
@@ -671,7 +690,7 @@ pub struct Offender {
     /// Reason of its `Ready` condition.
     #[schemars(length(max = 64))]
     pub reason: String,
-    /// Message of its `Ready` condition, shortened.
+    /// Message of its `Ready` condition, truncated.
     #[schemars(length(max = 256))]
     pub message: String,
 }

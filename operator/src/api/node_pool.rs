@@ -1,4 +1,4 @@
-//! `NodePool`: a number of full nodes that are alike.
+//! `NodePool`: a set of identical full nodes.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -18,7 +18,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Age", "date", ".metadata.creationTimestamp"),
 ];
 
-/// What a set of full nodes is meant to be. They follow the chain and serve clients; they hold no vote.
+/// Desired state of a set of full nodes. Full nodes follow the chain and serve clients, but do not vote.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[kube(
     group = "bizra.io",
@@ -46,13 +46,13 @@ pub struct NodePoolSpec {
     }]))]
     pub network_ref: NetworkReference,
 
-    /// Number of nodes, named `<pool>-<ordinal>`. The highest ordinal goes first. Volumes of nodes that go stay, also when
-    /// the pool is deleted, and are used again by the next node of that name.
+    /// Number of nodes, named `<pool>-<ordinal>`. Scaling down removes the highest ordinal first. The volume of a
+    /// removed node is kept, even if the pool is deleted, and is reused by the next node with that name.
     #[serde(default = "default_replicas")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "self >= 0",
-            "message": "a pool cannot have less than no node; set spec.replicas to 0 or more"
+            "message": "the number of nodes cannot be negative; set spec.replicas to 0 or more"
         },
         {
             "rule": "self <= 100",
@@ -61,14 +61,14 @@ pub struct NodePoolSpec {
     ]))]
     pub replicas: i32,
 
-    /// How many nodes may be out of sync while the pool is changed to another revision. One that runs a revision it was never
-    /// in sync with counts, so a revision that does not work reaches no more nodes than this. As many may be away at a time while
+    /// Maximum number of nodes that may be out of sync during a rolling update. A node that has never been in sync with
+    /// its current revision counts, so a broken revision reaches at most this many nodes. The same limit applies when
     /// hosts are drained.
     #[serde(default = "default_max_unavailable")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "self >= 1",
-            "message": "at least one node has to be out of sync while it is changed; set spec.maxUnavailable to 1 or more"
+            "message": "a rolling update takes at least one node out of sync; set spec.maxUnavailable to 1 or more"
         },
         {
             "rule": "self <= 100",
@@ -77,28 +77,29 @@ pub struct NodePoolSpec {
     ]))]
     pub max_unavailable: i32,
 
-    /// For how long a host must have been out of reach, by Kubernetes and by the node's silence, until its node is made anew on
-    /// another one, with another name and an empty volume. The node on the host is deleted, and ends when the host is back; its
-    /// volume stays. At most `maxUnavailable` nodes that have not come up yet are made so at a time.
+    /// Time in seconds for which a host (Kubernetes node) must be unreachable, according to Kubernetes and with no
+    /// response from the node, before the node is replaced. The replacement runs on another host with a new name and an
+    /// empty volume. The old node is deleted and terminates when its host returns; its volume is kept. At most
+    /// `maxUnavailable` replacements are starting at a time.
     #[serde(default = "default_host_grace_seconds")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "self >= 10",
-            "message": "a host may be out of reach for moments; set spec.hostGraceSeconds to 10 or more"
+            "message": "a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more"
         },
         {
             "rule": "self <= 604800",
-            "message": "set spec.hostGraceSeconds to 604800, a week, or less"
+            "message": "set spec.hostGraceSeconds to 604800 (one week) or less"
         }
     ]))]
     pub host_grace_seconds: i32,
 
-    /// Whether the operator works on this pool. Paused, no node of it is made, changed or removed; it goes on to report, and
-    /// each node is still looked after.
+    /// Whether the operator reconciles this pool. If `Paused`, the operator does not create, update or delete the
+    /// pool's nodes. It still updates the status and reconciles each existing node.
     #[serde(default)]
     pub reconciliation: Reconciliation,
 
-    /// Settings of every node's pod and volume. An image left out is the Network's.
+    /// Settings of every node's pod and volume. The image defaults to the Network's image.
     #[serde(flatten)]
     pub template: NodeTemplate,
 }
@@ -111,30 +112,30 @@ fn default_max_unavailable() -> i32 {
     1
 }
 
-/// What a set of full nodes is.
+/// Observed state of a set of full nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodePoolStatus {
-    /// Generation of the spec this status is about.
+    /// Generation of the spec that this status describes.
     #[serde(default)]
     pub observed_generation: i64,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,
-    /// Nodes there are.
+    /// Number of existing nodes.
     #[serde(default)]
     pub replicas: i32,
-    /// Nodes in sync, by their own word.
+    /// Number of nodes that report being in sync.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// Nodes whose pods were made from the present spec.
+    /// Number of nodes whose pods match the current spec.
     #[serde(default)]
     pub updated_replicas: i32,
-    /// Selects the pods, for autoscalers.
+    /// Label selector of the pods, for autoscalers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub selector: Option<String>,
-    /// Revision of the template the spec asks for.
+    /// Desired revision of the node template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub revision: Option<String>,

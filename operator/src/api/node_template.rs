@@ -1,4 +1,4 @@
-//! What a Network says about all its nodes and a `BizraNode` about itself.
+//! The pod and volume settings that `Network`, `NodePool` and `BizraNode` share.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::schema::OBJECT_NAME;
 
-/// Sizes of volumes, which Kubernetes would also take with fractions.
+/// Restricts volume sizes to whole numbers, although Kubernetes also accepts fractions.
 const SIZE_RULE: &str = "self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')";
 
 /// Settings of a node's pod and volume. Every field has a default.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeTemplate {
-    /// Container image of the node. Left out, the image that the network's nodes were first made with, which was the operator's then.
+    /// Container image of the node. Defaults to the image that the network's nodes were first created with, which was
+    /// the operator's default at that time.
     #[serde(default)]
     pub image: ImageSpec,
 
@@ -24,20 +25,21 @@ pub struct NodeTemplate {
     #[schemars(length(max = 10))]
     pub image_pull_secrets: Vec<SecretReference>,
 
-    /// The node's volume: keys, signing record and database.
+    /// The node's volume, which holds its keys, signing record and database.
     #[serde(default)]
     pub storage: StorageSpec,
 
-    /// How much of the past is kept. Left out, everything, so that the volume grows with the chain.
+    /// How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the
+    /// chain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionSpec>,
 
-    /// Compute resources. Memory request and limit are always the same; left out, 1Gi and 250m of CPU.
+    /// Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "!has(self.requests) || !has(self.limits) || !('memory' in self.requests) || !('memory' in self.limits) || quantity(string(self.requests['memory'])).compareTo(quantity(string(self.limits['memory']))) == 0",
-            "message": "the memory request and limit of a node must be equal, so that it is not evicted when its host runs short; set only one of them"
+            "message": "the memory request and limit of a node must be equal, so that it is not evicted under memory pressure; set only one of them"
         },
         {
             "rule": "!has(self.claims) || size(self.claims) == 0",
@@ -46,26 +48,27 @@ pub struct NodeTemplate {
     ]))]
     pub resources: Option<ResourceRequirements>,
 
-    /// Labels a host must have.
+    /// Labels that a host (Kubernetes node) must have to run the pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub node_selector: BTreeMap<String, String>,
 
-    /// Taints the pod tolerates, besides not-ready and unreachable.
+    /// Taints that the pod tolerates, in addition to not-ready and unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
 
-    /// Scheduling constraints, besides the spread over hosts.
+    /// Scheduling constraints, in addition to `hostSpread`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
 
-    /// Whether two validators of a network may share a host, and two of its full nodes. `Required`: never, and a pod without a free host stays
-    /// `Pending`. `Preferred`: only if there is no other host; one that is lost may then stop the chain.
+    /// Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they
+    /// never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is
+    /// available; losing one host may then halt the chain.
     #[serde(default)]
     pub host_spread: HostSpread,
 
-    /// Filter of the node's log, such as `info` or `info,bizra_node::network=debug`. Left out, `info`.
+    /// Log filter of the node, such as `info` or `info,bizra_node::p2p=debug`. Defaults to `info`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub log: Option<String>,
@@ -86,11 +89,11 @@ pub struct NodeTemplate {
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "!(has(self.tag) && has(self.digest))",
-        "message": "name the image by tag or by digest, not by both; remove image.tag to pin the digest"
+        "message": "specify the image by tag or by digest, not by both; remove image.tag to pin the digest"
     },
     {
         "rule": "!(has(self.repository) && !has(self.tag) && !has(self.digest))",
-        "message": "an image needs a version; set image.tag or image.digest besides image.repository"
+        "message": "an image needs a version; set image.tag or image.digest in addition to image.repository"
     }
 ]))]
 pub struct ImageSpec {
@@ -99,12 +102,12 @@ pub struct ImageSpec {
     #[schemars(length(min = 1, max = 255), regex(pattern = r"^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$"))]
     pub repository: Option<String>,
 
-    /// Tag; either this or `digest`.
+    /// Image tag. Mutually exclusive with `digest`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128), regex(pattern = r"^[a-zA-Z0-9_][-a-zA-Z0-9._]*$"))]
     pub tag: Option<String>,
 
-    /// Digest, such as `sha256:…`; either this or `tag`.
+    /// Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 135), regex(pattern = r"^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$"))]
     pub digest: Option<String>,
@@ -127,7 +130,7 @@ pub enum PullPolicy {
 /// A Secret in the same namespace.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct SecretReference {
-    /// Its name.
+    /// Name of the Secret.
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub name: String,
 }
@@ -138,65 +141,66 @@ pub struct SecretReference {
 #[schemars(extend("x-kubernetes-validations" = [
     {
         "rule": "!has(self.autoGrow) || !isQuantity(self.autoGrow.limit) || !isQuantity(self.size) || quantity(self.autoGrow.limit).compareTo(quantity(self.size)) >= 0",
-        "message": "a volume cannot grow to less than its size; set storage.autoGrow.limit to storage.size or more"
+        "message": "the growth limit is less than the volume size; set storage.autoGrow.limit to storage.size or more"
     }
 ]))]
 pub struct StorageSpec {
-    /// Storage class of new volumes; those that are there keep theirs. Left out, the cluster's default class.
+    /// Storage class of new volumes. Existing volumes keep their class. Defaults to the cluster's default class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub class_name: Option<String>,
 
-    /// How pods may use the volume. Left out, `ReadWriteOncePod`. Volumes that are there keep theirs.
+    /// Access mode of new volumes. Existing volumes keep their mode. Defaults to `ReadWriteOncePod`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_mode: Option<AccessMode>,
 
-    /// Size of the volume. It can grow if the storage class allows expansion, and never shrinks: a smaller size takes back a growth that
-    /// has not been done, and is otherwise one of new volumes.
+    /// Size of the volume. A volume can grow if its storage class allows expansion, but it never shrinks. A smaller
+    /// size cancels a pending expansion, and otherwise applies only to new volumes.
     #[serde(default = "default_size")]
     #[schemars(length(max = 20), extend("x-kubernetes-validations" = [{
         "rule": SIZE_RULE,
-        "message": "write a size as a whole number with its unit, such as 10Gi or 500Mi"
+        "message": "a size must be a whole number with a unit, such as 10Gi or 500Mi"
     }]))]
     pub size: String,
 
-    /// Grow the volume by itself when it fills up, also when it is full already. Needs a storage class that allows expansion.
+    /// Expands the volume automatically as it fills up, even if it is already full. Requires a storage class that
+    /// allows expansion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrowSpec>,
 }
 
-/// How pods may use a volume.
+/// Access mode of a volume.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessMode {
-    /// One pod at a time, which Kubernetes sees to.
+    /// One pod at a time, enforced by Kubernetes.
     ReadWriteOncePod,
-    /// The pods of one host. For classes that know nothing else, as those of static local disks: that no second pod has the volume is then
-    /// the operator's word and the node's lock alone.
+    /// The pods of one host. Use it for storage classes that support no other mode, such as static local disks. Only
+    /// the operator and the node's lock then prevent a second pod from using the volume.
     ReadWriteOnce,
 }
 
-/// How a volume is grown when it fills up.
+/// Automatic volume expansion.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoGrowSpec {
-    /// Percent in use at which the volume is grown.
+    /// Usage, in percent, at which the volume is expanded.
     #[serde(default = "default_threshold")]
     #[schemars(range(min = 10, max = 95))]
     pub threshold_percent: i32,
 
-    /// By how many percent of its size it is grown.
+    /// Size of each expansion, in percent of the current size.
     #[serde(default = "default_step")]
     #[schemars(range(min = 1, max = 100))]
     pub step_percent: i32,
 
-    /// It is never grown beyond this.
+    /// Maximum size of the volume.
     #[schemars(length(max = 20), extend("x-kubernetes-validations" = [{
         "rule": SIZE_RULE,
-        "message": "write a size as a whole number with its unit, such as 10Gi or 500Mi"
+        "message": "a size must be a whole number with a unit, such as 10Gi or 500Mi"
     }]))]
     pub limit: String,
 
-    /// Seconds from one growth to the next. Many providers refuse a second one within six hours.
+    /// Minimum time between two expansions, in seconds. Many providers reject a second expansion within six hours.
     #[serde(default = "default_growth_pause")]
     #[schemars(range(min = 10, max = 604_800))]
     pub cool_down_seconds: i32,
@@ -224,11 +228,12 @@ impl Default for StorageSpec {
     }
 }
 
-/// How much of the past a node keeps.
+/// How much block history a node keeps.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct RetentionSpec {
-    /// Blocks below the latest one that can still be asked for; three epochs are kept in any case. Balances and everything else that counts
-    /// now stay. Somebody in the network should keep everything: a `NodePool` without `retention`.
+    /// Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances
+    /// and all other current state are never pruned. A network should have nodes that keep the full history, such as a
+    /// `NodePool` without `retention`.
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
     pub blocks: i64,
 }
@@ -239,14 +244,14 @@ pub enum HostSpread {
     /// Never: a pod without a free host stays Pending.
     #[default]
     Required,
-    /// Only if there is no other host. One lost host may then cost more power than the network survives.
+    /// Only if no other host is available. Losing one host may then remove more power than the network tolerates.
     Preferred,
 }
 
 /// Labels and annotations added to a pod.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodMetadataSpec {
-    /// Labels.
+    /// Labels to add to the pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = [{
         "rule": "self.all(key, !key.startsWith('bizra.io/') && !key.startsWith('app.kubernetes.io/'))",
@@ -254,7 +259,7 @@ pub struct PodMetadataSpec {
     }]))]
     pub labels: BTreeMap<String, String>,
 
-    /// Annotations.
+    /// Annotations to add to the pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32, "x-kubernetes-validations" = [{
         "rule": "self.all(key, !key.startsWith('bizra.io/'))",

@@ -1,4 +1,4 @@
-//! What a Network says about its read models.
+//! The projection settings of a Network.
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use schemars::JsonSchema;
@@ -6,28 +6,30 @@ use serde::{Deserialize, Serialize};
 
 use super::SecretReference;
 
-/// A projection: a program that keeps a store at the end of the chain. It reads from full nodes.
+/// A projection: a process that reads from full nodes and keeps an external database up to date with the chain.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ProjectionSpec {
-    /// Its name, of which a network has each only once.
+    /// Name of the projection, unique within the network.
     #[schemars(length(min = 1, max = 24), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
 
-    /// What kind of store it is.
+    /// Type of the database.
     pub sink: ProjectionSink,
 
-    /// A Secret in the same namespace that says where the store is and who writes there: under the key `url`, such as
-    /// `postgres://user:password@host/database?sslmode=require`; for Kafka under the key `client.properties`, with the settings of a client. The certificate of its
-    /// authority may be beside it, under `ca.crt`: for Kafka that is `ssl.ca.location=/etc/bizra/store/ca.crt`.
+    /// A Secret in the same namespace with the address and credentials of the database. The key `url` holds a URL such
+    /// as `postgres://user:password@host/database?sslmode=require`. For Kafka, the key `client.properties` holds the
+    /// client settings instead. The optional key `ca.crt` holds the CA certificate; for Kafka, refer to it with
+    /// `ssl.ca.location=/etc/bizra/store/ca.crt`.
     pub secret: SecretReference,
 
-    /// PostgreSQL drops the oldest transactions when all take more than this, in GiB; 0 keeps them for ever. Kafka keeps seven days.
+    /// Size limit of the transactions in PostgreSQL, in GiB. Above it, the oldest transactions are deleted; 0 disables
+    /// the limit. Kafka retains events for seven days.
     #[serde(default = "default_keep_gib")]
     #[schemars(range(min = 0, max = 1_000_000))]
     pub keep_gib: i32,
 
-    /// Compute resources. Left out, 100m of CPU and 256Mi.
+    /// Compute resources. Defaults to 100m of CPU and 256Mi of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 }
@@ -36,14 +38,14 @@ fn default_keep_gib() -> i32 {
     50
 }
 
-/// The kinds of stores.
+/// The supported database types.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionSink {
     /// Blocks, transactions, accounts and validators as tables.
     PostgreSQL,
     /// Events on topics.
     Kafka,
-    /// What there is to say of blocks, by the hour.
+    /// Hourly block statistics.
     Cassandra,
     /// A document for each validator.
     MongoDB,

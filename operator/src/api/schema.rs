@@ -1,7 +1,7 @@
-//! The custom resource definitions as they are installed: the derived schemas, made fit for an API server.
+//! Builds the installable CRDs from the derived schemas.
 //!
-//! What the derive cannot say is added here for all kinds alike: bounds for embedded Kubernetes types, list-map keys of
-//! conditions, the status default, rules about names.
+//! This module adds what the derive macros cannot express, for all kinds: bounds for embedded Kubernetes types,
+//! list-map keys for conditions, the status default and validation rules for names.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
@@ -15,18 +15,19 @@ pub(super) const OBJECT_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]
 pub(super) const ENDPOINT: &str = r"^https?://([^/ :]+|\[[0-9a-fA-F:.]+\]):[0-9]{1,5}$";
 /// Key of an entry of a Secret.
 pub(super) const SECRET_KEY: &str = r"^[-._a-zA-Z0-9]+$";
-/// Bound of every list that states none.
+/// Default bound for lists that declare none.
 const MAX_ITEMS: u64 = 64;
-/// Bound of every string that states none.
+/// Default bound for strings that declare none.
 const MAX_LENGTH: u64 = 1024;
 
-/// What Argo CD does with a definition that is no longer in its source, or whose Application is deleted: nothing. Every network would go with it.
+/// Stops Argo CD from deleting a CRD that is removed from its source or whose Application is deleted. Deleting a CRD
+/// would delete every network.
 const ARGO_CD: (&str, &str) = ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
-/// What to make of conditions.
-const CONDITIONS: &str = "Conditions, by type. True is as it should be, but for those that tell of something out of the ordinary: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.";
+/// Description of `status.conditions`.
+const CONDITIONS: &str = "Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.";
 
-/// The definitions of all kinds, as installed.
+/// Returns the installable CRDs of all kinds.
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, serde_json::Error> {
     Ok(vec![
         definition::<Network>()?,
@@ -58,7 +59,8 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
         columns.extend(wide.iter().map(column));
     }
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    // The derived spec comes as a whole; embedded Kubernetes types carry pages of prose that would blow the size.
+    // The derived schema includes the long descriptions of embedded Kubernetes types, which would make the CRD too
+    // large.
     bound(schema, Prose::Ours);
     schema["x-kubernetes-validations"] = name_rules(&kind);
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
@@ -80,11 +82,11 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     serde_json::from_value(definition)
 }
 
-/// Names become host names and parts of other names.
+/// Validation rules for object names, which become host names and parts of other names.
 fn name_rules(kind: &str) -> Value {
     let longest = match kind {
         "Network" => 40,
-        // Room for the ordinal.
+        // Leaves space for the ordinal.
         "NodePool" => 59,
         _ => 63,
     };
@@ -95,26 +97,27 @@ fn name_rules(kind: &str) -> Value {
         },
         {
             "rule": "self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-            "message": format!("a {kind}'s name becomes a host name: it starts with a letter and has only a-z, 0-9 and '-'; choose another one"),
+            "message": format!("a {kind}'s name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'"),
         },
     ]);
     if let (true, Some(rules)) = (kind == "BizraNode", rules.as_array_mut()) {
         rules.push(json!({
             "rule": "!(self.metadata.name in ['ca', 'operator-ca'])",
-            "message": "the certificates of authorities are called so; choose another name",
+            "message": "this name is reserved for CA certificates; choose another name",
         }));
     }
     if let (true, Some(rules)) = (kind == "Network", rules.as_array_mut()) {
-        // Of a change only: a manifest that names what another cluster has seen can be applied to a new one.
+        // Applies only to updates, so that a manifest that lists jailings from another cluster can be applied to a new
+        // one.
         rules.push(json!({
             "rule": "!has(self.spec.acknowledgedJailings) || self.spec.acknowledgedJailings.all(id, (has(oldSelf.spec.acknowledgedJailings) && id in oldSelf.spec.acknowledgedJailings) || (has(self.status) && has(self.status.jailings) && self.status.jailings.exists(jailing, jailing.id == id)))",
-            "message": "a jailing is acknowledged after it has happened; add only what status.jailings shows as id",
+            "message": "a jailing cannot be acknowledged in advance; add only IDs that are listed in status.jailings",
         }));
     }
     rules
 }
 
-/// Whose descriptions a schema has.
+/// The origin of a schema's descriptions.
 #[derive(Clone, Copy, PartialEq)]
 enum Prose {
     Ours,
@@ -124,7 +127,8 @@ enum Prose {
 /// Fields of the spec that are embedded Kubernetes types.
 pub(super) const EMBEDDED: [&str; 5] = ["affinity", "tolerations", "resources", "clients", "monitoring"];
 
-/// Bounds lists and strings, drops formats the API server does not know, and shortens foreign prose.
+/// Bounds lists and strings, drops formats that the API server does not support, and removes the descriptions of
+/// embedded Kubernetes types.
 fn bound(schema: &mut Value, prose: Prose) {
     let Some(fields) = schema.as_object_mut() else { return };
     match fields.get("type").and_then(Value::as_str) {
@@ -147,7 +151,7 @@ fn bound(schema: &mut Value, prose: Prose) {
     } else if let Some(Value::String(text)) = fields.get_mut("description") {
         *text = on_one_line(text);
     }
-    // Without the flag the API server drops nulls, so that `has()` means what it says.
+    // Without `nullable`, the API server drops nulls, so `has()` is true only for fields that have a value.
     fields.remove("nullable");
     if fields.get("default") == Some(&Value::Null) {
         fields.remove("default");
@@ -170,14 +174,14 @@ fn bound_properties(properties: &mut Map<String, Value>, prose: Prose) {
         let description = property.get("description").cloned();
         let embedded = EMBEDDED.contains(&name.as_str());
         bound(property, if embedded { Prose::Kubernetes } else { prose });
-        // What the field is for is our prose even where its type is not ours.
+        // Keep this crate's description of the field even if its type comes from Kubernetes.
         if let (Some(Value::String(text)), true, Prose::Ours) = (description, embedded, prose) {
             property["description"] = json!(on_one_line(&text));
         }
     }
 }
 
-/// Rust doc comments wrap lines; descriptions do not.
+/// Joins the wrapped lines of a doc comment.
 fn on_one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

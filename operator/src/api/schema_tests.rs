@@ -16,7 +16,7 @@ fn a_pool_has_a_scale_that_autoscalers_can_use_and_a_network_has_none() {
     }
 }
 
-/// Every schema below `schema`, with its path.
+/// Visits `schema` and every schema nested in it, with its path.
 fn walk(schema: &Value, path: &str, visit: &mut impl FnMut(&str, &Value)) {
     visit(path, schema);
     for key in ["items", "additionalProperties"] {
@@ -55,7 +55,7 @@ fn the_checked_in_definitions_are_the_generated_ones() {
     for definition in definitions().unwrap() {
         let name = definition.metadata.name.clone().unwrap();
         let generated = serde_yaml_ng::to_string(&definition).unwrap();
-        // Flux leaves out links, so that the chart has files of its own.
+        // Flux ignores symbolic links, so the chart has copies of the files.
         for folder in ["crds", "charts/bizra-operator/files/crds"] {
             let path = format!("{folder}/{name}.yaml");
             let checked_in = std::fs::read_to_string(format!("../{path}")).unwrap();
@@ -73,7 +73,7 @@ fn the_checked_in_reference_is_the_generated_one() {
     );
 }
 
-/// Every word in quotes that looks like a reason, in the controllers' sources without their tests.
+/// Collects every string literal that looks like a reason from the controllers' non-test sources.
 fn reasons_in(folder: &std::path::Path, found: &mut std::collections::BTreeSet<String>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -97,7 +97,7 @@ fn reasons_in(folder: &std::path::Path, found: &mut std::collections::BTreeSet<S
 
 #[test]
 fn the_page_of_conditions_has_every_condition_and_every_reason() {
-    // Words of Kubernetes, kinds, and failures of transactions, which the page has as one.
+    // Kubernetes terms, kinds, and transaction failures, which the page documents as a group.
     const OTHERS: &str = "True False Unknown Kept Opaque ConfigMap Deployment HorizontalPodAutoscaler NetworkPolicy PersistentVolumeClaim
         PodDisruptionBudget Service BizraNode Network NodePool Validator ContainersReady PodScheduled ReadinessGatesNotReady Succeeded
         ContainerCreating PodInitializing Image Error AlreadyActive AlreadyRegistered BadNonce BlockBusy Expired Inactive NotActive StillValidating
@@ -114,7 +114,7 @@ fn the_page_of_conditions_has_every_condition_and_every_reason() {
     let others: Vec<&str> = OTHERS.split_whitespace().collect();
     let missing = |word: &&String| !others.contains(&word.as_str()) && !page.contains(&format!("`{word}`"));
     let missing: Vec<&String> = words.iter().filter(missing).collect();
-    assert!(missing.is_empty(), "docs/reference/conditions.md does not say what these are: {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/conditions.md does not document {missing:?}");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::{
     schema::{OBJECT_NAME, SECRET_KEY},
 };
 
-/// Columns of `kubectl get`: name, type and path. Those of priority 1 are shown with `-o wide`.
+/// Columns of `kubectl get`: name, type and path.
 pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Ready", "string", ".status.conditions[?(@.type==\"Ready\")].status"),
     ("Reason", "string", ".status.conditions[?(@.type==\"Ready\")].reason"),
@@ -21,7 +21,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     ("Age", "date", ".metadata.creationTimestamp"),
 ];
 
-/// The same for `-o wide`.
+/// Additional columns of `-o wide`.
 pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     ("Step", "string", ".status.step"),
     ("Balance", "string", ".status.balance"),
@@ -30,7 +30,7 @@ pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     ("Key", "string", ".status.publicKey"),
 ];
 
-/// What a validator of the chain is meant to be.
+/// Desired state of a validator.
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[kube(
     group = "bizra.io",
@@ -46,48 +46,50 @@ pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ValidatorSpec {
-    /// The Network it validates for, in the same namespace.
+    /// The Network that this validator belongs to, in the same namespace.
     #[schemars(extend("x-kubernetes-validations" = [{
         "rule": "self.name == oldSelf.name",
         "message": "a validator cannot move to another network, because its stake is on one chain; set spec.networkRef.name back, or create a new Validator"
     }]))]
     pub network_ref: NetworkReference,
 
-    /// The `BizraNode` whose key votes. Another one is a move: the validator leaves the set with the one and joins it with the other.
+    /// The `BizraNode` whose key votes. Changing it moves the validator, which leaves the validator set with the old
+    /// node and rejoins with the new one.
     pub node_ref: NodeReference,
 
-    /// The account that owns the validator. Left out, it is one whose key the operator makes and keeps: see `status.address`, which
-    /// needs the money for the stake.
+    /// The account that owns the validator. If unset, the operator generates and manages the owner's key. Fund that
+    /// account, shown in `status.address`, with the stake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<OwnerSpec>,
 
-    /// Stake in base units: a decimal number of at most 18 digits, as a string. More is reserved from the owner's balance at once;
-    /// less unbonds with the network's delay.
+    /// Stake in base units, as a decimal string of at most 18 digits. An increase is reserved from the owner's balance
+    /// immediately. A decrease is paid out after the network's unbonding period.
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^[1-9][0-9]*$"))]
     pub stake: String,
 
-    /// What the operator pays for each of the owner's transactions, in base units.
+    /// Fee for each transaction that the operator submits for the owner, in base units.
     #[serde(default = "default_fee")]
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^(0|[1-9][0-9]*)$"))]
     pub fee: String,
 
-    /// For how long the host of the validator's node must have been out of reach, by Kubernetes and by the node's silence, until
-    /// another node takes its place, with another name and a new key. The node on the host ends when the host is back and
-    /// the new key votes; its volume stays.
+    /// Time in seconds for which the host (Kubernetes node) of the validator's node must be unreachable, according to
+    /// Kubernetes and with no response from the node, before a node with a new name and key replaces it. The old node
+    /// terminates once its host has returned and the new key votes; its volume is kept.
     #[serde(default = "default_host_grace_seconds")]
     #[schemars(extend("x-kubernetes-validations" = [
         {
             "rule": "self >= 10",
-            "message": "a host may be out of reach for moments; set spec.hostGraceSeconds to 10 or more"
+            "message": "a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more"
         },
         {
             "rule": "self <= 604800",
-            "message": "set spec.hostGraceSeconds to 604800, a week, or less"
+            "message": "set spec.hostGraceSeconds to 604800 (one week) or less"
         }
     ]))]
     pub host_grace_seconds: i32,
 
-    /// What happens on the chain when this object is deleted.
+    /// What happens on the chain when this object is deleted. `Release` removes the validator and returns its stake to
+    /// the owner. `Abandon` leaves the chain unchanged.
     #[serde(default)]
     pub deletion_policy: ValidatorDeletionPolicy,
 }
@@ -99,19 +101,19 @@ fn default_fee() -> String {
 /// A `BizraNode` in the same namespace.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct NodeReference {
-    /// Its name.
+    /// Name of the `BizraNode`.
     #[schemars(length(min = 1, max = 63), regex(pattern = OBJECT_NAME))]
     pub name: String,
 }
 
-/// Where the owner's key is.
+/// Location of the owner's private key.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnerSpec {
     /// Name of a Secret in the same namespace.
     #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub secret_name: String,
-    /// Key in the Secret: 64 lower-case hex digits, as `bizra-node keygen` writes them.
+    /// Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`.
     #[serde(default = "default_secret_key")]
     #[schemars(length(min = 1, max = 253), regex(pattern = SECRET_KEY))]
     pub secret_key: String,
@@ -124,104 +126,107 @@ fn default_secret_key() -> String {
 /// What happens on the chain when a Validator is deleted.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ValidatorDeletionPolicy {
-    /// It leaves the set and the registry, and the object goes when its stake is back on the owner's account.
+    /// The validator leaves the set and the registry. The object is removed once the stake is back in the owner's
+    /// account.
     #[default]
     Release,
-    /// Nothing: the validator stays what it is, for its owner to look after.
+    /// Nothing changes on the chain, and the owner manages the validator from then on.
     Abandon,
 }
 
-/// A step of the saga: one transaction of the owner's account.
+/// A step of the saga: one transaction from the owner's account.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SagaStep {
-    /// Money becomes stake.
+    /// Reserves funds as stake.
     ReserveStake,
-    /// The validator gets its place in the registry.
+    /// Adds the validator to the registry.
     RegisterValidator,
-    /// It is queued for the set, with the node's key.
+    /// Queues the validator to join the set with the node's key.
     ActivateValidator,
-    /// It is queued for the set with another key.
+    /// Queues a change of the validator's key.
     RotateConsensusKey,
-    /// It is queued for leaving the set.
+    /// Queues the validator to leave the set.
     DeactivateValidator,
-    /// It loses its place in the registry.
+    /// Removes the validator from the registry.
     DeregisterValidator,
-    /// Stake starts to unbond.
+    /// Starts unbonding stake.
     ReleaseStake,
-    /// What has unbonded comes back to the balance.
+    /// Returns unbonded stake to the balance.
     CollectStake,
 }
 
-/// What a validator is.
+/// Observed state of a validator.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ValidatorStatus {
-    /// Generation of the spec this status is about.
+    /// Generation of the spec that this status describes.
     #[serde(default)]
     pub observed_generation: i64,
     /// Conditions, by type.
     #[serde(default)]
     pub conditions: Vec<Condition>,
-    /// The step whose transaction is under way; none while nothing is.
+    /// The step whose transaction is pending. Unset if no transaction is pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<SagaStep>,
-    /// The owner's account: its Ed25519 public key, lower-case hex.
+    /// Address of the owner's account: its Ed25519 public key, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub address: Option<String>,
-    /// The `BizraNode` that validates. It is another one than `spec.nodeRef` names after that one's host was lost.
+    /// The `BizraNode` that validates. It differs from `spec.nodeRef` after that node's host was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub node: Option<String>,
-    /// The `BizraNode` that is to take its place: it does once its key is the only one of the validator's in the set.
+    /// The `BizraNode` that will replace it. The replacement is complete once its key is the validator's only key in
+    /// the set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub replacement: Option<String>,
-    /// The registered consensus key, lower-case hex.
+    /// The registered consensus key, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub public_key: Option<String>,
-    /// Voting power in the set computed last, a decimal number.
+    /// Voting power in the most recently computed validator set, as a decimal string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub power: Option<String>,
-    /// The epoch of that set: the running one, or the next.
+    /// Epoch of that validator set: the current or the next epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effective_epoch: Option<i64>,
-    /// Reserved stake in base units, a decimal number.
+    /// Reserved stake in base units, as a decimal string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub stake: Option<String>,
-    /// Parts of the stake that unbond.
+    /// Amounts of stake that are unbonding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unbonding: Vec<UnbondingStake>,
-    /// Balance of the owner's account in base units, a decimal number.
+    /// Balance of the owner's account in base units, as a decimal string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub balance: Option<String>,
-    /// The block that jailed it, for two conflicting votes.
+    /// Height of the block that jailed the validator for signing two conflicting votes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jailed_at: Option<i64>,
-    /// Turns to lead since the last cut-off that came to nothing.
+    /// Number of the validator's turns as leader that produced no block since the last cut-off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turns_missed: Option<i64>,
-    /// The transaction under way, signed. Written before it is submitted, so that whoever goes on submits the same one.
+    /// The pending signed transaction. It is stored before submission, so that a restarted operator resubmits the same
+    /// transaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<PendingTransaction>,
-    /// What ended the saga of this generation: a step that the chain refused. What came before is undone.
+    /// The step that the chain rejected, which ended the saga for this generation. Earlier steps are rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<Refusal>,
-    /// The last transactions, oldest first.
+    /// The most recent transactions, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<SagaRecord>,
 }
 
-/// A part of a stake that unbonds.
+/// An amount of stake that is unbonding.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct UnbondingStake {
-    /// Epoch from which it can be collected.
+    /// First epoch in which the amount can be collected.
     pub epoch: i64,
-    /// Base units, a decimal number.
+    /// Amount in base units, as a decimal string.
     #[schemars(length(max = 20))]
     pub amount: String,
 }
@@ -230,50 +235,50 @@ pub struct UnbondingStake {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingTransaction {
-    /// What it does.
+    /// The step that the transaction performs.
     pub step: SagaStep,
-    /// Its id, lower-case hex.
+    /// Transaction ID, in lowercase hex.
     #[schemars(length(max = 64))]
     pub id: String,
-    /// The owner's nonce in it.
+    /// Nonce of the owner's account in the transaction.
     pub nonce: i64,
-    /// The last block that may hold it.
+    /// Height of the last block that may include the transaction.
     pub expiry_height: i64,
-    /// Its bytes, lower-case hex.
+    /// The encoded transaction, in lowercase hex.
     #[schemars(length(max = 2048))]
     pub bytes: String,
-    /// Generation of the spec it serves.
+    /// Generation of the spec that the transaction was created for.
     pub generation: i64,
 }
 
-/// A step that the chain refused.
+/// A step that the chain rejected.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Refusal {
-    /// The step.
+    /// The rejected step.
     pub step: SagaStep,
     /// The chain's reason, such as `KeyInUse`.
     #[schemars(length(max = 64))]
     pub reason: String,
-    /// Generation of the spec it was for; another one is tried anew.
+    /// Generation of the spec that the step was for. The operator retries when the generation changes.
     pub generation: i64,
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct SagaRecord {
-    /// What it was to do.
+    /// The step that the transaction was meant to perform.
     pub step: SagaStep,
-    /// Its id, lower-case hex.
+    /// Transaction ID, in lowercase hex.
     #[schemars(length(max = 64))]
     pub transaction_id: String,
-    /// The block that holds it; none if it expired.
+    /// Height of the block that includes the transaction. Unset if the transaction expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<i64>,
-    /// When the operator learnt of it.
+    /// Time at which the operator observed the outcome.
     pub time: Time,
-    /// Why it had no effect; none if it had.
+    /// Why the transaction had no effect. Unset if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub failure: Option<String>,

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use bizra_operator::command::CommandLine;
 use clap::Parser as _;
 
-const _: () = assert!(!bizra_operator::planted::PLANTABLE, "the feature `planted` is for the crash campaign alone");
+const _: () = assert!(!bizra_operator::planted::PLANTABLE, "the `planted` feature is only for the crash campaign");
 
-/// As in the image, so that what is measured is what ships.
+/// The same allocator as in the image, so that measurements match the shipped binary.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,4 +1,4 @@
-//! The `kubectl bizra` plugin: in the `PATH`, `kubectl` finds it by its name.
+//! The `kubectl bizra` plugin. `kubectl` finds it by name in the `PATH`.
 
 use std::{
     io::{IsTerminal as _, Write as _},
@@ -27,14 +27,45 @@ use kube::{
 };
 use serde::Serialize;
 
-/// Looks at BIZRA networks, and gives orders that do not stop them.
+const EXAMPLES: &str = "\
+Examples:
+  kubectl bizra status demo   # Show the health of the network demo
+  kubectl bizra doctor -A     # Check all networks for misconfigurations
+  kubectl bizra restart demo  # Restart all nodes, one at a time";
+
+const STATUS_EXAMPLES: &str = "\
+Examples:
+  kubectl bizra status demo        # Show one network
+  kubectl bizra status -A -o json  # Show all networks as JSON";
+
+const FENCE_EXAMPLES: &str = "\
+Examples:
+  kubectl bizra fence demo-v3    # Stop demo-v3 from signing
+  kubectl bizra unfence demo-v3  # Allow it to sign again";
+
+const RESTART_EXAMPLES: &str = "\
+Examples:
+  kubectl bizra restart demo-v0  # Restart one node
+  kubectl bizra restart demo     # Restart all nodes of the network";
+
+const LOGS_EXAMPLES: &str = "\
+Examples:
+  kubectl bizra logs demo --since 300   # Show the last five minutes
+  kubectl bizra logs demo --tail 10 -f  # Show recent lines, then stream new ones";
+
+const WAIT_EXAMPLES: &str = "\
+Examples:
+  kubectl bizra wait demo                                 # Wait until the network is ready
+  kubectl bizra wait demo --for height=1200 --timeout 60  # Wait up to a minute for block 1200";
+
+/// Inspect and operate BIZRA networks without risking quorum.
 #[derive(Parser)]
-#[command(name = "kubectl-bizra", bin_name = "kubectl bizra", version)]
+#[command(name = "kubectl-bizra", bin_name = "kubectl bizra", version, after_help = EXAMPLES)]
 struct Cli {
-    /// Namespace; the context's own if it is left out.
+    /// Namespace to use; defaults to the namespace of the context.
     #[arg(short, long, global = true)]
     namespace: Option<String>,
-    /// Context of the kubeconfig.
+    /// Kubeconfig context to use.
     #[arg(long, global = true)]
     context: Option<String>,
     #[command(subcommand)]
@@ -43,66 +74,83 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Says how networks are, what is wrong first. Ends with 0 if all are well, 1 if something is wrong, 2 if that cannot be told.
+    /// Show the health of networks, with the most severe problem first.
+    ///
+    /// Exits with 0 if all networks are healthy, 1 if there is a problem, and 2 if the health cannot be determined.
+    #[command(after_help = STATUS_EXAMPLES)]
     Status(Which),
-    /// Shows how fast blocks and transactions come, and what that takes, until it is interrupted.
+    /// Show block rate, transaction rate and resource usage until interrupted.
     Top {
-        /// Name of a Network; all if it is left out.
+        /// Name of a Network; defaults to all networks.
         network: Option<String>,
-        /// Show it once.
+        /// Print one sample and exit.
         #[arg(long)]
         once: bool,
     },
-    /// Looks for what is set up in a way that will hurt one day. Ends with 0 if there is nothing, 1 if there is, 2 if nobody can look.
+    /// Check for misconfigurations that can cause an outage later.
+    ///
+    /// Exits with 0 if there are no findings, 1 if there are findings, and 2 if the networks cannot be read.
     Doctor(Which),
-    /// Has a node sign nothing, and waits until it says so itself. Refuses if the chain would stop.
+    /// Stop a node from signing, and wait until the node confirms it.
+    ///
+    /// Fails if fencing the node would halt the chain.
+    #[command(after_help = FENCE_EXAMPLES)]
     Fence {
         #[command(flatten)]
         order: Order,
-        /// Fence it although the chain stops.
+        /// Fence the node even if the chain halts.
         #[arg(long)]
         force: bool,
     },
-    /// Lets a fenced node sign again, and waits until it says so itself.
+    /// Allow a fenced node to sign again, and wait until the node confirms it.
     Unfence(Order),
-    /// Restarts a node, or those of a network one after the other, each when the one before is in sync again.
+    /// Restart a node, or all nodes of a network one at a time.
+    ///
+    /// Each node restarts only after the previous one is in sync again.
+    #[command(after_help = RESTART_EXAMPLES)]
     Restart(Order),
-    /// Shows the logs of all nodes of a network, by time.
+    /// Show the logs of all nodes of a network, merged by time.
+    #[command(after_help = LOGS_EXAMPLES)]
     Logs(LogsArguments),
-    /// Writes a folder for whoever is asked for help: objects, events, metrics. Without Secrets and values of variables.
+    /// Write a support bundle with objects, events and metrics to a directory.
+    ///
+    /// The bundle contains neither Secrets nor the values of environment variables.
     Report {
         /// Name of the Network.
         network: String,
-        /// The folder; `bizra-report-NETWORK` if it is left out.
-        #[arg(long, value_name = "FOLDER")]
+        /// Directory to create; defaults to `bizra-report-NETWORK`.
+        #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
-        /// With the last lines of every node's log.
+        /// Include the last lines of each node's log.
         #[arg(long)]
         logs: bool,
     },
-    /// Reads from the volumes of a hibernated network what its owners need to restart a chain that has lost a third of its power for good.
-    /// Ends with 1 if a volume could not be read.
+    /// Collect recovery data from the volumes of a hibernated network.
+    ///
+    /// The owners need this data to restart a chain that has permanently lost a third of its voting power. Exits with 1
+    /// if a volume could not be read.
     Recover {
         /// Name of the Network.
         network: String,
-        /// The folder; `bizra-recover-NETWORK` if it is left out.
-        #[arg(long, value_name = "FOLDER")]
+        /// Directory to create; defaults to `bizra-recover-NETWORK`.
+        #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
-        /// For how many seconds at most a volume is waited for.
+        /// Maximum time to wait for each volume, in seconds.
         #[arg(long, value_name = "SECONDS", default_value_t = 120)]
         timeout: u64,
     },
-    /// Prints the manual page, for `man`.
+    /// Print the manual page, for `man`.
     #[command(hide = true)]
     Man,
-    /// Waits for a network, in scripts and pipelines.
+    /// Wait until a network reaches a goal, for use in scripts and pipelines.
+    #[command(after_help = WAIT_EXAMPLES)]
     Wait {
         /// Name of the Network.
         network: String,
-        /// What for: ready, current (every node runs what the spec asks for), progress (a new block), or height=N.
+        /// Goal to wait for: ready, current (every node matches the spec), progress (a new block), or height=N.
         #[arg(long = "for", value_name = "GOAL", default_value = "ready")]
         goal: Goal,
-        /// For how many seconds at most.
+        /// Maximum time to wait, in seconds.
         #[arg(long, value_name = "SECONDS", default_value_t = 300)]
         timeout: u64,
     },
@@ -110,21 +158,21 @@ enum Command {
 
 #[derive(Args)]
 struct Which {
-    /// Name of a Network; all if it is left out.
+    /// Name of a Network; defaults to all networks.
     network: Option<String>,
-    /// Look at all namespaces.
+    /// Include networks in all namespaces.
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
-    /// Form of the answer.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Form,
 }
 
 #[derive(Args)]
 struct Order {
-    /// Name of a `BizraNode`; for a restart also of a Network.
+    /// Name of a `BizraNode`; `restart` also accepts the name of a Network.
     name: String,
-    /// For how many seconds each node may keep others waiting.
+    /// Maximum time to wait for each node, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     timeout: u64,
 }
@@ -133,35 +181,35 @@ struct Order {
 struct LogsArguments {
     /// Name of the Network.
     network: String,
-    /// Go on with what comes.
+    /// Stream new lines as they are logged.
     #[arg(short, long)]
     follow: bool,
-    /// Only what is younger, in seconds.
+    /// Show only lines newer than this many seconds.
     #[arg(long, value_name = "SECONDS")]
     since: Option<u32>,
-    /// Only the last lines of each node.
+    /// Show only this many of each node's most recent lines.
     #[arg(long, value_name = "LINES")]
     tail: Option<u32>,
-    /// Form of the lines.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
     output: Form,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, ValueEnum)]
 enum Form {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 
-/// Why there is no answer.
+/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the kubeconfig does not lead to a cluster: {0}")]
+    #[error("cannot load a cluster from the kubeconfig: {0}")]
     Configuration(#[from] KubeconfigError),
-    #[error("the cluster cannot be spoken to: {0}")]
+    #[error("cannot create a Kubernetes client: {0}")]
     Client(#[from] kube::Error),
     #[error(transparent)]
     Ask(#[from] AskError),
@@ -172,13 +220,13 @@ enum Failure {
 }
 
 impl Failure {
-    /// 1 if the cluster has answered, and 2 if nothing can be told.
+    /// Returns 1 if the operation was rejected or timed out, and 2 if the state could not be determined.
     fn code(&self) -> ExitCode {
         ExitCode::from(if matches!(self, Self::Order(OrderError::Refused(_))) { 1 } else { 2 })
     }
 }
 
-/// Under this name `kubectl` asks for what it offers behind `kubectl bizra`.
+/// The program name under which `kubectl` requests completions for `kubectl bizra`.
 const COMPLETER: &str = "kubectl_complete-bizra";
 
 #[tokio::main]
@@ -199,7 +247,7 @@ async fn main() -> ExitCode {
     })
 }
 
-/// False if nobody reads on: whoever closes the pipe has read enough.
+/// Writes to stdout. Returns false if the reader has closed the pipe, which is not an error.
 fn print(text: &str) -> bool {
     std::io::stdout().write_all(text.as_bytes()).is_ok()
 }
@@ -211,7 +259,7 @@ fn print_all<T: Serialize>(items: &[T], form: Form, show: impl Fn(&T) -> String)
     });
 }
 
-/// Networks and nodes of the context's namespace; none if they cannot be had at once.
+/// Lists the networks and nodes in the context's namespace. Returns nothing if the lookup fails or is slow.
 async fn names() -> Vec<String> {
     let listed = async {
         let config = Config::from_kubeconfig(&KubeConfigOptions::default()).await.ok()?;
@@ -221,7 +269,7 @@ async fn names() -> Vec<String> {
     tokio::time::timeout(Duration::from_secs(2), listed).await.ok().flatten().unwrap_or_default()
 }
 
-/// Shows the pace of networks once, or again and again.
+/// Prints the throughput of networks, once or repeatedly.
 async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool) -> Result<(), AskError> {
     let look = async || Ok::<_, AskError>((ask(client, Some(namespace), network).await?, Instant::now()));
     let (mut before, mut at) = look().await?;
@@ -232,7 +280,7 @@ async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool
             Some(pace(earlier, picture, then - at))
         });
         let text = texts.collect::<Vec<_>>().join("\n");
-        // The screen is cleared between two looks.
+        // Clear the screen between samples.
         let clear = if !once && std::io::stdout().is_terminal() { "\x1b[2J\x1b[H" } else { "" };
         if !print(&format!("{clear}{text}")) || once {
             return Ok(());
@@ -259,7 +307,7 @@ impl Cli {
             Command::Report { network, out, logs } => {
                 let folder = out.unwrap_or_else(|| PathBuf::from(format!("bizra-report-{network}")));
                 report(&client, (&namespace, &network), &folder, logs).await?;
-                print(&format!("{}; look through it before you give it away\n", folder.display()));
+                print(&format!("{}; review the contents before you share them\n", folder.display()));
             }
             Command::Doctor(which) => {
                 let findings = doctor(&client, at(&which), which.network.as_deref()).await?;
@@ -269,7 +317,7 @@ impl Cli {
             }
             Command::Fence { order: Order { name, timeout }, force } => {
                 fence(&client, (&namespace, &name), force, seconds(timeout)).await?;
-                print(&format!("{name} is fenced: by its own word it signs nothing\n"));
+                print(&format!("{name} is fenced and confirms that it is not signing\n"));
             }
             Command::Unfence(Order { name, timeout }) => {
                 unfence(&client, (&namespace, &name), seconds(timeout)).await?;

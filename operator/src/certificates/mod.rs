@@ -28,10 +28,10 @@ const CLOCK_SKEW: Duration = Duration::from_mins(5);
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// The Secret lacks a part.
-    #[error("the authority Secret lacks {0}; delete the Secret to have a new authority made")]
+    #[error("the CA Secret lacks {0}; delete the Secret to generate a new CA")]
     Incomplete(&'static str),
     /// A part of the Secret is no certificate.
-    #[error("{0} of the authority Secret is no certificate; delete the Secret to have a new authority made")]
+    #[error("{0} in the CA Secret is not a valid certificate; delete the Secret to generate a new CA")]
     Unreadable(&'static str),
     /// Making or signing failed.
     #[error("failed to {what}: {source}")]
@@ -123,7 +123,7 @@ impl Authority {
 
     /// Makes a client certificate for the operator: certificate and key as PEM, and the time to make the next one.
     pub fn client(&self, now: u64) -> Result<ClientIdentity, CertificateError> {
-        let key = KeyPair::generate().map_err(crypto("make the operator's key"))?;
+        let key = KeyPair::generate().map_err(crypto("generate the operator's key"))?;
         let issuer = issuer(&self.operator_certificate, &self.operator_key)?;
         let mut parameters = leaf("bizra-operator", now, CLIENT_VALIDITY, key.der_bytes());
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -173,7 +173,7 @@ impl NodeNames<'_> {
         [self.node.to_owned(), format!("{host}.cluster.local"), host, format!("{api}.cluster.local"), api]
             .into_iter()
             .map(|name| {
-                let name = name.try_into().map_err(crypto("name a node in its certificate"))?;
+                let name = name.try_into().map_err(crypto("add a node's name to its certificate"))?;
                 Ok(SanType::DnsName(name))
             })
             .collect()
@@ -204,18 +204,18 @@ pub fn is_due(facts: &CertificateFacts, validity: Duration, now: u64) -> bool {
 }
 
 fn self_signed(name: &str, validity_time: Duration, now: u64) -> Result<(String, String), CertificateError> {
-    let key = KeyPair::generate().map_err(crypto("make an authority's key"))?;
+    let key = KeyPair::generate().map_err(crypto("generate a CA key"))?;
     let mut parameters = validity(now, validity_time);
     parameters.distinguished_name = named(name);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let certificate = parameters.self_signed(&key).map_err(crypto("sign an authority's certificate"))?;
+    let certificate = parameters.self_signed(&key).map_err(crypto("sign a CA certificate"))?;
     Ok((certificate.pem(), key.serialize_pem()))
 }
 
 fn issuer(certificate: &str, key: &str) -> Result<Issuer<'static, KeyPair>, CertificateError> {
-    let key = KeyPair::from_pem(key).map_err(crypto("read an authority's key"))?;
-    Issuer::from_ca_cert_pem(certificate, key).map_err(crypto("read an authority's certificate"))
+    let key = KeyPair::from_pem(key).map_err(crypto("read a CA key"))?;
+    Issuer::from_ca_cert_pem(certificate, key).map_err(crypto("read a CA certificate"))
 }
 
 fn leaf(name: &str, now: u64, validity_time: Duration, public_key: &[u8]) -> CertificateParams {

@@ -75,7 +75,7 @@ fn any_node_leads_to_the_present_epoch_and_none_to_a_set_of_its_own() {
     assert!(!chain.follow(link(0, 2, invented)), "half of the power has signed it");
     assert!(!chain.follow(vec![1, 2, 3]));
     assert!(chain.follow(link(0, 3, members(1))) && chain.follow(link(1, 4, members(2))));
-    assert!(chain.follow(link(0, 3, members(1))), "somebody else was slower");
+    assert!(chain.follow(link(0, 3, members(1))), "a slower node supplies an old link");
     let validators = chain.validators().unwrap();
     assert_eq!((validators.epoch(), validators.total(), chain.next_link(2)), (2, 4, None));
     assert_eq!([1, 2, 5, 6].map(|seed| validators.power(&public(seed))), [None, Some(1), Some(1), None]);

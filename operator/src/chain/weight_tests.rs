@@ -19,15 +19,15 @@ fn weighed(key: u8, power: u64, epoch: u64, holder: Holder) -> (u64, u64) {
 fn power_is_the_chains_word_and_never_the_nodes() {
     assert_eq!(weighed(1, 1 << 62, 0, Holder::Itself), (2, 8));
     assert_eq!(weighed(1, 0, 0, Holder::Itself), (2, 8));
-    assert_eq!(weighed(9, 1 << 62, 0, Holder::Itself), (0, 8), "a key of nobody");
+    assert_eq!(weighed(9, 1 << 62, 0, Holder::Itself), (0, 8), "a key outside the set");
     assert_eq!(weighed(1, 1 << 62, 0, Holder::Another), (0, 8), "another's key");
 }
 
 #[test]
 fn what_is_not_known_is_told_as_such() {
-    assert_eq!(weighed(1, 2, 0, Holder::Nobody), (0, 0), "whose key it is");
+    assert_eq!(weighed(1, 2, 0, Holder::Nobody), (0, 0), "the key holder is unknown");
     assert_eq!(weighed(9, 2, 1, Holder::Nobody), (0, 0), "an epoch that is not proven yet");
     let mut said = NodeStatus { public_key: "01".repeat(32), power: 2, total_power: 8, ..NodeStatus::default() };
     weigh(&mut said, None, |_| Holder::Itself);
-    assert_eq!((said.power, said.total_power), (0, 0), "the chain");
+    assert_eq!((said.power, said.total_power), (0, 0), "the validator set is unknown");
 }

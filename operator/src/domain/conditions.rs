@@ -93,20 +93,22 @@ impl<'a> Conditions<'a> {
         let Headway { ready, reason, is_done, behind, failure, stalled, order } = progress;
         let (truth, reconciling) = match (failure, stalled, order) {
             (Some(failure), _, _) => (Truth::True, &Reason::new("WriteFailed", failure.clone())),
-            (None, Some(_), _) => (Truth::False, &Reason::new("Stalled", "see the condition Stalled")),
+            (None, Some(_), _) => (Truth::False, &Reason::new("Stalled", "see the Stalled condition")),
             // Who was told to stand still, and does, is not on the way to anything.
             (None, None, Some(order)) => (Truth::False, *order),
             // All are well, and not yet as the spec asks: a rolling change goes on.
             (None, None, None) if *ready && behind.is_some() => (Truth::True, behind.unwrap_or(reason)),
             (None, None, None) if *ready && *is_done => {
-                (Truth::False, &Reason::new("AsSpecified", "nothing is left to do"))
+                (Truth::False, &Reason::new("AsSpecified", "the object matches its spec"))
             }
             (None, None, None) => (Truth::from(!ready), *reason),
         };
         self.set(condition::RECONCILING, truth, reconciling);
         match stalled {
             Some(reason) => self.set(condition::STALLED, Truth::True, reason),
-            None => self.set(condition::STALLED, Truth::False, &Reason::new("NotStalled", "nobody has to act")),
+            None => {
+                self.set(condition::STALLED, Truth::False, &Reason::new("NotStalled", "no manual action is required"))
+            }
         }
     }
 
@@ -118,7 +120,7 @@ impl<'a> Conditions<'a> {
 
 /// What to say of a write that the API server refuses. Trying again does not help: somebody has to act.
 pub fn refused(error: &WriteError) -> Reason {
-    Reason::new("WriteRefused", format!("{error}; change the spec, or what refuses it"))
+    Reason::new("WriteRefused", format!("{error}; change the spec, or the rule that rejects it"))
 }
 
 /// How far an object has come, whatever its kind.
@@ -194,7 +196,7 @@ pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> 
                 let severity = if is_trouble { Severity::Warning } else { Severity::Normal };
                 Announcement { severity, reason: now.reason.clone(), note: now.message.clone() }
             }
-            None => Announcement::from(Reason::new(word, format!("the condition {type_} is over"))),
+            None => Announcement::from(Reason::new(word, format!("the {type_} condition has cleared"))),
         });
     [condition::READY, condition::STALLED, condition::QUORUM_SAFE, condition::KEY_NOT_IN_GENESIS]
         .into_iter()

@@ -24,12 +24,12 @@ pub struct Loss {
 pub fn loss(pod: &Pod) -> Option<Loss> {
     let out_of_sight = || {
         let since = unreachable_since(pod)?;
-        let what = format!("Kubernetes has not heard of host {} since {since}", host(pod));
+        let what = format!("host {} has been unreachable since {since}", host(pod));
         Some(Loss { since, what, is_certain: false })
     };
     let gone = || {
         let since = stranded_since(pod)?;
-        Some(Loss { since, what: format!("the host of its volume is gone since {since}"), is_certain: true })
+        Some(Loss { since, what: format!("the host of its volume has been gone since {since}"), is_certain: true })
     };
     out_of_sight().or_else(gone)
 }
@@ -98,8 +98,12 @@ mod tests {
     fn a_silent_kubelet_is_told_from_a_closed_gate() {
         let ready = |reason: Option<&str>| json!([{"type": "ContainersReady", "status": "True"}, {"type": "Ready", "status": "False", "reason": reason}]);
         let lost = loss(&pod(&ready(None))).unwrap();
-        assert_eq!(lost.what, "Kubernetes has not heard of host h1 since 2026-01-01T00:00:00Z");
-        assert_eq!(loss(&pod(&ready(Some("ReadinessGatesNotReady")))), None, "a load balancer does not know it yet");
+        assert_eq!(lost.what, "host h1 has been unreachable since 2026-01-01T00:00:00Z");
+        assert_eq!(
+            loss(&pod(&ready(Some("ReadinessGatesNotReady")))),
+            None,
+            "the pod is not yet registered with a load balancer"
+        );
     }
 
     #[test]

@@ -46,6 +46,6 @@ pub fn read(pod: &Pod, volume_id: &str, chain_id: &str) -> KeyReading {
             Ok(()) => KeyReading::Reported(Box::new(report)),
             Err(error) => KeyReading::Invalid(error.to_string()),
         },
-        Err(error) => KeyReading::Invalid(format!("the key report cannot be read: {error}")),
+        Err(error) => KeyReading::Invalid(format!("cannot parse the key report: {error}")),
     }
 }

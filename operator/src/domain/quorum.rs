@@ -203,7 +203,7 @@ impl Census {
             return Verdict::Safe;
         }
         let message = format!(
-            "the database of {name} is not given up: without it, power {remaining} of {} is in sync at height {height} or above, more than two thirds are needed",
+            "the database of {name} cannot be discarded yet: without it, power {remaining} of {} is in sync at height {height} or above, but more than two thirds are needed",
             self.total
         );
         Verdict::NotNow(Reason::new("WaitingForQuorum", message))
@@ -219,7 +219,7 @@ impl Census {
             return Verdict::Safe;
         }
         let message = format!(
-            "without {name}, power {in_sync} of {total} would be in sync, more than two thirds are needed; it leaves when that is so"
+            "without {name}, power {in_sync} of {total} would be in sync, but more than two thirds are needed; it will leave once enough validators are in sync"
         );
         Verdict::NotNow(Reason::new("WaitingForQuorum", message))
     }
@@ -239,7 +239,7 @@ impl Census {
     /// Whether this node may be taken down now.
     pub fn may_go(&self, name: &str) -> Verdict {
         let Some(candidate) = self.voters.iter().find(|voter| voter.name == name) else {
-            return Verdict::NotNow(Reason::new("WaitingForQuorum", format!("nothing is known of {name}")));
+            return Verdict::NotNow(Reason::new("WaitingForQuorum", format!("the state of {name} is unknown")));
         };
         if candidate.standing == Standing::NotVoting {
             return Verdict::Safe;
@@ -247,7 +247,7 @@ impl Census {
         let claimed: u128 = self.voters.iter().map(|voter| voter.power).sum();
         if claimed > self.total {
             let message = format!(
-                "the nodes claim power {claimed} together, but the validator set has {}: one of them is wrong about its own",
+                "the nodes report a combined power of {claimed}, but the validator set has {}: at least one node reports the wrong power",
                 self.total
             );
             return Verdict::NotNow(Reason::new("PowersContradict", message));
@@ -260,14 +260,14 @@ impl Census {
         }
         if candidate.power * 3 >= self.total {
             let message = format!(
-                "{name} has power {} of {}: no quorum remains while it restarts, and no block is finalised meanwhile",
+                "{name} has power {} of {}: no quorum remains while it restarts, and no block is finalized during that time",
                 candidate.power, self.total
             );
             return Verdict::Never(Reason::new("WouldBreakQuorum", message));
         }
         let out: Vec<&str> = out.iter().filter(|voter| voter.power > 0).map(|voter| voter.name.as_str()).collect();
         let message = format!(
-            "without {name}, power {remaining} of {} would be in sync, more than two thirds are needed; waiting for {}",
+            "without {name}, power {remaining} of {} would be in sync, but more than two thirds are needed; waiting for {}",
             self.total,
             out.join(", ")
         );

@@ -130,10 +130,10 @@ fn a_fenced_node_counts_as_one_that_does_not_vote_once_it_is_told_and_says_so() 
     }
     let mut node = node(0);
     let standing = |node: &BizraNode, said: &Word| standing(node, Some(&running(0)), Some(said));
-    assert_eq!(standing(&node, &said), Standing::Unknown, "the order to let it go may be under way");
+    assert_eq!(standing(&node, &said), Standing::Unknown, "an unfence may be in progress");
     node.spec.signing = Signing::Fenced;
     assert_eq!(standing(&node, &said), Standing::NotVoting);
-    assert_eq!(standing(&node, &says(1, 4, 9)), Standing::InSync, "the order to fence it may be under way");
+    assert_eq!(standing(&node, &says(1, 4, 9)), Standing::InSync, "a fence may be in progress");
 }
 
 #[test]

@@ -21,13 +21,13 @@ const PATIENCE: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
     /// Too few nodes can be asked.
-    #[error("nodes with more than a third of the power are needed, in sync and answering, and there are not so many")]
+    #[error("too few nodes are in sync and responding; nodes with more than a third of the power are needed")]
     TooFew,
     /// The nodes do not say the same.
-    #[error("nodes with more than a third of the power do not say the same yet")]
+    #[error("nodes with more than a third of the power do not agree yet")]
     NoAgreement,
     /// A node does not prove its key.
-    #[error("node {node} does not prove its key: {why}")]
+    #[error("node {node} did not prove its key: {why}")]
     NoProof {
         /// The node.
         node: String,
@@ -123,7 +123,7 @@ impl Ledger {
             let rejection = match answer {
                 Ok(Ok(answer)) => answer.into_inner().admissions.into_iter().map(|one| one.rejection).collect(),
                 Ok(Err(status)) => status.message().to_owned(),
-                Err(_) => "no answer".to_owned(),
+                Err(_) => "no response".to_owned(),
             };
             if !rejection.is_empty() {
                 tracing::debug!(node, rejection, "a transaction was not admitted");
@@ -167,9 +167,9 @@ pub async fn prove_key(node: &str, channel: Channel, owner: Address) -> Result<K
     let refused = |why: String| LedgerError::NoProof { node: node.to_owned(), why };
     let mut client = AdminClient::new(channel);
     let asked = client.prove_key(ProveKeyRequest { owner: owner.0.to_vec() });
-    let answer = tokio::time::timeout(PATIENCE, asked).await.map_err(|_| refused("no answer".to_owned()))?;
+    let answer = tokio::time::timeout(PATIENCE, asked).await.map_err(|_| refused("no response".to_owned()))?;
     let answer = answer.map_err(|status| refused(status.message().to_owned()))?.into_inner();
-    read_proof(answer).filter(|proof| proof.is_valid(owner)).ok_or_else(|| refused("its proof is none".to_owned()))
+    read_proof(answer).filter(|proof| proof.is_valid(owner)).ok_or_else(|| refused("the proof is invalid".to_owned()))
 }
 
 fn read_proof(answer: v1::ProveKeyResponse) -> Option<KeyProof> {
@@ -201,9 +201,13 @@ mod tests {
         };
         assert_eq!(chosen(&[(1, 9), (1, 8), (1, 7), (1, 6)]), Ok((8, 2)));
         assert_eq!(chosen(&[(1, 9), (1, 8), (1, 8)]), Ok((8, 3)));
-        assert_eq!(chosen(&[(0, u64::MAX), (1, 9), (1, 8)]), Ok((8, 2)), "who has no power leads nobody");
+        assert_eq!(
+            chosen(&[(0, u64::MAX), (1, 9), (1, 8)]),
+            Ok((8, 2)),
+            "a node without power does not affect the height"
+        );
         assert_eq!(chosen(&[(1, 9)]), Err(LedgerError::TooFew));
-        assert_eq!(chosen(&[(0, 9), (0, 9), (0, 9)]), Err(LedgerError::TooFew), "full nodes are no witnesses");
+        assert_eq!(chosen(&[(0, 9), (0, 9), (0, 9)]), Err(LedgerError::TooFew), "full nodes are not witnesses");
         assert_eq!(chosen(&[(1, 0), (1, 0)]), Err(LedgerError::TooFew));
     }
 

@@ -24,7 +24,7 @@ pub enum OwnerKeyError {
     #[error("it has no key {0}")]
     Missing(String),
     /// The key holds something else.
-    #[error("its key {0} does not hold 64 lower-case hex digits, as `bizra-node keygen` writes them")]
+    #[error("its key {0} does not contain 64 lowercase hex digits, as written by `bizra-node keygen`")]
     Malformed(String),
 }
 

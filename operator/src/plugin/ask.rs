@@ -40,7 +40,7 @@ const PATIENCE: Duration = Duration::from_millis(800);
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
     /// The API server refuses, or is not there.
-    #[error("networks cannot be read: {}", message(.0))]
+    #[error("cannot read networks: {}", message(.0))]
     Api(#[from] kube::Error),
     /// It has none.
     #[error("there is no Network {0}")]

@@ -7,7 +7,7 @@ use std::{
 
 /// It cannot be written.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} cannot be written: {1}; name another folder with --out")]
+#[error("cannot write {0}: {1}; choose another directory with --out")]
 pub struct FolderError(PathBuf, #[source] io::Error);
 
 /// A new folder.

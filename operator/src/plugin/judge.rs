@@ -252,7 +252,7 @@ mod tests {
     fn a_network_that_is_well_has_nothing_to_tell() {
         let picture = picture(|_, _| {});
         assert_eq!((picture.verdict, picture.power), (Verdict::Well, Some(Power { ready: 400, total: 400 })));
-        let text = "default/demo: well\n\
+        let text = "default/demo: healthy\n\
                     chain demo-1, height 42, power in sync 400 of 400\n\
                     \n\
                     NODE     POWER  READY  HEIGHT  BEHIND  SIGNING  VOLUME  CERTIFICATE\n\
@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(picture.troubles.len(), 1, "once for all nodes: {picture:?}");
         let text = show(&picture, Timestamp::UNIX_EPOCH);
         assert!(
-            text.starts_with("default/demo: NOT KNOWN\nchain demo-1, last known height ?, power in sync ?\n"),
+            text.starts_with("default/demo: UNKNOWN\nchain demo-1, last known height ?, power in sync ?\n"),
             "{text}"
         );
     }

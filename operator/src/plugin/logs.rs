@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_line_is_short_for_people_and_whole_for_programs() {
-        let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::network","seconds":3}"#;
+        let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::p2p","seconds":3}"#;
         let line = read("demo-v0", &format!("2026-12-24T10:00:01.50012Z {said}")).unwrap();
         assert_eq!(line.text(), "10:00:01.500 demo-v0  WARN a peer is away peer=demo-v2 seconds=3");
         let json: Value = serde_json::from_str(&line.json()).unwrap();

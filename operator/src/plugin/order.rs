@@ -24,7 +24,7 @@ pub enum OrderError {
     #[error("{0}")]
     Refused(String),
     /// The API server refuses, or is not there.
-    #[error("the API server says: {}", message(.0))]
+    #[error("API request failed: {}", message(.0))]
     Api(#[from] kube::Error),
     /// The network cannot be looked at.
     #[error(transparent)]
@@ -40,7 +40,9 @@ impl From<FolderError> for OrderError {
 /// Whether the chain goes on without the vote of this node.
 pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
     if picture.verdict == Verdict::Unknown {
-        return Err(format!("no node could be asked: whether the chain goes on without {name} is not known"));
+        return Err(format!(
+            "no node could be queried, so it is unknown whether the chain keeps its quorum without {name}"
+        ));
     }
     let says = picture.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
     // One that cannot vote is missing already.
@@ -49,9 +51,9 @@ pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
         _ if own == 0 => Ok(()),
         Some(power) if power.is_quorum_without(own) => Ok(()),
         Some(power) => Err(format!("without {name} the chain stops: {power}, more than two thirds are needed")),
-        None => {
-            Err(format!("nobody says how much power there is: whether the chain goes on without {name} is not known"))
-        }
+        None => Err(format!(
+            "the total voting power is not reported, so it is unknown whether the chain keeps its quorum without {name}"
+        )),
     }
 }
 
@@ -66,7 +68,7 @@ pub async fn fence(
     if !force {
         let picture = picture(client, (namespace, &node.spec.network_ref.name)).await?;
         may_be_away(&picture, name)
-            .map_err(|why| OrderError::Refused(format!("{why}; --force fences it all the same")))?;
+            .map_err(|why| OrderError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
     sign(client, (namespace, name), &json!("Fenced"), patience, |state| state == "Fenced").await
 }
@@ -87,12 +89,14 @@ async fn sign(
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let seconds = patience.as_secs();
-    let late = |why: &str| format!("the order is given, but {name} has not confirmed it within {seconds} s: {why}");
+    let late = |why: &str| {
+        format!("spec.signing was updated, but {name} did not confirm the change within {seconds} s: {why}")
+    };
     until((Instant::now(), patience), late, async || {
         Ok(match word(&pods, name).await.map(|figures| figures.signing) {
             Ok(Some(state)) if is_done(&state) => None,
-            Ok(Some(state)) => Some(format!("it says {state}")),
-            Ok(None) => Some("it is too old to say so".to_owned()),
+            Ok(Some(state)) => Some(format!("its signing state is {state}")),
+            Ok(None) => Some("its version does not report a signing state".to_owned()),
             Err(why) => Some(why),
         })
     })
@@ -113,7 +117,7 @@ pub async fn restart(
         nodes.retain(|node| node.spec.network_ref.name == name);
     }
     let Some(first) = nodes.first() else {
-        return Err(AskError::None(format!("{name}, nor a node of that name, in namespace {namespace}")).into());
+        return Err(AskError::None(format!("or node named {name} in namespace {namespace}")).into());
     };
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
     will_come_back(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
@@ -126,7 +130,7 @@ pub async fn restart(
 /// Whether somebody makes the pods anew.
 fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
     if let Operator::Absent(why) = operator {
-        return Err(format!("no operator is at work, so no pod would come back: {why}"));
+        return Err(format!("no operator is active, so the pods would not be recreated: {why}"));
     }
     if network.spec.activity == Activity::Hibernated {
         return Err("the network is hibernated: there is nothing to restart".to_owned());
@@ -134,9 +138,11 @@ fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -
     let paused = |reconciliation| reconciliation == Reconciliation::Paused;
     match nodes.iter().find(|node| paused(node.spec.reconciliation)) {
         _ if paused(network.spec.reconciliation) => {
-            Err("spec.reconciliation of the Network is Paused: no pod would come back".to_owned())
+            Err("spec.reconciliation of the Network is Paused, so the pods would not be recreated".to_owned())
         }
-        Some(node) => Err(format!("spec.reconciliation of {} is Paused: its pod would not come back", node.name_any())),
+        Some(node) => {
+            Err(format!("spec.reconciliation of {} is Paused, so its pod would not be recreated", node.name_any()))
+        }
         None => Ok(()),
     }
 }
@@ -154,7 +160,7 @@ async fn restart_one(
         return Ok(());
     };
     let (begun, seconds) = (Instant::now(), patience.as_secs());
-    let late = |why: &str| format!("{name} may not go now: {why}, for {seconds} s");
+    let late = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
     until((begun, patience), late, async || {
         let picture = picture(client, (&namespace, &node.spec.network_ref.name)).await?;
         if let Err(why) = may_be_away(&picture, &name) {
@@ -168,11 +174,11 @@ async fn restart_one(
         }
     })
     .await?;
-    tell(format!("{name} restarts"));
-    let late = |why: &str| format!("{name} has not come in sync: {why}, for {seconds} s");
+    tell(format!("{name} is restarting"));
+    let late = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
     until((begun, patience), late, async || {
         if pods.get_opt(&name).await?.is_none_or(|pod| pod.uid() == before.uid()) {
-            return Ok(Some("its pod is being made anew".to_owned()));
+            return Ok(Some("its pod is being recreated".to_owned()));
         }
         Ok(match word(&pods, &name).await {
             Ok(figures) if figures.ready => None,
@@ -220,7 +226,7 @@ mod tests {
         assert!(needed.starts_with("without demo-v1 the chain stops: validators with power 300 of 400"), "{needed}");
         assert_eq!(may_be_away(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
         let silent = Picture { verdict: Verdict::Unknown, ..seen(0) };
-        assert!(may_be_away(&silent, "demo-v1").unwrap_err().contains("not known"));
+        assert!(may_be_away(&silent, "demo-v1").unwrap_err().contains("is unknown"));
     }
 
     #[test]

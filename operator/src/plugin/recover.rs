@@ -68,7 +68,7 @@ pub async fn survey(
     let Some(network) = networks.first() else { return Ok(Vec::new()) };
     if network.spec.activity != Activity::Hibernated {
         return Err(OrderError::Refused(format!(
-            "Network {0} runs, and what its nodes know still changes; stop them first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
+            "Network {0} is running, so the state of its nodes can still change; hibernate it first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
             network.name_any(),
         )));
     }
@@ -94,7 +94,7 @@ pub async fn survey(
             Ok(report) => {
                 folder.write(&format!("{name}.report.json"), &report)?;
                 let report: Value = serde_json::from_str(&report).unwrap_or_default();
-                report["height"].as_u64().ok_or_else(|| "its report cannot be read".to_owned())
+                report["height"].as_u64().ok_or_else(|| "its report cannot be parsed".to_owned())
             }
             Err(why) => Err(why),
         };
@@ -120,16 +120,16 @@ async fn read(
     let late = |why: &str| format!("{name}: {why}");
     until((begun, patience), late, async || {
         if pods.get_opt(&name).await?.is_some() {
-            return Ok(Some("its pod has not ended".to_owned()));
+            return Ok(Some("its pod has not terminated".to_owned()));
         }
         // One that an interrupted survey has left.
         if pods.get_opt(&survey::name(&name)).await?.is_some() {
             pods.delete(&survey::name(&name), &DeleteParams::default()).await?;
-            return Ok(Some("a former survey has not ended".to_owned()));
+            return Ok(Some("the pod of a previous survey has not terminated".to_owned()));
         }
         let claim = claims.get_opt(&names::claim(&name)).await?;
         let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) else {
-            return Ok(Some("it has no volume claim, and no operator makes one".to_owned()));
+            return Ok(Some("it has no PVC, and no operator has created one".to_owned()));
         };
         volume_id = claim.uid().unwrap_or_default();
         Ok(None)

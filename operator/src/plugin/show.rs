@@ -13,9 +13,9 @@ const UNKNOWN: &str = "?";
 pub fn show(picture: &Picture, now: Timestamp) -> String {
     let Picture { network, chain_id, verdict, troubles, height, power, nodes } = picture;
     let word = match verdict {
-        Verdict::Well => "well",
-        Verdict::Trouble => "IN TROUBLE",
-        Verdict::Unknown => "NOT KNOWN",
+        Verdict::Well => "healthy",
+        Verdict::Trouble => "UNHEALTHY",
+        Verdict::Unknown => "UNKNOWN",
     };
     let height = or_unknown(height.map(|height| height.to_string()));
     let power = or_unknown(power.map(|Power { ready, total }| format!("{ready} of {total}")));

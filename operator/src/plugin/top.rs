@@ -7,7 +7,7 @@ use super::{
     show::{or_unknown, table},
 };
 
-const HEAD: [&str; 8] = ["NODE", "HEIGHT", "BLOCKS/S", "TRANSACTIONS/S", "VIEWS GIVEN UP", "CPU", "MEMORY", "PEERS"];
+const HEAD: [&str; 8] = ["NODE", "HEIGHT", "BLOCKS/S", "TRANSACTIONS/S", "NULLIFIED VIEWS", "CPU", "MEMORY", "PEERS"];
 
 /// A line on the network and one for each node, from what they said at two moments.
 pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
@@ -65,13 +65,13 @@ mod tests {
         let apart = Duration::from_secs(2);
         let text = pace(&picture(Some(said(10, 100, 1.0))), &picture(Some(said(13, 300, 1.5))), apart);
         assert!(
-            text.ends_with("demo-v0  13      1.5       100             2               25 %  64 MiB  3\n"),
+            text.ends_with("demo-v0  13      1.5       100             2                25 %  64 MiB  3\n"),
             "{text}"
         );
         // Another process.
         let text = pace(&picture(Some(said(10, 100, 1.0))), &picture(Some(said(13, 0, 0.5))), apart);
         assert!(
-            text.ends_with("demo-v0  13      1.5       ?               0               ?    64 MiB  3\n"),
+            text.ends_with("demo-v0  13      1.5       ?               0                ?    64 MiB  3\n"),
             "{text}"
         );
         let text = pace(&picture(None), &picture(None), apart);

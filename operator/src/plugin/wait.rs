@@ -38,8 +38,9 @@ impl FromStr for Goal {
             "ready" => Ok(Self::Ready),
             "current" => Ok(Self::Current),
             "progress" => Ok(Self::Progress),
-            _ => height()
-                .ok_or_else(|| "there are ready, current, progress and height=N, such as height=1200".to_owned()),
+            _ => {
+                height().ok_or_else(|| "expected ready, current, progress or height=N, such as height=1200".to_owned())
+            }
         }
     }
 }
@@ -68,7 +69,7 @@ pub async fn wait(
 ) -> Result<(), OrderError> {
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
-    let late = |missing: &str| format!("after {} s: {missing}", patience.as_secs());
+    let late = |missing: &str| format!("timed out after {} s: {missing}", patience.as_secs());
     until((Instant::now(), patience), late, async || {
         Ok(match goal {
             Goal::Ready => unmet(&networks.get(name).await?, condition::READY),
@@ -79,7 +80,7 @@ pub async fn wait(
                 let wanted = if let Goal::Height(height) = goal { height } else { *first.get_or_insert(height) + 1 };
                 (height < wanted).then(|| {
                     let why = picture.troubles.first().map_or_else(String::new, |trouble| format!("; {trouble}"));
-                    format!("the chain is at height {height}, and not yet at {wanted}{why}")
+                    format!("the chain is at height {height} and has not reached {wanted}{why}")
                 })
             }
         })
@@ -91,12 +92,12 @@ pub async fn wait(
 fn unmet(network: &Network, type_: &str) -> Option<String> {
     let status = network.status.clone().unwrap_or_default();
     if Some(status.observed_generation) != network.metadata.generation {
-        return Some("the operator has not looked at the present spec yet".to_owned());
+        return Some("the operator has not reconciled the current spec yet".to_owned());
     }
     match find(&status.conditions, type_) {
         Some(found) if found.status == "True" => None,
         Some(found) => Some(format!("{type_} is {}: {}: {}", found.status, found.reason, found.message)),
-        None => Some(format!("the operator has not said {type_} yet")),
+        None => Some(format!("the operator has not set the {type_} condition yet")),
     }
 }
 
@@ -125,6 +126,6 @@ mod tests {
         assert_eq!(unmet(&network, condition::READY), None);
         assert!(unmet(&network, condition::UP_TO_DATE).unwrap().contains("UpToDate"));
         network.metadata.generation = Some(2);
-        assert!(unmet(&network, condition::READY).unwrap().contains("present spec"));
+        assert!(unmet(&network, condition::READY).unwrap().contains("current spec"));
     }
 }

@@ -37,19 +37,19 @@ pub(super) enum ProbeError {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// A certificate or key cannot be read.
-    #[error("cannot read a certificate or key of the authority: {0}")]
+    #[error("cannot read a certificate or key of the CA: {0}")]
     Pem(#[from] pem::Error),
     /// Certificates and key do not make a client.
     #[error("cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),
     /// The node's name cannot be that of a server.
-    #[error("the node's name cannot be in a certificate: {0}")]
+    #[error("the node's name is not a valid TLS server name: {0}")]
     Name(#[from] InvalidDnsNameError),
     /// The connection could not be set up.
     #[error("cannot connect to the admin port: {0}")]
     Connection(#[from] tonic::transport::Error),
     /// The node did not answer.
-    #[error("the admin port answered {code}: {message}")]
+    #[error("the admin port returned {code}: {message}")]
     Refused {
         /// gRPC status code.
         code: tonic::Code,
@@ -57,7 +57,7 @@ pub(super) enum ProbeError {
         message: String,
     },
     /// The answer is empty.
-    #[error("the admin port gave an empty answer")]
+    #[error("the admin port returned an empty response")]
     Empty,
 }
 

@@ -220,7 +220,7 @@ impl Probes {
             Some(entry) if entry.target.pod_uid == pod_uid => {
                 let freshness = self.freshness.max(entry.pace.round(entries.len()) * ROUNDS_AN_ANSWER_COUNTS);
                 if entry.asked_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
-                    Word::Unknown("there is no recent answer".to_owned())
+                    Word::Unknown("there is no recent response".to_owned())
                 } else {
                     entry.word.clone()
                 }

@@ -92,6 +92,6 @@ pub(super) async fn put(question: &Question, timeout: Duration) -> Answer {
         }
         // The next round connects anew, in case the certificates have changed.
         Ok(Err(error)) => silent(error.to_string()),
-        Err(_) => silent(format!("no answer within {} s", timeout.as_secs())),
+        Err(_) => silent(format!("no response within {} s", timeout.as_secs())),
     }
 }

@@ -99,9 +99,9 @@ fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
     record("reader", 9, None);
     assert_eq!((power("v1"), power("reader")), (Some((1, 4)), Some((0, 4))));
     record("reader", 1, None);
-    assert_eq!(power("reader"), Some((0, 4)), "the key of another");
+    assert_eq!(power("reader"), Some((0, 4)), "another node's key");
     record("reader", 2, None);
-    assert_eq!(power("reader"), Some((0, 0)), "nobody has proven it yet");
+    assert_eq!(power("reader"), Some((0, 0)), "no node has proven the key yet");
     record("copy", 1, Some(1));
     assert_eq!((power("v1"), power("copy")), (Some((1, 4)), Some((0, 4))), "a key counts once");
     probes.forget(&node("v1"));

@@ -39,7 +39,7 @@ pub(super) async fn examine(
     if matches!(way, Ok(Ok(Way::Missing))) {
         let told = tokio::time::timeout_at(end, tell(chain, channel, said.epoch, proof)).await;
         if !matches!(told, Ok(Ok(()))) {
-            tracing::debug!(node = question.key.1, epoch = said.epoch, "the node does not tell who validates");
+            tracing::debug!(node = question.key.1, epoch = said.epoch, "the node did not return its validator set");
         }
     }
     proof
@@ -83,7 +83,7 @@ async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain:
         Ok(proof) if proof.public_key == key => Some(Proof { at: Instant::now(), key }),
         Ok(_) => None,
         Err(error) => {
-            tracing::debug!(%error, "a validator's key is not proven");
+            tracing::debug!(%error, "failed to verify a validator's key");
             None
         }
     }

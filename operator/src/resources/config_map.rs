@@ -194,7 +194,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
         let wishes = Wishes { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
         let file = file_with(&["reader-0"], wishes);
         assert!(file.contains("[retention]\narchive = false\nblocks = 50000\n"), "{file}");
-        assert!(pod_part(&file).contains("blocks = 50000"), "a node learns it when it starts");
+        assert!(pod_part(&file).contains("blocks = 50000"), "a node reads it only at startup");
     }
 
     #[test]

@@ -215,14 +215,22 @@ mod tests {
         let judged = |claim: &PersistentVolumeClaim, storage: &StorageSpec| judge(claim, storage, Fill::Unknown, now());
         let claim = mistaken(Some("100Ti"), "10Gi");
         assert_eq!(judged(&claim, &plain("20Gi")), Growth::BackTo("20Gi".to_owned()));
-        assert_eq!(judged(&claim, &plain("10Gi")), Growth::BackTo("10241Mi".to_owned()), "Kubernetes takes no less");
+        assert_eq!(
+            judged(&claim, &plain("10Gi")),
+            Growth::BackTo("10241Mi".to_owned()),
+            "Kubernetes accepts no smaller size"
+        );
         assert_eq!(judged(&claim, &plain("100Ti")), Growth::Enough);
-        assert_eq!(judged(&claim, &storage("10Gi", "100Ti")), Growth::Enough, "it may grow so far by itself");
+        assert_eq!(judged(&claim, &storage("10Gi", "100Ti")), Growth::Enough, "automatic expansion allows this size");
         assert_eq!(judged(&mistaken(Some("100Ti"), "100Ti"), &plain("10Gi")), Growth::Enough, "it has grown");
-        assert_eq!(judged(&mistaken(None, "10Gi"), &plain("10Gi")), Growth::Enough, "somebody else has asked");
+        assert_eq!(
+            judged(&mistaken(None, "10Gi"), &plain("10Gi")),
+            Growth::Enough,
+            "the operator did not request this size"
+        );
         let mut small = bound("10241Mi", "10Gi");
         small.metadata.annotations.get_or_insert_default().insert(labels::ASKED_SIZE.to_owned(), "10241Mi".to_owned());
-        assert_eq!(judged(&small, &plain("10Gi")), Growth::Enough, "it is the least already");
+        assert_eq!(judged(&small, &plain("10Gi")), Growth::Enough, "it is already the minimum");
     }
 
     #[test]

@@ -179,7 +179,7 @@ pub fn unsound(network: &Network) -> Option<String> {
     lists.into_iter().find_map(|(field, peers)| {
         let (index, why) =
             peers.iter().flatten().enumerate().find_map(|(index, peer)| Some((index, check(peer).err()?)))?;
-        Some(format!("spec.networkPolicy.{field}[{index}] lets nobody in, because {why}"))
+        Some(format!("spec.networkPolicy.{field}[{index}] is invalid and admits no traffic: {why}"))
     })
 }
 
@@ -189,7 +189,7 @@ fn check(peer: &NetworkPolicyPeer) -> Result<(), String> {
     let selectors = [namespace_selector, pod_selector];
     match ip_block {
         Some(_) if selectors.iter().any(|selector| selector.is_some()) => {
-            Err("ipBlock excludes podSelector and namespaceSelector; make two peers of it".to_owned())
+            Err("ipBlock cannot be combined with podSelector or namespaceSelector; split it into two peers".to_owned())
         }
         Some(block) => check_block(block),
         None if selectors.iter().all(|selector| selector.is_none()) => {
@@ -204,7 +204,7 @@ fn check_block(block: &IPBlock) -> Result<(), String> {
     for except in block.except.iter().flatten() {
         let (inner, inner_bits) = range(except)?;
         if inner_bits <= bits || masked(inner, bits) != Some(network) {
-            return Err(format!("{except} is not a part of {}; take it out of ipBlock.except", block.cidr));
+            return Err(format!("{except} is not a subnet of {}; remove it from ipBlock.except", block.cidr));
         }
     }
     Ok(())
@@ -212,7 +212,7 @@ fn check_block(block: &IPBlock) -> Result<(), String> {
 
 /// Address and prefix length of a range in CIDR notation.
 fn range(text: &str) -> Result<(IpAddr, u8), String> {
-    let wrong = || format!("{text:?} is no range of addresses; write one like 10.1.0.0/16");
+    let wrong = || format!("{text:?} is not a valid CIDR range; use a value such as 10.1.0.0/16");
     let (address, bits) = text.split_once('/').ok_or_else(wrong)?;
     // Only in the form in which they would be printed: "010.0.0.0/08" has been read in more than one way.
     let address: IpAddr =
@@ -221,7 +221,7 @@ fn range(text: &str) -> Result<(IpAddr, u8), String> {
     if masked(address, bits) == Some(address) {
         Ok((address, bits))
     } else {
-        Err(format!("{text:?} has bits beyond its prefix, or too long a prefix; write one like 10.1.0.0/16"))
+        Err(format!("{text:?} has host bits set, or its prefix is too long; use a value such as 10.1.0.0/16"))
     }
 }
 
@@ -259,7 +259,7 @@ fn check_requirement(requirement: &LabelSelectorRequirement) -> Result<(), Strin
         ("In" | "NotIn", false) | ("Exists" | "DoesNotExist", true) => Ok(()),
         ("In" | "NotIn", true) => Err(format!("the operator {operator} of {key:?} needs values")),
         ("Exists" | "DoesNotExist", false) => Err(format!("the operator {operator} of {key:?} takes no values")),
-        _ => Err(format!("{operator:?} is no operator; write In, NotIn, Exists or DoesNotExist")),
+        _ => Err(format!("{operator:?} is not a valid operator; use In, NotIn, Exists or DoesNotExist")),
     }
 }
 
@@ -272,12 +272,12 @@ fn check_key(key: &str) -> Result<(), String> {
     if is_name(name) && domain.is_none_or(names::is_subdomain) {
         Ok(())
     } else {
-        Err(format!("{key:?} is no key of a label"))
+        Err(format!("{key:?} is not a valid label key"))
     }
 }
 
 fn check_value(value: &str) -> Result<(), String> {
-    if value.is_empty() || is_name(value) { Ok(()) } else { Err(format!("{value:?} is no value of a label")) }
+    if value.is_empty() || is_name(value) { Ok(()) } else { Err(format!("{value:?} is not a valid label value")) }
 }
 
 fn is_name(text: &str) -> bool {

@@ -97,22 +97,22 @@ fn a_peer_that_no_api_server_takes_lets_nobody_in_and_is_told_of() {
     let good = json!({"podSelector": {"matchLabels": {"example.org/role": "wallet"}}});
     for (bad, sentence) in [
         (json!({}), "it is empty"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}), "make two peers of it"),
-        (json!({"ipBlock": {"cidr": "10.0.0.1/8"}}), "bits beyond its prefix"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/33"}}), "too long a prefix"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/08"}}), "no range of addresses"),
-        (json!({"ipBlock": {"cidr": "here"}}), "no range of addresses"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}), "not a part of"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.0.0.0/8"]}}), "not a part of"),
-        (json!({"podSelector": {"matchLabels": {"-x": "y"}}}), "no key of a label"),
-        (json!({"podSelector": {"matchLabels": {"Example.org/x": "y"}}}), "no key of a label"),
-        (json!({"podSelector": {"matchLabels": {"x": "y z"}}}), "no value of a label"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}), "split it into two peers"),
+        (json!({"ipBlock": {"cidr": "10.0.0.1/8"}}), "has host bits set"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/33"}}), "prefix is too long"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/08"}}), "not a valid CIDR range"),
+        (json!({"ipBlock": {"cidr": "here"}}), "not a valid CIDR range"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}), "not a subnet of"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.0.0.0/8"]}}), "not a subnet of"),
+        (json!({"podSelector": {"matchLabels": {"-x": "y"}}}), "not a valid label key"),
+        (json!({"podSelector": {"matchLabels": {"Example.org/x": "y"}}}), "not a valid label key"),
+        (json!({"podSelector": {"matchLabels": {"x": "y z"}}}), "not a valid label value"),
         (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "In"}]}}), "needs values"),
         (
             json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Exists", "values": ["y"]}]}}),
             "takes no values",
         ),
-        (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Is"}]}}), "no operator"),
+        (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Is"}]}}), "not a valid operator"),
     ] {
         let spec = json!({"networkPolicy": {"clients": [good, bad]}});
         assert_eq!(rule(&spec, 7200)["from"], json!([good]), "{bad}");

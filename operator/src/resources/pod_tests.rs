@@ -122,7 +122,7 @@ fn kubernetes_does_not_move_a_node_and_hosts_are_not_shared() {
     assert_eq!(apart["labelSelector"]["matchLabels"][labels::NETWORK], json!("demo"));
     let zones = &pod["spec"]["topologySpreadConstraints"][0];
     assert_eq!(zones["topologyKey"], json!("topology.kubernetes.io/zone"));
-    assert_eq!(zones["whenUnsatisfiable"], json!("ScheduleAnyway"), "a zone too few keeps no pod from running");
+    assert_eq!(zones["whenUnsatisfiable"], json!("ScheduleAnyway"), "a missing zone does not block scheduling");
     assert_eq!(zones["labelSelector"], apart["labelSelector"]);
     let soft = built(NodeTemplate { host_spread: HostSpread::Preferred, ..NodeTemplate::default() });
     let apart = &soft["spec"]["affinity"]["podAntiAffinity"];
@@ -203,7 +203,7 @@ fn an_order_for_new_keys_is_for_the_container_that_makes_them_and_is_no_other_re
     assert_eq!(revision(&pod), revision(&plain));
     let arguments = pod["spec"]["initContainers"][0]["args"].as_array_mut().unwrap();
     assert_eq!(arguments.split_off(arguments.len() - 2), ["--replace-refused", "pod-1"]);
-    assert_eq!(pod["spec"], plain["spec"], "nothing else is");
+    assert_eq!(pod["spec"], plain["spec"], "nothing else changes");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn every_other_store_has_a_url_and_a_command() {
         let container = &deployment["spec"]["template"]["spec"]["containers"][0];
         assert_eq!(container["args"], json!([command]));
         assert_eq!(container["env"].as_array().unwrap().last().unwrap()["valueFrom"]["secretKeyRef"]["key"], "url");
-        assert_eq!(parts.services.len(), 1, "{sink} knows no account's history");
+        assert_eq!(parts.services.len(), 1, "{sink} does not serve account history");
     }
 }
 

@@ -58,7 +58,10 @@ mod tests {
         for (live, desired) in [("500m", "0.5"), ("700m", "0.7"), ("1", "1000m"), ("1Gi", "1024Mi"), ("2G", "2000M")] {
             let amount = |quantity| json!({"requests": {"cpu": quantity}});
             assert!(covers(&amount(live), &amount(desired)), "{live} {desired}");
-            assert!(!covers(&json!({"annotation": live}), &json!({"annotation": desired})), "{live} is a text there");
+            assert!(
+                !covers(&json!({"annotation": live}), &json!({"annotation": desired})),
+                "{live} is a plain string in an annotation"
+            );
         }
         for (live, desired) in [("500m", "0.6"), ("1Gi", "1G"), ("a", "b"), ("1x", "1y"), ("1", "")] {
             let amount = |quantity| json!({"limits": {"cpu": quantity}});

@@ -76,7 +76,7 @@ impl Announcer {
                 match tokio::time::timeout(TIME_LIMIT, publisher.publish(about, announcement)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::debug!(%error, "event not published"),
-                    Err(_) => tracing::debug!("event not published: time-out"),
+                    Err(_) => tracing::debug!("event not published: timed out"),
                 }
             }
         }));
@@ -86,7 +86,7 @@ impl Announcer {
     /// Publishes in the background.
     pub fn announce(&self, about: ObjectReference, announcement: Announcement) {
         if self.waiting.try_send((about, announcement)).is_err() {
-            tracing::debug!("event dropped: too many wait");
+            tracing::debug!("event dropped: the queue is full");
         }
     }
 }

@@ -39,7 +39,7 @@ impl Tenure {
 
 /// A write was held back.
 #[derive(Debug, thiserror::Error)]
-#[error("the lease was not renewed in time, and another replica may lead: nothing is written")]
+#[error("write blocked: the lease was not renewed in time, and another replica may lead")]
 struct NotLeading;
 
 struct Fence {
@@ -129,6 +129,6 @@ mod tests {
 
         renew.send_replace(Some(Instant::now()));
         assert!(api.delete("a", &DeleteParams::default()).await.is_err());
-        assert_eq!(calls(), 2, "a write after the lease had run out");
+        assert_eq!(calls(), 2, "a write after the lease expired");
     }
 }

@@ -54,7 +54,7 @@ pub async fn follow<K: Cached>(
                 Ok(watcher::Event::Apply(object)) => cache.put(object).into_iter().for_each(&changed),
                 Ok(watcher::Event::Delete(object)) => changed(cache.remove(&object)),
                 Err(error) if streaming && cannot_stream(&error) => {
-                    tracing::info!(%kind, "the API server has no streaming lists; listing page by page");
+                    tracing::info!(%kind, "the API server does not support streaming lists; falling back to paginated lists");
                     streaming = false;
                     break;
                 }

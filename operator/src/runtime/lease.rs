@@ -55,7 +55,7 @@ pub enum LeaseError {
         holder: String,
     },
     /// It could not be renewed in time.
-    #[error("could not renew the lease {lease} within {seconds} s; ending so that another replica can take over")]
+    #[error("could not renew the lease {lease} within {seconds} s; exiting so that another replica can take over")]
     Expired {
         /// Name of the lease.
         lease: String,
@@ -63,13 +63,13 @@ pub enum LeaseError {
         seconds: u64,
     },
     /// There is no thread to seek it on, or no runtime there.
-    #[error("cannot start the thread that keeps the lease: {0}")]
+    #[error("cannot start the thread that renews the lease: {0}")]
     Thread(#[from] std::io::Error),
     /// There is no client for it.
-    #[error("cannot make a client for the lease: {0}")]
+    #[error("cannot create a client for the lease: {0}")]
     Client(#[from] kube::Error),
     /// The thread that keeps it has died.
-    #[error("nothing keeps the lease any more; ending so that another replica can take over")]
+    #[error("the thread that renews the lease has stopped; exiting so that another replica can take over")]
     Abandoned,
 }
 
@@ -197,8 +197,8 @@ impl Elector {
                     return;
                 }
                 Ok(Ok(false)) => {}
-                Ok(Err(error)) => tracing::warn!(%error, lease = %self.name, "failed to take the lease"),
-                Err(_) => tracing::warn!(lease = %self.name, "taking the lease timed out"),
+                Ok(Err(error)) => tracing::warn!(%error, lease = %self.name, "failed to acquire the lease"),
+                Err(_) => tracing::warn!(lease = %self.name, "acquiring the lease timed out"),
             }
             tokio::time::sleep(self.settings.retry).await;
         }
@@ -250,7 +250,7 @@ impl Elector {
             }
         };
         if !matches!(tokio::time::timeout(RELEASE_PATIENCE, releasing).await, Ok(Ok(()))) {
-            tracing::debug!(lease = %self.name, "lease not released; it will run out");
+            tracing::debug!(lease = %self.name, "lease not released; it will expire");
         }
     }
 

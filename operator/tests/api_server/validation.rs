@@ -30,7 +30,7 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
     for (spec, sentence) in [
         (
             json!({"chainId": "a-1", "validators": 3}),
-            "four are the least that survive one fault; set spec.validators to 4 or more",
+            "at least four validators to tolerate one fault; set spec.validators to 4 or more",
         ),
         (json!({"chainId": "a-1", "validators": 1}), "set spec.validators to 4 or more"),
         (json!({"chainId": "a-1", "validators": 32}), "set spec.validators to 31 or less"),
@@ -38,7 +38,7 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
             json!({"chainId": "a-1", "validators": 0}),
             "set spec.validators to 4 or more, or spec.activity to Hibernated",
         ),
-        (json!({"chainId": "A_1"}), "a chain id has only a-z, 0-9 and '-'"),
+        (json!({"chainId": "A_1"}), "a chain id may contain only a-z, 0-9 and '-'"),
         (json!({"chainId": "a-1", "storage": {"size": "10GB"}}), "such as 10Gi or 500Mi"),
         (
             json!({"chainId": "a-1", "image": {"repository": "x", "tag": "1", "digest": format!("sha256:{}", "0".repeat(64))}}),
@@ -47,7 +47,7 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
         (json!({"chainId": "a-1", "image": {"repository": "x"}}), "set image.tag or image.digest"),
         (
             json!({"chainId": "a-1", "genesis": {"accounts": [{"address": "x", "balance": "1"}]}}),
-            "64 hex digits in lower case",
+            "64 lowercase hex digits",
         ),
         (
             json!({"chainId": "a-1", "genesis": {"accounts": [{"address": "0".repeat(64), "balance": "-1"}]}}),
@@ -90,10 +90,10 @@ async fn a_jailing_is_acknowledged_after_it_has_happened() {
         async move { networks.patch("demo", &PatchParams::default(), &Patch::Merge(change)).await }
     };
     scenario.create_network("demo", json!({"chainId": "a-1"})).await;
-    assert!(said(acknowledge(&first).await).contains("add only what status.jailings shows"));
+    assert!(said(acknowledge(&first).await).contains("add only IDs that are listed in status.jailings"));
     let jailings = json!([{"id": &first, "validator": "v", "node": "n", "publicKey": &key, "height": 7}]);
     networks.patch_status("demo", &jailed, &Patch::Merge(json!({"status": {"jailings": jailings}}))).await.unwrap();
-    assert!(said(acknowledge(&second).await).contains("add only what status.jailings shows"));
+    assert!(said(acknowledge(&second).await).contains("add only IDs that are listed in status.jailings"));
     acknowledge(&first).await.unwrap();
     // It stays acknowledged when the status forgets it, and in a manifest for a new cluster.
     networks.patch_status("demo", &jailed, &Patch::Merge(json!({"status": {"jailings": []}}))).await.unwrap();

@@ -223,7 +223,7 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_helps() -> Outcome {
     let mut three = small_network("invalid-1")?;
     three["spec"]["validators"] = json!(3);
     let message = refusal(scene.apply(&three).await);
-    assert!(message.contains("four are the least that survive one fault"), "{message}");
+    assert!(message.contains("at least four validators to tolerate one fault"), "{message}");
 
     let mut unknown = small_network("invalid-1")?;
     unknown["spec"]["colour"] = json!("red");

@@ -79,7 +79,7 @@ async fn status_tells_each_state_within_three_seconds() -> Outcome {
 
     let folder = tempfile::tempdir().unwrap();
     let guest = admin.acting_as("guest", folder.path());
-    guest.reads("without any right", 2, &["networks cannot be read", "forbidden"]).await;
+    guest.reads("without any right", 2, &["cannot read networks", "forbidden"]).await;
     for what in ["role guest --verb=list --resource=networks,bizranodes", "rolebinding guest --role=guest --user=guest"]
     {
         let line = format!("kubectl --namespace {} create {what}", scene.namespace);

@@ -538,7 +538,7 @@ async fn after_a_jailing_nobody_else_is_changed_until_somebody_acknowledges_it()
     assert!(message.contains(&jailing.id), "{message}");
     let guess = format!("{}@1", jailing.public_key);
     let refused = stage.change(json!({"acknowledgedJailings": [guess]})).await.unwrap_err();
-    assert!(refused.to_string().contains("add only what status.jailings shows"), "{refused}");
+    assert!(refused.to_string().contains("add only IDs that are listed in status.jailings"), "{refused}");
     stage.change(json!({"acknowledgedJailings": [jailing.id]})).await?;
     stage.scene.wait_condition(NETWORK, condition::UP_TO_DATE, "RevisionCurrent", 240).await?;
     assert!(uids(&stage.scene).await?.iter().zip(&before).all(|(now, before)| now != before));

@@ -40,7 +40,8 @@ fn kinds() -> [(&'static str, Value); 5] {
 #[test]
 fn envoy_takes_every_configuration() {
     let programs = std::env::var_os("BIZRA_EDGE_BIN");
-    let programs = programs.expect("BIZRA_EDGE_BIN names the folder that tests/edge/build.sh prints; run `make test`");
+    let programs =
+        programs.expect("BIZRA_EDGE_BIN must name the directory that tests/edge/build.sh prints; run `make test`");
     let envoy = std::path::Path::new(&programs).join("envoy");
     let folder = tempfile::tempdir().unwrap();
     for (kind, spec) in kinds() {
