@@ -1,9 +1,13 @@
-//! The BIZRA operator: one `Network` resource in, a running Byzantine-fault-tolerant validator network out.
+//! The BIZRA operator, which turns a `Network` resource into a running Byzantine-fault-tolerant validator network.
 //!
-//! Every controller works in four steps: *observe* (the API server and what the nodes say of themselves), *plan* (pure:
-//! spec and observation in, ordered actions out), *act* (one write at a time, each safe to repeat) and *report* (the
-//! status, written last and only if it changed). The process can die between any two writes; whoever comes next observes
-//! what is there and plans the rest.
+//! Every controller works in four steps:
+//!
+//! * *Observe* reads the API server and the status that the nodes report.
+//! * *Plan* is a pure function from the spec and the observation to an ordered list of actions.
+//! * *Act* performs one idempotent write at a time.
+//! * *Report* writes the status last, and only if it changed.
+//!
+//! The process can crash between any two writes. Its successor observes the current state and plans the remaining work.
 
 pub mod api;
 pub mod certificates;

@@ -1,27 +1,26 @@
-//! Results of pure functions that are asked for again and again. Plans are made anew each time something happens, and most of
-//! their cost would be to check signatures that were checked before. Only successes are remembered, by a hash of everything
-//! they depend on.
+//! Memoizes pure functions. Plans are recomputed on every event, and most of their cost would be verifying the same
+//! signatures again. Only successes are cached, keyed by a hash of all inputs.
 
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
 
-/// What has been worked out before; forgotten altogether when it is full.
+/// A cache of results. It is cleared completely when it is full.
 pub(crate) struct Memo<T> {
     known: Mutex<BTreeMap<[u8; 32], T>>,
     results_max: usize,
 }
 
 impl<T: Clone> Memo<T> {
-    /// Nothing known yet. Keeps at most `results_max` results.
+    /// Creates an empty cache for at most `results_max` results.
     pub(crate) const fn new(results_max: usize) -> Self {
         Self { known: Mutex::new(BTreeMap::new()), results_max }
     }
 
-    /// The result for these inputs, by `work` unless it is known. A failure is not remembered.
+    /// Returns the cached result for these inputs, or computes it with `work`. Failures are not cached.
     pub(crate) fn result<E>(&self, inputs: &[&[u8]], work: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-        // Kilobytes at every look, and many processors have no instructions for SHA-256.
+        // Every reconcile hashes kilobytes, and many CPUs have no SHA-256 instructions.
         let mut digest = blake3::Hasher::new();
         for input in inputs {
             digest.update(&(input.len() as u64).to_be_bytes());
@@ -53,7 +52,7 @@ mod tests {
         assert_eq!(memo.result(&[b"a", b"b"], || Err("not asked")), Ok(1));
         assert_eq!(memo.result(&[b"ab", b""], || Err("another")), Err("another"));
         assert_eq!(memo.result(&[b"c"], || Ok::<_, &str>(2)), Ok(2));
-        // Full: the third begins anew.
+        // The cache is full, so the third result clears it.
         assert_eq!(memo.result(&[b"d"], || Ok::<_, &str>(3)), Ok(3));
         assert_eq!(memo.result(&[b"c"], || Err("forgotten")), Err("forgotten"));
     }

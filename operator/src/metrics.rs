@@ -1,4 +1,4 @@
-//! Metrics of the operator. Of labels only those of troubles hold names of objects.
+//! The operator's metrics. Only `bizra_operator_trouble` has object names in its labels.
 
 use bizra_monitoring::Registry;
 use prometheus::{
@@ -20,21 +20,21 @@ pub struct Metrics {
     pub queue_depth: IntGaugeVec,
     /// Objects in the caches, by kind.
     pub cached_objects: IntGaugeVec,
-    /// Reads of controllers: answered by a cache, or by the API server.
+    /// Controller reads by source: a cache or the API server.
     pub cache_reads: IntCounterVec,
     /// Requests to the API server by verb, resource and result.
     pub api_calls: IntCounterVec,
     /// Writes by verb and result.
     pub writes: IntCounterVec,
-    /// Questions to nodes by result.
+    /// Status requests to nodes, by result.
     pub probes: IntCounterVec,
-    /// Evictions for a planned change, by what they needed and whether it stood.
+    /// Evictions for planned changes, by the result of their permit check.
     pub permits: IntCounterVec,
     /// Pods replaced to repair their node, by cause and action.
     pub repairs: IntCounterVec,
-    /// Troubles of nodes that were told, by reason of the condition `Degraded`.
+    /// Reported node faults, by reason of the `Degraded` condition.
     pub troubles: IntCounterVec,
-    /// 1 for each condition of an object that says of a trouble that it is there.
+    /// 1 for each condition of an object that currently reports a fault.
     pub trouble: IntGaugeVec,
     /// 1 if the API server knows every field that this operator writes.
     pub definitions_current: IntGauge,
@@ -154,12 +154,12 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// The text format of Prometheus.
+    /// Renders the metrics in the Prometheus text format.
     pub fn render(&self) -> Result<String, prometheus::Error> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
 
-    /// A row of Markdown for each.
+    /// Renders a Markdown table row for each metric.
     pub fn table(&self) -> String {
         self.registry.table()
     }

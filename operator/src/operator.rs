@@ -1,4 +1,4 @@
-//! Puts the parts together: controllers, poller, and what they share.
+//! Wires together the controllers, the poller and their shared state.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -13,15 +13,15 @@ use crate::{
     runtime::{Announcer, counted},
 };
 
-/// Name of the lease, in the operator's namespace, that the replica at work holds.
+/// Name of the lease that the leader holds, in the operator's namespace.
 pub const LEASE: &str = "bizra-operator";
 
-/// An answer of a node counts for this many rounds of questions.
+/// Number of polling rounds for which a node's response stays valid.
 const ROUNDS_AN_ANSWER_COUNTS: u32 = 4;
-/// Changes that may wait for the controllers.
+/// Capacity of the change queue from the poller to the controllers.
 const CHANGES_MAX: usize = 1024;
 
-/// Runs controllers and poller until `stop` resolves. Leadership is the caller's business.
+/// Runs the controllers and the poller until `stop` resolves. The caller handles leader election.
 pub fn operate(
     client: Client,
     identity: &str,
@@ -33,7 +33,8 @@ pub fn operate(
     run(client, identity, settings, polling, metrics, stop.boxed())
 }
 
-/// Neither generic nor `async`: such a function is compiled again, with all that it calls, in every program that calls it.
+/// Neither generic nor `async`, because such a function and everything that it calls is compiled again in every calling
+/// binary.
 fn run<'a>(
     client: Client,
     identity: &'a str,

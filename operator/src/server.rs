@@ -1,4 +1,4 @@
-//! `/healthz`, `/readyz` and `/metrics`. Served from the start, by a replica that waits for leadership too.
+//! Serves `/healthz`, `/readyz` and `/metrics` from startup, including on a replica that is waiting for leadership.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -6,7 +6,7 @@ use axum::{Router, extract::State, http::StatusCode, routing::get};
 
 use crate::metrics::Metrics;
 
-/// What the endpoints tell.
+/// The state that the endpoints report.
 #[derive(Clone)]
 pub struct Health {
     lacks: Arc<Mutex<Option<String>>>,
@@ -14,13 +14,13 @@ pub struct Health {
 }
 
 impl Health {
-    /// Not ready: the custom resources have yet to be found in the API server.
+    /// Starts as not ready, until the CRDs are found in the API server.
     pub fn new(metrics: Metrics) -> Self {
         let lacks = "the CRDs of bizra.io are not installed; apply crds/ or the Helm chart";
         Self { lacks: Arc::new(Mutex::new(Some(lacks.to_owned()))), metrics }
     }
 
-    /// Notes what keeps the operator from working; none if nothing does.
+    /// Records what prevents the operator from working, or `None` if it is ready.
     pub fn lacks(&self, what: Option<String>) {
         *self.lacks.lock().unwrap_or_else(PoisonError::into_inner) = what;
     }

@@ -1,29 +1,29 @@
-//! What a certificate says.
+//! Parses certificates.
 
 use sha2::{Digest as _, Sha256};
 use x509_parser::{extensions::ParsedExtension, pem::parse_x509_pem};
 
 use crate::memo::Memo;
 
-/// The part of a certificate that decides about its renewal.
+/// The fields of a certificate that determine its renewal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFacts {
     /// Bytes of the subject's public key.
     pub public_key: Vec<u8>,
-    /// Seconds since 1970.
+    /// Start of validity, in Unix seconds.
     pub not_before: u64,
-    /// Seconds since 1970.
+    /// End of validity, in Unix seconds.
     pub not_after: u64,
-    /// Identifier of the subject's key; empty if the certificate does not say.
+    /// Identifier of the subject's key; empty if the certificate has none.
     pub key_identifier: Vec<u8>,
-    /// Identifier of the key it was signed with; empty if the certificate does not say.
+    /// Identifier of the issuer's key; empty if the certificate has none.
     pub authority_key_identifier: Vec<u8>,
-    /// SHA-256 of the certificate, lower-case hex: what nodes call an authority.
+    /// SHA-256 of the certificate in lowercase hex. Nodes identify a CA by it.
     pub fingerprint: String,
 }
 
 impl CertificateFacts {
-    /// When two thirds of the validity are over, in seconds since 1970.
+    /// The time at which two thirds of the validity have passed, in Unix seconds.
     pub fn renew_at(&self) -> u64 {
         self.not_before.saturating_add(self.not_after.saturating_sub(self.not_before) / 3 * 2)
     }
@@ -31,7 +31,7 @@ impl CertificateFacts {
 
 /// Reads a PEM certificate; none if it is not one.
 pub fn inspect(pem: &str) -> Option<CertificateFacts> {
-    // Every look at a network goes through the certificates of all its nodes.
+    // Every Network reconcile inspects the certificates of all its nodes.
     static READ: Memo<CertificateFacts> = Memo::new(16_384);
     READ.result(&[pem.as_bytes()], || parse(pem).ok_or(())).ok()
 }

@@ -1,8 +1,9 @@
-//! Certificates of a network: two authorities, the certificates of its nodes, and the operator's client certificate.
+//! The certificates of a network: two CAs, the node certificates and the operator's client certificate.
 //!
-//! The *network authority* signs what nodes show each other and the operator. The *operator authority* signs only the
-//! operator's client certificate: the admin port accepts nothing else, so that no node can ask another one for what
-//! only the operator may. Private keys of nodes are born on their volumes; only requests come here.
+//! The *network CA* signs the certificates that nodes present to each other and to the operator. The *operator CA*
+//! signs only the operator's client certificate. The admin port accepts no other certificate, so a node cannot call
+//! another node's admin API. The private keys of nodes are generated on their volumes, and the operator sees only
+//! signing requests.
 
 mod inspect;
 
@@ -21,22 +22,22 @@ use crate::{memo::Memo, resources::names};
 
 /// Validity of the operator's client certificate, which lives in memory only.
 const CLIENT_VALIDITY: Duration = Duration::from_hours(24);
-/// Clocks of hosts may differ by this much, and by no more than a tenth of a short validity.
+/// Tolerated clock skew between hosts. It is capped at a tenth of the validity period.
 const CLOCK_SKEW: Duration = Duration::from_mins(5);
 
-/// What can go wrong with certificates.
+/// A certificate operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// The Secret lacks a part.
+    /// The Secret lacks an entry.
     #[error("the CA Secret lacks {0}; delete the Secret to generate a new CA")]
     Incomplete(&'static str),
-    /// A part of the Secret is no certificate.
+    /// An entry of the Secret is not a certificate.
     #[error("{0} in the CA Secret is not a valid certificate; delete the Secret to generate a new CA")]
     Unreadable(&'static str),
-    /// Making or signing failed.
+    /// Generating or signing failed.
     #[error("failed to {what}: {source}")]
     Crypto {
-        /// What was being done.
+        /// The attempted operation.
         what: &'static str,
         /// Why it failed.
         #[source]
@@ -48,13 +49,13 @@ fn crypto(what: &'static str) -> impl FnOnce(rcgen::Error) -> CertificateError {
     move |source| CertificateError::Crypto { what, source }
 }
 
-/// The two authorities of a network, as PEM.
+/// The two CAs of a network, in PEM format.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Authority {
-    /// Certificate of the network authority.
+    /// Certificate of the network CA.
     pub certificate: String,
     key: String,
-    /// Certificate of the operator authority.
+    /// Certificate of the operator CA.
     pub operator_certificate: String,
     operator_key: String,
 }
@@ -63,8 +64,8 @@ pub struct Authority {
 const PARTS: [&str; 4] = ["ca.crt", "ca.key", "operator-ca.crt", "operator-ca.key"];
 
 impl Authority {
-    /// Makes new authorities for a network. `now` is in seconds since 1970. Each generation has a name of its own, by
-    /// which those who verify tell the two apart that are trusted during a replacement.
+    /// Generates new CAs for a network. `now` is in Unix seconds. Each generation has a distinct name, so that
+    /// verifiers can distinguish the two that are trusted during a rotation.
     pub fn generate(
         namespace: &str,
         network: &str,
@@ -79,7 +80,7 @@ impl Authority {
         Ok(Self { certificate, key, operator_certificate, operator_key })
     }
 
-    /// Reads authorities from the data of their Secret.
+    /// Reads the CAs from the data of their Secret.
     pub fn from_data(data: &BTreeMap<String, Vec<u8>>) -> Result<Self, CertificateError> {
         let part = |index: usize| {
             data.get(PARTS[index])
@@ -89,7 +90,7 @@ impl Authority {
         Ok(Self { certificate: part(0)?, key: part(1)?, operator_certificate: part(2)?, operator_key: part(3)? })
     }
 
-    /// That both certificates are certificates.
+    /// Checks that both certificates can be parsed.
     pub fn check(&self) -> Result<(), CertificateError> {
         let readable = |certificate, name| inspect(certificate).map(drop).ok_or(CertificateError::Unreadable(name));
         readable(&self.certificate, PARTS[0])?;
@@ -102,7 +103,7 @@ impl Authority {
         PARTS.iter().zip(parts).map(|(&name, part)| (name.to_owned(), part.clone().into_bytes())).collect()
     }
 
-    /// Signs a node's request. Only its key is taken from the request; what the certificate says is said here.
+    /// Signs a node's request. Only the public key is taken from the request; this function sets all other fields.
     pub fn sign(
         &self,
         request: &str,
@@ -121,7 +122,7 @@ impl Authority {
         Ok(certificate.pem())
     }
 
-    /// Makes a client certificate for the operator: certificate and key as PEM, and the time to make the next one.
+    /// Issues a client certificate for the operator, with its key and renewal time.
     pub fn client(&self, now: u64) -> Result<ClientIdentity, CertificateError> {
         let key = KeyPair::generate().map_err(crypto("generate the operator's key"))?;
         let issuer = issuer(&self.operator_certificate, &self.operator_key)?;
@@ -136,27 +137,27 @@ impl Authority {
     }
 }
 
-/// What the operator needs to speak with a network's nodes.
+/// The credentials that the operator needs to connect to a network's nodes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Trust {
-    /// Certificates of the authorities whose nodes are believed, PEM.
+    /// Trusted CA certificates for verifying nodes, in PEM format.
     pub roots: Vec<String>,
-    /// Who signs the operator's client certificate.
+    /// The issuer of the operator's client certificate.
     pub client: Authority,
 }
 
 /// The operator's client certificate.
 #[derive(Clone)]
 pub struct ClientIdentity {
-    /// PEM.
+    /// The certificate, in PEM format.
     pub certificate: String,
-    /// PEM.
+    /// The private key, in PEM format.
     pub key: String,
-    /// Seconds since 1970 after which another one should be made.
+    /// Time to renew the certificate, in Unix seconds.
     pub renew_at: u64,
 }
 
-/// What a node is called.
+/// The names of a node.
 pub struct NodeNames<'a> {
     /// Its own name.
     pub node: &'a str,
@@ -180,15 +181,15 @@ impl NodeNames<'_> {
     }
 }
 
-/// True if a node needs a (new) certificate: it has none, has another key, two thirds of its validity are over, or it
-/// is valid for longer than it now should be. A request that cannot be read needs none: there is nothing to sign.
+/// True if a node needs a certificate: it has none, its key has changed, two thirds of the validity have passed, or the
+/// validity is longer than now configured. Returns false for an unreadable request, which cannot be signed.
 pub fn needs_issue(current: Option<&CertificateFacts>, request: &str, validity: Duration, now: u64) -> bool {
     let Ok(key) = requested_key(request) else { return false };
     let Some(facts) = current else { return true };
     facts.public_key != key || is_due(facts, validity, now)
 }
 
-/// The key a request asks to have certified, proven by its signature.
+/// The public key of a signing request, verified by the request's signature.
 fn requested_key(request: &str) -> Result<Vec<u8>, rcgen::Error> {
     static READ: Memo<Vec<u8>> = Memo::new(16_384);
     READ.result(&[request.as_bytes()], || {
@@ -197,7 +198,7 @@ fn requested_key(request: &str) -> Result<Vec<u8>, rcgen::Error> {
     })
 }
 
-/// True if two thirds of a certificate's validity are over, or it is valid for longer than it now should be.
+/// True if two thirds of a certificate's validity have passed, or the validity is longer than now configured.
 pub fn is_due(facts: &CertificateFacts, validity: Duration, now: u64) -> bool {
     let latest = now.saturating_add(validity.as_secs()).saturating_add(CLOCK_SKEW.as_secs());
     now >= facts.renew_at() || facts.not_after > latest
@@ -224,7 +225,7 @@ fn leaf(name: &str, now: u64, validity_time: Duration, public_key: &[u8]) -> Cer
     parameters.is_ca = IsCa::ExplicitNoCa;
     parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     parameters.use_authority_key_identifier_extension = true;
-    // An issuer never uses a serial number twice: it comes from what is signed and when.
+    // An issuer must not reuse a serial number, so it is derived from the key and the time.
     let mut serial: [u8; 16] = [0; 16];
     let digest = Sha256::new().chain_update(public_key).chain_update(now.to_be_bytes()).finalize();
     serial.iter_mut().zip(digest).for_each(|(byte, random)| *byte = random);

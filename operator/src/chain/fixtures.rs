@@ -1,4 +1,4 @@
-//! A genesis for tests of whatever goes by the validator set.
+//! A genesis for tests that depend on the validator set.
 
 use bizra_proto::{
     ceremony::{Genesis, GenesisValidator},

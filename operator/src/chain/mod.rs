@@ -1,12 +1,12 @@
-//! Who validates, proven from the genesis. Nodes are asked, and none is believed: whoever runs one may let it say what he likes, of
-//! its power too.
+//! Verifies the validator set, starting from the genesis. Nodes supply the data but are not trusted, because a node can
+//! be made to report anything, including its power.
 //!
-//! * **The set** ([`Chain`]) is that of the genesis, or follows from it by the signatures of more than two thirds of the power of every
-//!   epoch between (E5). One honest node that answers is enough.
-//! * **The key** of a node is proven by its signature over an address that was made for the question. What counts of a node's word is
-//!   told by [`weigh`].
+//! * **The set** ([`Chain`]) is the genesis set, or follows from it through signatures by more than two thirds of the
+//!   power of every epoch in between (E5). One honest node that responds is enough.
+//! * **The key** of a node is proven by its signature over an address that was generated for the request. [`weigh`]
+//!   determines which parts of a node's reported status count.
 //!
-//! Pure but for a lock: who asks whom, and when, is [`crate::probe`]'s.
+//! The module is pure except for a lock. [`crate::probe`] decides which nodes to query, and when.
 
 #[cfg(test)]
 pub(crate) mod fixtures;

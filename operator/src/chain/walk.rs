@@ -1,4 +1,4 @@
-//! The way from the genesis to the validators of the present epoch.
+//! Follows the epoch links from the genesis to the current validator set.
 
 use std::{
     collections::BTreeMap,
@@ -20,17 +20,20 @@ use bizra_simplex::{
     types::{Digest, Epoch, Power},
 };
 
-/// How long nodes have to show the set that was known before, from the first that does not. After that the way begins at the genesis.
+/// How long nodes have to supply the previously known set, counted from the first failure. Verification then restarts
+/// at the genesis.
 const PATIENCE: Duration = Duration::from_mins(5);
 
-/// A validator set, by the hash that the epoch before it has signed: where the next operator goes on.
+/// A checkpoint from which the next operator resumes: a validator set, identified by the hash that the previous epoch
+/// signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// The epoch it validates.
+    /// The epoch in which the set is active.
     pub epoch: u64,
     /// Hash of epoch, keys, powers and reputations.
     pub hash: Digest,
-    /// Digest of the block that the epoch begins on, if a quorum has signed it. Whoever could make one up could hide the way on.
+    /// Digest of the block that the epoch builds on, if a quorum has signed it. A forged block could hide the following
+    /// links.
     pub block: Option<Digest>,
 }
 
@@ -39,7 +42,7 @@ pub struct Mark {
 pub struct Validators {
     epoch: u64,
     members: Vec<Member>,
-    /// What the link to the next epoch is checked with; none until a node has shown the block that the epoch begins on.
+    /// Verifies the link to the next epoch. `None` until a node has supplied the block that this epoch builds on.
     trusted: Option<TrustedEpoch>,
     /// Digest of that block, if a quorum has signed it.
     block: Option<Digest>,
@@ -64,7 +67,7 @@ impl Validators {
         self.members.iter().find(|member| member.key.0 == *key).map(|member| member.power.0)
     }
 
-    /// Power of all together.
+    /// Total power of the set.
     pub fn total(&self) -> u64 {
         self.members.iter().map(|member| member.power.0).fold(0, u64::saturating_add)
     }
@@ -74,7 +77,7 @@ impl Validators {
     }
 }
 
-/// What a validator says of a later epoch that no link leads to.
+/// A validator's report of a later epoch that no link reaches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Testimony {
     epoch: u64,
@@ -83,7 +86,7 @@ struct Testimony {
 
 #[derive(Debug)]
 enum Place {
-    /// An operator before this one came as far. Until a node shows that set, nobody has any power.
+    /// A previous operator reached this mark. No node has power until a node supplies that set.
     Sought {
         mark: Mark,
         refused_at: Option<Instant>,
@@ -110,7 +113,7 @@ fn more_than_a_third(power: u64, total: u64) -> bool {
 }
 
 impl Chain {
-    /// The chain of a genesis that is trusted, from where an operator was before, if there was one.
+    /// Starts from a trusted genesis, or from a previous operator's mark if there is one.
     pub fn new(genesis: &Genesis, hash: Digest, mark: Option<Mark>) -> Self {
         let parameters = &genesis.parameters;
         let version = Version(parameters.protocol_version);
@@ -120,7 +123,7 @@ impl Chain {
             Some(Member { key, power, reputation: Reputation::FULL })
         };
         let members: Vec<Member> = genesis.validators.iter().filter_map(member).collect();
-        // Rules that this operator does not know keep it from checking links, not from knowing the first validators.
+        // With an unknown protocol version, the operator cannot verify links but still knows the genesis validators.
         let trusted = TrustedEpoch::genesis(rules, genesis.time_milliseconds, members.clone()).ok();
         let genesis = Arc::new(Validators { epoch: 0, members, trusted, block: None });
         let place = match mark.filter(|mark| mark.epoch > 0) {
@@ -135,7 +138,8 @@ impl Chain {
         self.rules.genesis_hash
     }
 
-    /// The validators of the latest epoch that is known; none until a node has shown the set that an operator before knew.
+    /// The validators of the latest known epoch. `None` until a node has supplied the set of a previous operator's
+    /// mark.
     pub fn validators(&self) -> Option<Arc<Validators>> {
         match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
             Place::At(validators) => Some(Arc::clone(validators)),
@@ -143,7 +147,7 @@ impl Chain {
         }
     }
 
-    /// Where the next operator is to go on.
+    /// The point from which the next operator should resume.
     pub fn mark(&self) -> Mark {
         match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
             Place::At(validators) => validators.mark(),
@@ -151,7 +155,7 @@ impl Chain {
         }
     }
 
-    /// The set that a node has to show before anything else.
+    /// The set that a node must supply before verification can continue.
     pub fn sought(&self) -> Option<Mark> {
         match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
             Place::Sought { mark, .. } => Some(*mark),
@@ -159,7 +163,8 @@ impl Chain {
         }
     }
 
-    /// The first epoch whose end a node has to show that says it is in epoch `said`; none if the way is known as far as that.
+    /// The first epoch whose link is needed from a node that reports epoch `said`. `None` if the chain is verified that
+    /// far.
     pub fn next_link(&self, said: u64) -> Option<u64> {
         match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
             Place::Sought { mark, .. } => mark.epoch.checked_sub(1),
@@ -169,7 +174,7 @@ impl Chain {
         }
     }
 
-    /// Goes one epoch on. False if these bytes lead nowhere: they are no link, not the next one, or not signed by a quorum.
+    /// Advances by one epoch. Returns false if the bytes are not a link, not the next link, or not signed by a quorum.
     pub fn follow(&self, link: Vec<u8>) -> bool {
         let Ok(link) = Link::decode(link.into()) else { return false };
         let Some(present) = self.validators() else { return self.show(self.mark(), link) };
@@ -178,7 +183,7 @@ impl Chain {
             // Another node was faster.
             return true;
         }
-        // Without the lock: it takes milliseconds.
+        // Verify without holding the lock, because it takes milliseconds.
         let next = trusted.advance(&link, verify);
         next.map(|next| {
             let block = next.below_digest();
@@ -187,8 +192,9 @@ impl Chain {
         .is_ok()
     }
 
-    /// A link to the set of this mark. What it says is trusted, whoever signed the link. Where the block is not known, a liar may make one up:
-    /// then no other link follows it, and the next set is told by witnesses.
+    /// Accepts a link to the set of this mark. The mark is trusted, so the link's signatures do not matter. If the mark
+    /// has no block, a Byzantine node can forge one. No further link then verifies, and the next set comes from
+    /// witnesses.
     fn show(&self, mark: Mark, link: Link) -> bool {
         let (epoch, digest) = (link.block.epoch.next(), link.block.digest());
         let is_it = epoch.0 == mark.epoch
@@ -210,7 +216,8 @@ impl Chain {
         }
     }
 
-    /// A node does not show the set that is sought, now. One may lie; if none has it, the way begins at the genesis.
+    /// Records that a node did not supply the sought set. One node may lie, but if none supplies it in time,
+    /// verification restarts at the genesis.
     pub fn refuse(&self, now: Instant) {
         let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
         if let Place::Sought { refused_at, .. } = &mut *place
@@ -220,9 +227,9 @@ impl Chain {
         }
     }
 
-    /// A validator set as a node tells it: the one that is sought, or that of a later epoch which no link leads to, as after a restart by
-    /// the owners (E6). `witness` is the key that the node has proven. A set is taken when witnesses with more than a third of
-    /// the known power tell the same, so that an honest one is among them.
+    /// Records a validator set that a node reports: either the sought set, or that of a later epoch that no link
+    /// reaches, as after a restart by the owners (E6). `witness` is the key that the node has proven. A later set is
+    /// accepted once witnesses with more than a third of the known power report it, so at least one of them is honest.
     pub fn hear(&self, witness: Option<[u8; 32]>, epoch: u64, told: &[ValidatorSetMember]) {
         let Some(members) = members_of(told) else { return };
         if let Some(mark) = self.sought() {

@@ -20,7 +20,7 @@ fn public(seed: u64) -> [u8; 32] {
     VerificationKeyBytes::from(&key(seed)).into()
 }
 
-/// Four validators of power 1; with each epoch one comes and one goes.
+/// Four validators of power 1. In each epoch, one joins and one leaves.
 fn seeds(epoch: u64) -> std::ops::Range<u64> {
     epoch..epoch + 4
 }
@@ -36,7 +36,7 @@ fn chain(mark: Option<Mark>) -> Chain {
     Chain::new(&genesis, HASH, mark)
 }
 
-/// The end of an epoch, signed by so many of its validators.
+/// The link that ends an epoch, signed by `signers` of its validators.
 fn link(epoch: u64, signers: usize, next: Vec<Member>) -> Vec<u8> {
     let cutoff = EPOCH_BLOCKS * (epoch + 1);
     let validators = validators_hash(Epoch(epoch + 1), &next);
@@ -121,12 +121,13 @@ fn an_epoch_that_owners_began_is_taken_from_more_than_a_third_of_the_power() {
     chain.hear(Some(public(2)), 7, &new);
     let validators = chain.validators().unwrap();
     assert_eq!((validators.epoch(), validators.power(&public(40)), validators.power(&public(0))), (7, Some(1), None));
-    // Votes are signed in another domain since then, which this operator does not know.
+    // After the restart, votes are signed in a domain that this operator does not know.
     assert!(!chain.follow(link(7, 4, members(8))));
     chain.hear(Some(public(40)), 8, &told(&members(8)));
     chain.hear(Some(public(41)), 8, &told(&members(8)));
     assert_eq!((epoch(&chain), chain.next_link(8), chain.next_link(9)), (Some(8), None, Some(7)));
-    // Where they are not, as when witnesses were faster than the link, the way goes on from the block below.
+    // If the domain is unchanged, as when the witnesses were faster than the link, verification resumes from the
+    // previous block.
     assert!(!chain.follow(link(7, 4, members(9))) && chain.follow(link(7, 4, members(8))));
     assert!(chain.follow(link(8, 3, members(9))));
     assert_eq!(epoch(&chain), Some(9));

@@ -1,22 +1,22 @@
-//! What counts of a node's word.
+//! Determines which parts of a node's reported status are trusted.
 
 use bizra_proto::{ceremony::decode_hex, v1::NodeStatus};
 
 use super::Validators;
 
-/// Who has proven the key that a node names.
+/// The node that has proven the reported key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holder {
     /// This node.
     Itself,
-    /// Another one: a key counts once.
+    /// Another node. Each key counts only once.
     Another,
-    /// Nobody yet. A node that is fenced or not in sync proves nothing.
+    /// No node yet. A node that is fenced or not in sync gives no proof.
     Nobody,
 }
 
-/// Puts the chain's word in the place of the node's own, for its power and for that of all. Both are 0 where that is not known, as of a
-/// node that is starting: what was known before stands then, and nothing is to be made of it that needs a quorum.
+/// Replaces the node's reported power and total power with the verified values. Both are 0 if they are unknown, as for
+/// a starting node. Callers then keep the previous values and take no action that needs a quorum.
 pub fn weigh(said: &mut NodeStatus, validators: Option<&Validators>, holder: impl FnOnce(&[u8; 32]) -> Holder) {
     let known = validators.filter(|_| said.total_power > 0).and_then(|validators| {
         let key = decode_hex(&said.public_key)?;
@@ -35,7 +35,8 @@ pub fn weigh(said: &mut NodeStatus, validators: Option<&Validators>, holder: imp
     (said.power, said.total_power) = known.unwrap_or_default();
 }
 
-/// The highest height that nodes with more than a third of this power have told: an honest one is among them, and one liar leads nobody.
+/// The highest height that nodes with more than a third of the total power report. At least one of them is honest, so a
+/// Byzantine node cannot inflate it.
 pub fn reached<H: Ord + Copy>(told: impl IntoIterator<Item = (H, u128)>, total: u128) -> Option<H> {
     let mut told: Vec<(H, u128)> = told.into_iter().collect();
     told.sort_unstable_by(|left, right| right.cmp(left));

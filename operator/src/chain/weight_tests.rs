@@ -5,7 +5,7 @@ use bizra_simplex::types::Digest;
 use super::*;
 use crate::chain::{Chain, fixtures::genesis};
 
-/// What counts of a node that names this key and power in this epoch, by a set of keys 1 to 4 with power 2 each.
+/// The verified power of a node that reports this key, power and epoch, given a set of keys 1 to 4 with power 2 each.
 fn weighed(key: u8, power: u64, epoch: u64, holder: Holder) -> (u64, u64) {
     let genesis = genesis((1..=4).map(|key| [key; 32]), 2, Parameters::default());
     let chain = Chain::new(&genesis, Digest::default(), None);

@@ -1,4 +1,4 @@
-//! Conditions of a status, and what their changes announce.
+//! Builds status conditions and derives events from their changes.
 
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
@@ -10,7 +10,7 @@ use crate::{
     runtime::{Announcement, Severity, WriteError, shorten},
 };
 
-/// Longest message of a condition, in bytes.
+/// Maximum length of a condition message, in bytes.
 const MESSAGE_MAX_BYTES: usize = 2048;
 
 /// A condition's status.
@@ -38,30 +38,30 @@ impl From<bool> for Truth {
     }
 }
 
-/// A reason and a message: the machine's word and the reader's sentence.
+/// A machine-readable reason with a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// CamelCase.
+    /// The reason, in `CamelCase`.
     pub word: String,
-    /// What is the case, and what to do if somebody must.
+    /// The current state and, if action is needed, the remedy.
     pub message: String,
 }
 
 impl Reason {
-    /// Shorthand.
+    /// Creates a reason.
     pub fn new(word: &str, message: impl Into<String>) -> Self {
         Self { word: word.to_owned(), message: message.into() }
     }
 }
 
 impl From<Reason> for Announcement {
-    /// Of something that is as it should be.
+    /// Creates a `Normal` event.
     fn from(reason: Reason) -> Self {
         Self { severity: Severity::Normal, reason: reason.word, note: reason.message }
     }
 }
 
-/// Conditions being written, one of each type.
+/// Builds a list of conditions, one per type.
 pub struct Conditions<'a> {
     old: &'a [Condition],
     generation: i64,
@@ -70,7 +70,7 @@ pub struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// Starts from the conditions that were there, to keep their transition times.
+    /// Starts from the previous conditions, to preserve their transition times.
     pub fn new(old: &'a [Condition], generation: i64, now: Timestamp) -> Self {
         Self { old, generation, now, new: Vec::new() }
     }
@@ -94,9 +94,9 @@ impl<'a> Conditions<'a> {
         let (truth, reconciling) = match (failure, stalled, order) {
             (Some(failure), _, _) => (Truth::True, &Reason::new("WriteFailed", failure.clone())),
             (None, Some(_), _) => (Truth::False, &Reason::new("Stalled", "see the Stalled condition")),
-            // Who was told to stand still, and does, is not on the way to anything.
+            // An object that is paused or hibernated on request is not progressing toward anything.
             (None, None, Some(order)) => (Truth::False, *order),
-            // All are well, and not yet as the spec asks: a rolling change goes on.
+            // Everything is ready but not yet up to date: a rolling update is in progress.
             (None, None, None) if *ready && behind.is_some() => (Truth::True, behind.unwrap_or(reason)),
             (None, None, None) if *ready && *is_done => {
                 (Truth::False, &Reason::new("AsSpecified", "the object matches its spec"))
@@ -112,32 +112,32 @@ impl<'a> Conditions<'a> {
         }
     }
 
-    /// The result.
+    /// Returns the conditions.
     pub fn finish(self) -> Vec<Condition> {
         self.new
     }
 }
 
-/// What to say of a write that the API server refuses. Trying again does not help: somebody has to act.
+/// The reason for a write that the API server rejected. Retrying does not help; manual action is required.
 pub fn refused(error: &WriteError) -> Reason {
     Reason::new("WriteRefused", format!("{error}; change the spec, or the rule that rejects it"))
 }
 
-/// How far an object has come, whatever its kind.
+/// The reconciliation progress of an object of any kind.
 pub struct Headway<'a> {
-    /// It is ready.
+    /// Whether the object is ready.
     pub ready: bool,
-    /// Why it is, or is not.
+    /// Why the object is or is not ready.
     pub reason: &'a Reason,
     /// The plan had no steps.
     pub is_done: bool,
-    /// Why something was not made from the present spec yet.
+    /// Why part of the object does not match the current spec yet.
     pub behind: Option<&'a Reason>,
-    /// What failed, and may succeed when it is tried again.
+    /// A failure that a retry may resolve.
     pub failure: Option<String>,
-    /// What somebody has to act on.
+    /// A problem that requires manual action.
     pub stalled: Option<&'a Reason>,
-    /// The order it obeys by standing still.
+    /// The override, such as a pause, that suspends reconciliation.
     pub order: Option<&'a Reason>,
 }
 
@@ -146,12 +146,12 @@ pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Conditio
     conditions.iter().find(|condition| condition.type_ == type_)
 }
 
-/// True if the condition is there and true.
+/// True if the condition exists and is true.
 pub fn is_true(conditions: &[Condition], type_: &str) -> bool {
     find(conditions, type_).is_some_and(|condition| condition.status == "True")
 }
 
-/// Conditions that are only there while something is out of the ordinary, and what it is called when they go.
+/// Conditions that exist only in an abnormal state, each with the reason of the event for its removal.
 const EXTRAORDINARY: [(&str, &str); 7] = [
     (condition::DEGRADED, "Recovered"),
     (condition::PAUSED, "Resumed"),
@@ -162,8 +162,8 @@ const EXTRAORDINARY: [(&str, &str); 7] = [
     (condition::JAILED_VALIDATOR, "JailingsAcknowledged"),
 ];
 
-/// Reasons of a node that is not ready yet, on its way as it should be. While they last the status tells of them; of these alone
-/// a first provision would be half of its writes.
+/// Reasons of a node that is starting normally. They appear only in the status: events for them would be half of all
+/// writes during the initial provisioning.
 const STEPS: [&str; 8] = [
     "VolumePending",
     "PodMissing",
@@ -175,13 +175,13 @@ const STEPS: [&str; 8] = [
     "CatchingUp",
 ];
 
-/// True if nothing is out of the ordinary with what is not ready for this reason.
+/// True if the object is not ready only because of a normal startup step.
 pub fn is_step(ready: Option<&Condition>) -> bool {
     ready.is_some_and(|ready| ready.status != "True" && STEPS.contains(&ready.reason.as_str()))
 }
 
-/// What to announce of a change of conditions: `Ready` and the abnormal ones, when status or reason changed. One step after the
-/// other on the way up is no news; that it is gone back is.
+/// Returns the events for a change in the status or reason of `Ready` and the abnormal conditions. Moving between
+/// startup steps emits no event, but falling back from ready does.
 pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> {
     let changed = |type_: &str| {
         let (before, now) = (find(old, type_), find(new, type_));
@@ -211,7 +211,7 @@ pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> 
             }
             let abnormal_if_true = matches!(type_, condition::STALLED | condition::KEY_NOT_IN_GENESIS);
             let good = (now.status == "True") != abnormal_if_true;
-            // A condition that begins as it should be is no news.
+            // A condition that starts out healthy emits no event.
             if good && before.is_none() && type_ != condition::READY {
                 return None;
             }

@@ -1,26 +1,26 @@
-//! Hosts that Kubernetes has lost sight of, read from the pods on them: a right to read `Node` objects would be one in the
-//! whole cluster.
+//! Detects lost hosts from the status of their pods. Reading `Node` objects would require a cluster-wide permission.
 
 use k8s_openapi::{
     api::core::v1::{Pod, PodCondition},
     jiff::Timestamp,
 };
 
-/// What a kubelet says of a pod whose readiness gates are not open, while it is well itself.
+/// The reason that a healthy kubelet sets on a pod whose readiness gates are not satisfied.
 const GATES_CLOSED: &str = "ReadinessGatesNotReady";
 
-/// A host that is gone with what was on it.
+/// A lost host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// Since when.
+    /// When the host was lost.
     pub since: Timestamp,
-    /// What is known of it, as a sentence without its end.
+    /// A description of the loss, without final punctuation.
     pub what: String,
-    /// Nothing of the node runs there any more. A host that is only out of sight may go on.
+    /// True if the node certainly no longer runs there. On a host that is only unreachable, it may still run.
     pub is_certain: bool,
 }
 
-/// Whether the pod's host is lost: out of sight, or gone from the cluster with a volume that no other host can use.
+/// Returns the loss of the pod's host, if the host is unreachable or was removed from the cluster with a volume that no
+/// other host can use.
 pub fn loss(pod: &Pod) -> Option<Loss> {
     let out_of_sight = || {
         let since = unreachable_since(pod)?;
@@ -34,10 +34,12 @@ pub fn loss(pod: &Pod) -> Option<Loss> {
     out_of_sight().or_else(gone)
 }
 
-/// Since when Kubernetes has not heard of the pod's host; none while it does. The kubelet derives `Ready` from
-/// `ContainersReady` and readiness gates, of which others may give a pod some; when it falls silent, the node lifecycle controller sets
-/// `Ready` of its pods to false and touches nothing else (<https://kubernetes.io/docs/concepts/architecture/nodes/#node-controller>).
-/// Only then the two differ in this way.
+/// Returns the time since which the pod's host has been unreachable, if it is.
+///
+/// The kubelet derives `Ready` from `ContainersReady` and from readiness gates, which other controllers may add. When a
+/// kubelet stops reporting, the node lifecycle controller sets `Ready` to false on its pods and changes nothing else
+/// (<https://kubernetes.io/docs/concepts/architecture/nodes/#node-controller>). No other case makes the two conditions
+/// differ in this way.
 fn unreachable_since(pod: &Pod) -> Option<Timestamp> {
     condition(pod, "ContainersReady").filter(|condition| condition.status == "True")?;
     let ready = condition(pod, "Ready").filter(|condition| condition.status == "False")?;
@@ -45,16 +47,18 @@ fn unreachable_since(pod: &Pod) -> Option<Timestamp> {
     ready.last_transition_time.as_ref().filter(|_| !by_its_kubelet).map(|time| time.0)
 }
 
-/// Since when no host can take a pod because of its volume. Clouds delete the object of a host that is gone, and its pods with it; the pod
-/// that is made anew waits for a host that has its volume. One that is only closed, or has no room, says so to the scheduler.
+/// Returns the time since which the pod's volume has made it unschedulable. Cloud providers delete the `Node` object of
+/// a lost host together with its pods, and the recreated pod waits for a host that has its volume. A host that is only
+/// cordoned or full appears with that reason in the scheduler's message.
 fn stranded_since(pod: &Pod) -> Option<Timestamp> {
     let scheduled = condition(pod, "PodScheduled").filter(|condition| condition.status == "False")?;
     let said = scheduled.message.as_deref().filter(|_| scheduled.reason.as_deref() == Some("Unschedulable"))?;
     is_for_its_volume_alone(said).then(|| scheduled.last_transition_time.as_ref().map(|time| time.0))?
 }
 
-/// Reads `0/4 nodes are available: 1 node(s) had untolerated taint {…}, 3 node(s) had volume node affinity conflict. …`. Taints and selectors
-/// keep a pod from hosts that were never its own.
+/// Parses a message such as
+/// `0/4 nodes are available: 1 node(s) had untolerated taint {…}, 3 node(s) had volume node affinity conflict. …`.
+/// Taints and selectors are ignored, because they exclude hosts that never ran the pod.
 fn is_for_its_volume_alone(said: &str) -> bool {
     let Some((_, reasons)) = said.split_once("available: ") else { return false };
     let reasons = reasons.split_once(". ").map_or(reasons, |(reasons, _)| reasons);
@@ -71,7 +75,7 @@ fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
     pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == type_)
 }
 
-/// The host a pod was put on.
+/// The host that a pod is scheduled on.
 pub fn host(pod: &Pod) -> &str {
     pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! What a node reports of its keys, read from its pod's status: the kubelet wrote it there, not the pod network.
+//! Reads a node's key report from its pod status. The kubelet writes that status, so the report does not depend on the
+//! pod network.
 
 use bizra_proto::ceremony::{KeyReport, verify_possession};
 use k8s_openapi::api::core::v1::Pod;
@@ -8,21 +9,21 @@ use crate::{
     resources::{labels, pod},
 };
 
-/// Proofs that hold.
+/// Cache of verified proofs.
 static PROVEN: Memo<()> = Memo::new(16_384);
 
-/// What a pod's status says of its keys.
+/// The key report in a pod's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyReading {
-    /// Nothing yet.
+    /// No report yet.
     Absent,
     /// A report with a valid proof for the chain.
     Reported(Box<KeyReport>),
-    /// Something that is not one.
+    /// An invalid report.
     Invalid(String),
 }
 
-/// Reads the report of a pod that uses the claim `volume_id`. A pod that is being deleted reports nothing any more.
+/// Reads the report of a pod that uses the PVC `volume_id`. A terminating pod has no report.
 pub fn read(pod: &Pod, volume_id: &str, chain_id: &str) -> KeyReading {
     if pod.metadata.deletion_timestamp.is_some() || pod::annotation(&pod.metadata, labels::VOLUME_ID) != Some(volume_id)
     {

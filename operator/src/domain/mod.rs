@@ -1,5 +1,4 @@
-//! What the controllers judge by: who votes and whether a quorum remains, whose an object is, what is known of a host and of a node's
-//! keys, and how all that is told. Pure.
+//! Pure rules that the controllers share: voting and quorum, object ownership, lost hosts, key reports and conditions.
 
 pub mod conditions;
 pub mod hosts;

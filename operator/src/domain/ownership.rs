@@ -1,19 +1,19 @@
-//! Whose an object is.
+//! Determines who controls an object.
 
 use kube::{Resource, api::ObjectMeta};
 
-/// Whose an object of a wanted name is.
+/// Who controls an existing object that has a desired name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
     /// Controlled by the owner.
     Ours,
-    /// Controlled by an earlier object of the same kind and name; the garbage collector takes it.
+    /// Controlled by an earlier object of the same kind and name. The garbage collector will delete it.
     Former,
-    /// Somebody else's.
+    /// Controlled by another object, or by none.
     Foreign,
 }
 
-/// Whose the object with this metadata is, seen from `owner`.
+/// Classifies the object with this metadata relative to `owner`.
 pub fn ownership<K: Resource<DynamicType = ()>>(object: &ObjectMeta, owner: &K) -> Ownership {
     let Some(controller) = object.owner_references.iter().flatten().find(|owner| owner.controller == Some(true)) else {
         return Ownership::Foreign;

@@ -1,10 +1,11 @@
-//! Who votes, who is in sync, and whether a quorum remains without one of them. Pure; both controllers judge by it, one
-//! when it grants a permit, the other again right before it uses the permit.
+//! Determines which nodes vote, which are in sync, and whether a quorum remains without one of them. The module is
+//! pure. One controller applies it when it grants a permit, and the other applies it again just before it uses the
+//! permit.
 //!
-//! Powers are those of the validator set that is proven from the genesis ([`crate::chain`]), and only of a key that its node has proven.
-//! What is not known counts against the change: a node that does not answer, or proves nothing, counts as voting and as not in sync, with
-//! the power that was known of it last. That a node does not vote needs a witness besides the operator's own failed question: its own word,
-//! or its kubelet's that it does not run.
+//! Powers come from the validator set that is verified from the genesis ([`crate::chain`]), and count only for a key
+//! that its node has proven to hold. Unknown state counts against a change: a node that does not respond or proves
+//! nothing counts as voting and not in sync, with its last known power. A failed request alone does not show that a
+//! node is not voting. That requires the node's own report, or its kubelet's report that it is not running.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,26 +25,27 @@ use crate::{
     runtime::named,
 };
 
-/// A node this many blocks behind what more than a third of the power has finalised is not in sync, whatever it says.
+/// A node that is more than this many blocks behind the height that over a third of the power has finalized is not in
+/// sync, regardless of what it reports.
 const BEHIND_BLOCKS: u64 = 64;
 
-/// What a node does for the quorum.
+/// A node's contribution to the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
-    /// It does not run, by its kubelet's word, or does not vote, by its own.
+    /// The kubelet reports that the node is not running, or the node reports that it does not vote.
     NotVoting,
-    /// Anything else: it may vote.
+    /// Any other state: the node may be voting.
     Unknown,
-    /// In sync and allowed to vote, by its own word; of the validators, those that have proven their keys.
+    /// The node reports that it is in sync and allowed to vote. A validator must also have proven its key.
     InSync,
 }
 
-/// How old words may be.
+/// How old the reported statuses may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// Up to some rounds of the poller: heights cannot be compared.
+    /// Up to a few polling rounds old, so heights are not comparable.
     Polled,
-    /// Just asked, all at once.
+    /// Just requested from all nodes at once.
     Live,
 }
 
@@ -52,44 +54,44 @@ pub enum Freshness {
 pub struct Voter {
     /// Name of the `BizraNode`.
     pub name: String,
-    /// What it does for the quorum.
+    /// The node's contribution to the quorum.
     pub standing: Standing,
-    /// Its power, by the chain, or else what was known of it last.
+    /// Its power according to the chain, or else its last known power.
     pub power: u128,
-    /// The block it has finalised, by its own latest word; 0 if it has said none.
+    /// The finalized height that it last reported, or 0 if it has reported none.
     pub height: u64,
 }
 
 /// Whether a node may be taken down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// A quorum remains in sync without it, or it does not vote.
+    /// A quorum remains in sync without the node, or the node does not vote.
     Safe,
-    /// It will be possible once others are in sync.
+    /// Not until other nodes are in sync.
     NotNow(Reason),
-    /// It alone has so much power that no quorum ever remains without it.
+    /// The node has so much power that there is never a quorum without it.
     Never(Reason),
 }
 
-/// Whether somebody has said that the quorum may be lost while this change is made.
+/// Whether the user has allowed a loss of quorum during this change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumLoss {
-    /// It may not.
+    /// The quorum must be kept.
     Forbidden,
-    /// It may, for as long as this one node is down.
+    /// The quorum may be lost while this one node is down.
     Accepted,
 }
 
 impl QuorumLoss {
-    /// What a Network's `allowQuorumLossFor` says of this revision.
+    /// Evaluates a Network's `allowQuorumLossFor` for this revision.
     pub fn of(allowed: Option<&str>, revision: &str) -> Self {
         if allowed == Some(revision) { Self::Accepted } else { Self::Forbidden }
     }
 }
 
 impl Verdict {
-    /// True if the node may be taken down. Who costs the quorum by itself may be allowed to; who only has to wait for
-    /// others waits, whatever was allowed.
+    /// True if the node may be taken down. An accepted quorum loss covers only a node that breaks the quorum on its
+    /// own. A node that is waiting for others must still wait.
     pub fn permits(&self, loss: QuorumLoss) -> bool {
         match self {
             Self::Safe => true,
@@ -99,26 +101,26 @@ impl Verdict {
     }
 }
 
-/// What is seen of a pod without reading all of it.
+/// A summary of a pod that is available without reading the whole object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sighting {
-    /// Its uid.
+    /// UID of the pod.
     pub uid: String,
-    /// The node's container runs, by its kubelet's word.
+    /// The kubelet reports that the node container is running.
     pub runs: bool,
-    /// Its deletion has begun.
+    /// The pod is terminating.
     pub is_ending: bool,
 }
 
 impl Sighting {
-    /// What is seen of this one.
+    /// Summarizes a pod.
     pub fn of(pod: &Pod) -> Self {
         let uid = pod.uid().unwrap_or_default();
         Self { uid, runs: container_runs(pod), is_ending: pod.metadata.deletion_timestamp.is_some() }
     }
 }
 
-/// All voters of a network at one time.
+/// A snapshot of all voters of a network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Census {
     voters: Vec<Voter>,
@@ -126,7 +128,7 @@ pub struct Census {
 }
 
 impl Census {
-    /// Judges every node that names the network. `words` are by node name.
+    /// Evaluates every node that references the network. `words` maps node names to their reported status.
     pub fn take(
         genesis: Option<&Genesis>,
         nodes: &[&BizraNode],
@@ -158,7 +160,8 @@ impl Census {
             Word::Status(said) if said.total_power > 0 => Some(u128::from(said.total_power)),
             _ => None,
         });
-        // They differ while an epoch changes: some were weighed by the set before. The largest can only stop a change.
+        // The totals differ during an epoch change, when some nodes were weighed with the previous set. Using the
+        // largest can only block a change.
         let total = by_chain.max().unwrap_or(by_genesis);
         if freshness == Freshness::Live {
             let in_sync = voters.iter().filter(|voter| voter.standing == Standing::InSync);
@@ -172,12 +175,12 @@ impl Census {
         Self { voters, total }
     }
 
-    /// What this node does for the quorum.
+    /// The node's contribution to the quorum.
     pub fn standing(&self, name: &str) -> Standing {
         self.voters.iter().find(|voter| voter.name == name).map_or(Standing::Unknown, |voter| voter.standing)
     }
 
-    /// Every node that has power, and how much.
+    /// The name and power of every node that has power.
     pub fn powers(&self) -> impl Iterator<Item = (&str, u128)> {
         self.voters.iter().filter(|voter| voter.power > 0).map(|voter| (voter.name.as_str(), voter.power))
     }
@@ -192,8 +195,9 @@ impl Census {
         self.voters.iter().any(|voter| voter.standing != Standing::NotVoting && voter.power > 0)
     }
 
-    /// Whether the database of this node, which had finalised `height`, may be set aside and fetched from peers (G4): a quorum
-    /// without it is in sync and has what it had. Not more than one node at a time is its caller's to see to.
+    /// Whether the database of this node, which had finalized `height`, may be moved aside and resynced from peers
+    /// (G4). A quorum without the node must be in sync at that height or above. The caller must ensure that only one
+    /// node resyncs at a time.
     pub fn may_resync(&self, name: &str, height: u64) -> Verdict {
         let holds =
             |voter: &&Voter| voter.name != name && voter.standing == Standing::InSync && voter.height >= height.max(1);
@@ -209,7 +213,7 @@ impl Census {
         Verdict::NotNow(Reason::new("WaitingForQuorum", message))
     }
 
-    /// Whether this node may leave the validator set for good: what remains has a quorum of its own in sync.
+    /// Whether this node may leave the validator set permanently. A quorum of the remaining set must be in sync.
     pub fn may_leave(&self, name: &str) -> Verdict {
         let power = self.voters.iter().filter(|voter| voter.name == name).map(|voter| voter.power).sum();
         let others = self.voters.iter().filter(|voter| voter.name != name && voter.standing == Standing::InSync);
@@ -224,8 +228,8 @@ impl Census {
         Verdict::NotNow(Reason::new("WaitingForQuorum", message))
     }
 
-    /// Whether these nodes may be kept from signing although nobody has ordered it, beside those that are `fenced` so already: all of them
-    /// have less than a third of the power, and a quorum of the others is in sync.
+    /// Whether these nodes may be fenced automatically, in addition to those already `fenced` that way. Together they
+    /// must have less than a third of the power, and a quorum of the other nodes must be in sync.
     pub fn may_be_fenced(&self, nodes: &BTreeSet<String>, fenced: &BTreeSet<String>) -> bool {
         let power = |is_meant: &dyn Fn(&Voter) -> bool| -> u128 {
             self.voters.iter().filter(|voter| is_meant(voter)).map(|voter| voter.power).sum()
@@ -275,8 +279,8 @@ impl Census {
     }
 }
 
-/// What a node does for the quorum, by its kubelet's word and its own. That it is fenced it must be told and say: its word
-/// may be older than the order to let it go.
+/// Derives a node's contribution to the quorum from the kubelet's report and its own. A node counts as fenced only if
+/// the fence is both requested and reported, because its report may predate an unfence.
 pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&Word>) -> Standing {
     let Some(pod) = pod.filter(|pod| container_runs(pod)) else { return Standing::NotVoting };
     match word {
@@ -291,43 +295,44 @@ pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&Word>) -> Sta
     }
 }
 
-/// By its spec, or for its jailed key: that fence is never lifted, so it is known from the status, too.
+/// True if the spec fences the node or its key is jailed. The fence for a jailed key is never lifted, so the status is
+/// a reliable source for it.
 fn is_told_to_be_fenced(node: &BizraNode) -> bool {
     let told = node.status.as_ref().and_then(|status| find(&status.conditions, condition::FENCED));
     node.spec.signing == Signing::Fenced || told.is_some_and(|told| told.status == "True" && told.reason == "Jailed")
 }
 
-/// True of a node whose key had no power when that was last known.
+/// True if the node's last known power is zero.
 pub fn is_full_node(node: &BizraNode) -> bool {
     node.status.as_ref().and_then(|status| status.power.as_deref()) == Some("0")
 }
 
-/// True of a node that has no power by any word and awaits no repair, and does not run or says itself that it does not vote: what
-/// more there is to read of its pod changes nothing for the others.
+/// True if the node has no power according to any source, awaits no repair, and either is not running or reports that
+/// it does not vote. Further details of its pod cannot affect the other nodes.
 pub fn is_bystander(node: &BizraNode, seen: &Sighting, word: &Word) -> bool {
     let says_so = matches!(word, Word::Status(said) if never_votes(said) && said.power == 0);
     let awaits_repair = node.status.as_ref().is_some_and(|status| status.repair.is_some());
     (!seen.runs || says_so) && !has_power(node) && !awaits_repair
 }
 
-/// True of a node that had power when that was last known.
+/// True if the node's last known power is above zero.
 pub fn has_power(node: &BizraNode) -> bool {
     node.status.as_ref().and_then(|status| status.power.as_deref()).is_some_and(|power| power != "0")
 }
 
-/// Whether the node has power now, or else had it when that was last known.
+/// Whether the node has power according to its current report, or else according to its last known power.
 pub fn has_power_now(node: &BizraNode, said: Option<&NodeStatus>) -> bool {
     said.filter(|said| said.total_power > 0).map_or_else(|| has_power(node), |said| said.power > 0)
 }
 
-/// True of a node in whose place another one validates: its key has no power any more.
+/// True if another node validates in place of this one, whose key no longer has power.
 pub fn is_replaced(node: &BizraNode) -> bool {
     node.status.as_ref().is_some_and(|status| is_true(&status.conditions, condition::REPLACED))
 }
 
 fn never_votes(said: &NodeStatus) -> bool {
     match said.signing_state() {
-        // Before its storage is open a node does not know yet, and of a key in the set it has to be proven whose it is.
+        // A node does not know its role until its storage is open, and it must prove that it holds a key in the set.
         SigningState::NotAValidator => said.total_power > 0,
         SigningState::Refused => true,
         SigningState::Allowed | SigningState::Locked | SigningState::Fenced | SigningState::Unspecified => false,
@@ -339,7 +344,7 @@ fn votes_in_sync(said: &NodeStatus) -> bool {
     is_weighed && said.sync_state() == SyncState::InSync && said.signing_state() == SigningState::Allowed
 }
 
-/// True if the node's container runs, as far as its kubelet says.
+/// True if the kubelet reports that the node container is running.
 pub fn container_runs(pod: &Pod) -> bool {
     pod::node_status(pod).and_then(|node| node.state.as_ref()).is_some_and(|state| state.running.is_some())
 }

@@ -15,7 +15,7 @@ fn says(power: u64, total: u64, height: u64) -> Word {
     }))
 }
 
-/// The census of running nodes that say this.
+/// The census of running nodes that report these statuses.
 fn census(said: Vec<Word>, freshness: Freshness) -> Census {
     census_with(None, said, freshness)
 }
@@ -44,7 +44,7 @@ fn one_of_four_may_go_if_the_other_three_are_in_sync() {
     let mut one_silent = all.clone();
     one_silent[2] = silent.clone();
     assert_eq!(verdict(&census(one_silent, Freshness::Polled)), "NotNow");
-    // The candidate itself need not answer; but its silence alone does not make it one that does not vote.
+    // The candidate need not respond, but a missing response alone does not make it a non-voter.
     let mut candidate_silent = all;
     candidate_silent[0] = silent;
     let taken = census(candidate_silent, Freshness::Polled);
@@ -73,13 +73,13 @@ fn exactly_two_thirds_are_not_enough_and_a_third_in_one_hand_never_goes() {
     assert_eq!(verdict(&census((0..3).map(|_| says(1, 3, 9)).collect(), Freshness::Polled)), "Never");
     let powers = [2, 1, 1, 1].map(|power| says(power, 5, 9)).to_vec();
     assert_eq!(verdict(&census(powers, Freshness::Polled)), "Never");
-    // Validators elsewhere, which nobody here can ask, count as not in sync.
+    // External validators, which the operator cannot query, count as not in sync.
     assert_eq!(verdict(&census((0..4).map(|_| says(1, 5, 9)).collect(), Freshness::Polled)), "NotNow");
 }
 
 #[test]
 fn a_lie_about_power_stops_a_change_and_allows_none() {
-    // The power of those that do not answer is that of the genesis.
+    // Nodes that do not respond have their genesis power.
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let map = genesis_map(&reports);
     let genesis = Genesis::parse(map.data.unwrap()["genesis.json"].as_bytes()).unwrap();

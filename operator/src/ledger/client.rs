@@ -1,4 +1,4 @@
-//! Questions to the ledger of several nodes at once.
+//! Queries the ledger on several nodes at once.
 
 use std::time::Duration;
 
@@ -14,29 +14,29 @@ use tonic::{Code, Status, transport::Channel};
 use super::OwnerView;
 use crate::chain::reached;
 
-/// How long a node has to answer a question.
+/// Timeout of a request to a node.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Why there is no answer.
+/// Why a query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
-    /// Too few nodes can be asked.
+    /// Too few nodes are available.
     #[error("too few nodes are in sync and responding; nodes with more than a third of the power are needed")]
     TooFew,
-    /// The nodes do not say the same.
+    /// The responses disagree.
     #[error("nodes with more than a third of the power do not agree yet")]
     NoAgreement,
-    /// A node does not prove its key.
+    /// A node failed to prove its key.
     #[error("node {node} did not prove its key: {why}")]
     NoProof {
         /// The node.
         node: String,
-        /// What it says instead.
+        /// The cause.
         why: String,
     },
 }
 
-/// A node that can be asked.
+/// A node that can be queried.
 #[derive(Clone)]
 pub struct Asked {
     /// Its name.
@@ -45,13 +45,13 @@ pub struct Asked {
     pub power: u64,
     /// Power of the whole validator set.
     pub total_power: u64,
-    /// The height it has finalised at least.
+    /// A lower bound of its finalized height.
     pub height: u64,
-    /// The connection, which is to that node for certain.
+    /// An authenticated connection to the node.
     pub channel: Channel,
 }
 
-/// The ledger, as the nodes of a network tell it.
+/// The ledger, as a network's nodes report it.
 pub struct Ledger {
     voters: Vec<Asked>,
 }
@@ -60,8 +60,8 @@ fn total_power(voters: &[Asked]) -> u64 {
     voters.iter().map(|voter| voter.total_power).max().unwrap_or(0)
 }
 
-/// The height that nodes with more than a third of the power have finalised, and who they are. The highest such height: what it
-/// holds is final.
+/// Returns the highest height that nodes with more than a third of the power have finalized, and those nodes. The state
+/// at that height is final.
 fn witnesses(mut voters: Vec<Asked>) -> Result<(u64, Vec<Asked>), LedgerError> {
     voters.retain(|voter| voter.power > 0 && voter.height > 0);
     let told = voters.iter().map(|voter| (voter.height, voter.power.into()));
@@ -70,7 +70,7 @@ fn witnesses(mut voters: Vec<Asked>) -> Result<(u64, Vec<Asked>), LedgerError> {
     Ok((height, voters))
 }
 
-/// The answer that more than a third of the power gives.
+/// The response on which more than a third of the power agrees.
 fn agreed<T: PartialEq>(answers: Vec<(u64, T)>, total: u64) -> Result<T, LedgerError> {
     let mut counted: Vec<(u128, T)> = Vec::new();
     for (power, answer) in answers {
@@ -84,12 +84,12 @@ fn agreed<T: PartialEq>(answers: Vec<(u64, T)>, total: u64) -> Result<T, LedgerE
 }
 
 impl Ledger {
-    /// A ledger that these nodes tell of.
+    /// Creates a client that queries these nodes.
     pub fn new(voters: Vec<Asked>) -> Self {
         Self { voters }
     }
 
-    /// What it knows of an owner, and what became of a transaction.
+    /// Returns the state of an owner and the outcome of a transaction.
     pub async fn owner(&self, owner: Address, transaction: Option<TransactionId>) -> Result<OwnerView, LedgerError> {
         let (height, voters) = witnesses(self.voters.clone())?;
         let total = total_power(&voters);
@@ -107,7 +107,7 @@ impl Ledger {
         agreed(answers, total)
     }
 
-    /// Hands a signed transaction to every node that can be asked. Whether it was applied is for [`Self::owner`] to say.
+    /// Submits a signed transaction to every available node. Use [`Self::owner`] to find out whether it was applied.
     pub async fn submit(&self, transaction: &[u8]) {
         let mut handed: FuturesUnordered<_> = self
             .voters
@@ -152,7 +152,7 @@ async fn ask(
         Some(TransactionId(id)) => {
             let request = GetTransactionRequest { transaction_id: id.to_vec(), wait_milliseconds: 0 };
             match ledger.get_transaction(request).await {
-                // What is above the height may not be known to the others yet.
+                // Other nodes may not have a receipt above this height yet.
                 Ok(found) => found.into_inner().receipt.filter(|receipt| receipt.height <= height),
                 Err(status) if status.code() == Code::NotFound => None,
                 Err(status) => return Err(status),

@@ -1,7 +1,8 @@
-//! What the chain knows of an owner, and the owner's transactions on their way to it, over the nodes' admin port.
+//! Reads an owner's on-chain state and submits the owner's transactions, through the nodes' admin port.
 //!
-//! Nothing is believed that one node says: an answer counts if nodes with more than a third of the power give the same one about
-//! the same finalised height, so that an honest one is among them. Powers are those of the keys that nodes have proven ([`crate::chain`]).
+//! No single node is trusted. A response counts only if nodes with more than a third of the power return it for the
+//! same finalized height, so at least one of them is honest. Powers are those of the keys that the nodes have proven
+//! ([`crate::chain`]).
 
 mod client;
 mod owner;
@@ -11,7 +12,7 @@ pub use owner::{OwnerKey, OwnerKeyError, OwnerSeed, SEED};
 
 use bizra_proto::v1;
 
-/// What the chain knows of an owner, as of one finalised height.
+/// The on-chain state of an owner at one finalized height.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OwnerView {
     /// The height.
@@ -22,21 +23,21 @@ pub struct OwnerView {
     pub nonce: u64,
     /// The owner's validator and stake.
     pub validator: v1::GetValidatorResponse,
-    /// The set computed last: that of the running epoch, or of the next.
+    /// The most recently computed set: that of the current or the next epoch.
     pub set: v1::GetValidatorSetResponse,
-    /// The set before that, which may still be running.
+    /// The previous set, which may still be active.
     pub before: v1::GetValidatorSetResponse,
-    /// The receipt of the transaction that was asked for, if it is final.
+    /// The receipt of the requested transaction, if it is final.
     pub receipt: Option<v1::Receipt>,
 }
 
 impl OwnerView {
-    /// The owner's place in the set computed last.
+    /// The owner's entry in the most recently computed set.
     pub fn member(&self, owner: &[u8; 32]) -> Option<&v1::ValidatorSetMember> {
         self.set.members.iter().find(|member| member.owner == owner)
     }
 
-    /// True if the owner's validator is in a set that is running or about to.
+    /// True if the owner's validator is in the active or the upcoming set.
     pub fn may_vote(&self, owner: &[u8; 32]) -> bool {
         self.set.members.iter().chain(&self.before.members).any(|member| member.owner == owner)
     }

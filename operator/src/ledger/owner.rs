@@ -1,4 +1,4 @@
-//! Keys of owners' accounts, as they are in Secrets.
+//! The keys of owner accounts, as stored in Secrets.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use zeroize::{Zeroize as _, Zeroizing};
 /// Key of the seed in the Secret of a network's owners.
 pub const SEED: &str = "owners.seed";
 
-/// Domain of the hash that makes an owner's key of a seed.
+/// Hash domain for deriving an owner's key from a seed.
 const DERIVATION: &[u8] = b"bizra/v1/owner-of-validator\0";
 
-/// The Ed25519 key of an account. Wiped from memory when it is dropped; read anew for each reconciliation.
+/// The Ed25519 key of an account. It is zeroized on drop and read again for each reconcile.
 pub struct OwnerKey(SigningKey);
 
-/// A Secret without an owner's key.
+/// A Secret does not contain a valid owner key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OwnerKeyError {
     /// The Secret has no such key.
@@ -39,7 +39,7 @@ impl OwnerKey {
         Address(VerificationKeyBytes::from(&self.0).into())
     }
 
-    /// The key as `bizra-node keygen` writes keys: 64 lower-case hex digits.
+    /// The key in the format of `bizra-node keygen`: 64 lowercase hex digits.
     pub fn to_hex(&self) -> Zeroizing<String> {
         let key = Zeroizing::new(<[u8; 32]>::from(self.0));
         Zeroizing::new(hex::encode(*key))
@@ -51,13 +51,13 @@ impl OwnerKey {
     }
 }
 
-/// The secret that the keys of a network's generated owners are derived from: one to make, to keep and to save, and every address is
-/// known before the first genesis.
+/// The secret from which the keys of a network's generated owners are derived. There is only one secret to create,
+/// store and back up, and every address is known before the genesis.
 #[derive(Clone)]
 pub struct OwnerSeed(Arc<Zeroizing<[u8; 32]>>);
 
 impl OwnerSeed {
-    /// A new one, as its Secret holds it: 64 lower-case hex digits.
+    /// Generates a seed in the format of its Secret: 64 lowercase hex digits.
     pub fn generate() -> Result<Zeroizing<String>, getrandom::Error> {
         let mut seed = Zeroizing::new([0; 32]);
         getrandom::fill(seed.as_mut_slice())?;
@@ -69,13 +69,13 @@ impl OwnerSeed {
         hex_of(secret, SEED).map(|seed| Self(Arc::new(seed)))
     }
 
-    /// The seed that is this text.
+    /// Parses a seed from hex.
     pub fn parse(text: &str) -> Option<Self> {
         bizra_proto::ceremony::decode_hex::<32>(text.trim_end()).map(|seed| Self(Arc::new(Zeroizing::new(seed))))
     }
 
-    /// The key of the owner of the Validator with this name. The seed has a fixed length and comes before the name, so different names
-    /// have different keys, and a key tells nothing of another.
+    /// Derives the owner key of the Validator with this name. The seed has a fixed length and precedes the name, so
+    /// different names give different keys, and one key reveals nothing about another.
     pub fn owner(&self, validator: &str) -> OwnerKey {
         let mut hasher = Sha256::new();
         hasher.update(DERIVATION);
@@ -142,7 +142,7 @@ mod tests {
     fn every_validator_has_an_owner_of_its_own_and_always_the_same() {
         let seed = OwnerSeed::parse(&"07".repeat(32)).unwrap();
         let address = |seed: &OwnerSeed, name: &str| seed.owner(name).address().to_string();
-        // Money lies on these accounts: this must never change.
+        // These accounts hold funds, so the derivation must never change.
         assert_eq!(address(&seed, "demo-v0"), "e68c8db60cb1be08e1cddd8c629e7fc2306168652c9e7c80a157e46c7c74e238");
         let other = OwnerSeed::parse(&OwnerSeed::generate().unwrap()).unwrap();
         let addresses = [(&seed, "demo-v0"), (&seed, "demo-v1"), (&seed, "demo-v"), (&other, "demo-v0")];

@@ -1,5 +1,5 @@
-//! Asking: the API server for the objects, and the nodes themselves through it. A port is forwarded from within the pod, which no network policy
-//! hinders.
+//! Reads objects from the API server, and metrics from the nodes through port forwarding. A forwarded connection
+//! originates inside the pod, so no network policy blocks it.
 
 use std::{fmt::Debug, time::Duration};
 
@@ -30,36 +30,36 @@ use crate::{
     operator::LEASE,
 };
 
-/// Time between the two words of a node: in so long it counts a second in which the chain stands still.
+/// Interval between the two samples of a node. It is long enough for the node to count one second of a stalled chain.
 const BETWEEN: Duration = Duration::from_millis(1_200);
 
-/// How long a node may take to answer.
+/// Timeout of a metrics request to a node.
 const PATIENCE: Duration = Duration::from_millis(800);
 
-/// Why nothing can be shown.
+/// Why the status cannot be shown.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    /// The API server refuses, or is not there.
+    /// The API server rejected the request or is unreachable.
     #[error("cannot read networks: {}", message(.0))]
     Api(#[from] kube::Error),
-    /// It has none.
+    /// No matching Network exists.
     #[error("there is no Network {0}")]
     None(String),
 }
 
-/// Looks at one network of a namespace, at all of it, or at those of all namespaces.
+/// Returns the status of one network, of all networks in a namespace, or of the networks in all namespaces.
 pub async fn ask(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Picture>, AskError> {
     let (networks, nodes) = networks(client, namespace, name).await?;
     Ok(join_all(networks.iter().map(|network| look_at(client, network, &nodes))).await)
 }
 
-/// Looks at one network.
+/// Returns the status of one network.
 pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<Picture, AskError> {
     let pictures = ask(client, Some(namespace), Some(name)).await?;
     pictures.into_iter().next().ok_or_else(|| AskError::None(name.to_owned()))
 }
 
-/// The networks that are meant, at least one, and all nodes beside them.
+/// Returns the selected networks (at least one) and all nodes in the same namespaces.
 pub(super) async fn networks(
     client: &Client,
     namespace: Option<&str>,
@@ -82,7 +82,7 @@ pub async fn names(client: &Client, namespace: &str) -> Result<Vec<String>, AskE
     Ok(networks.iter().map(ResourceExt::name_any).chain(nodes.iter().map(ResourceExt::name_any)).collect())
 }
 
-/// All objects of a kind, in a namespace or everywhere.
+/// Lists all objects of a kind, in one namespace or in all.
 pub(super) async fn list<K>(client: &Client, namespace: Option<&str>) -> Result<Vec<K>, kube::Error>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
@@ -92,7 +92,7 @@ where
     Ok(api.list(&ListParams::default()).await?.items)
 }
 
-/// Those of these nodes that follow the network.
+/// Selects the nodes that belong to the network.
 pub(super) fn nodes_of<'a>(network: &'a Network, nodes: &'a [BizraNode]) -> impl Iterator<Item = &'a BizraNode> {
     let is_its = |node: &&BizraNode| {
         Some(&node.spec.network_ref.name) == network.metadata.name.as_ref() && node.namespace() == network.namespace()
@@ -108,7 +108,7 @@ async fn look_at(client: &Client, network: &Network, nodes: &[BizraNode]) -> Pic
     judge(network, &nodes, &operator)
 }
 
-/// Whether an operator looks after the network now.
+/// Determines whether an operator currently manages the network.
 pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     let Some(namespace) = network.status.as_ref().and_then(|status| status.operator.as_deref()) else {
         return Operator::Absent("no operator has taken it up yet".to_owned());
@@ -120,7 +120,7 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
             return Operator::Untold(brief(&error, &format!("read leases in namespace {namespace}")));
         }
     };
-    // One that is alone may do without.
+    // A single replica may run without leader election.
     let Some(lease) = lease else { return Operator::Untold(format!("there is no lease in namespace {namespace}")) };
     let silent = lease.renew_time.map_or(i64::MAX, |at| Timestamp::now().as_second() - at.0.as_second());
     if silent > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
@@ -131,7 +131,7 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     Operator::Leads
 }
 
-/// What a node says at two moments.
+/// Takes two samples of a node's metrics.
 async fn words(pods: &Api<Pod>, name: &str) -> Result<[Figures; 2], String> {
     let before = word(pods, name).await?;
     tokio::time::sleep(BETWEEN).await;
@@ -142,7 +142,7 @@ pub(super) async fn word(pods: &Api<Pod>, name: &str) -> Result<Figures, String>
     Figures::parse(&said(pods, name).await?).ok_or_else(|| "its metrics are not those of a node".to_owned())
 }
 
-/// All metrics of a node.
+/// Fetches the metrics of a node as text.
 pub(super) async fn said(pods: &Api<Pod>, name: &str) -> Result<String, String> {
     let asking = async {
         let port = bizra_proto::port::MONITORING;
@@ -156,10 +156,10 @@ pub(super) async fn said(pods: &Api<Pod>, name: &str) -> Result<String, String> 
     tokio::time::timeout(PATIENCE, asking).await.unwrap_or_else(|_| Err("it does not answer".to_owned()))
 }
 
-/// Reads the metrics of who is at the other end.
+/// Requests `/metrics` over the stream.
 async fn metrics(stream: DuplexStream) -> Result<String, hyper::Error> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Ends with the sender.
+    // The task ends when the sender is dropped.
     tokio::spawn(connection);
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = Uri::from_static("/metrics");
@@ -168,7 +168,7 @@ async fn metrics(stream: DuplexStream) -> Result<String, hyper::Error> {
     Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
 }
 
-/// What the API server says, without the rest of its answer.
+/// Extracts the API server's message from an error.
 pub(super) fn message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
@@ -176,12 +176,12 @@ pub(super) fn message(error: &kube::Error) -> String {
     }
 }
 
-/// An error in the reader's words; `what` is what was tried.
+/// Describes an error for the user. `what` is the attempted action.
 pub(super) fn brief(error: &kube::Error, what: &str) -> String {
     if matches!(code(error), 401 | 403) { format!("your account has no right to {what}") } else { message(error) }
 }
 
-/// The API server's answer in a number; 0 if there is none.
+/// The HTTP status code of the API server's response, or 0 if there is none.
 fn code(error: &kube::Error) -> u16 {
     match error {
         kube::Error::Api(status) => status.code,

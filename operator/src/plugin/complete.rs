@@ -1,12 +1,13 @@
-//! What `kubectl` offers when somebody presses the tabulator behind `kubectl bizra`. It asks a program named `kubectl_complete-bizra`, with the words
-//! so far, and reads a candidate from each line, up to one that says what to do with them.
+//! Shell completion for `kubectl bizra`. `kubectl` runs a program named `kubectl_complete-bizra` with the words typed
+//! so far, and reads one candidate per line, followed by a directive.
 
 use clap::{Arg, Command};
 
-/// No names of files, by the words of `kubectl`.
+/// The `kubectl` directive that disables file name completion.
 const NO_FILES: &str = ":4";
 
-/// Candidates for the last of these words. `names` are those of networks and nodes; the cluster is asked for them only where one is due.
+/// Returns the candidates for the last word. `names` lists networks and nodes, and is called only where a name is
+/// expected.
 pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOnce() -> Vec<String>) -> String {
     let (begun, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
     let chosen = before.iter().find_map(|word| command.find_subcommand(word));

@@ -1,4 +1,4 @@
-//! Looks for what is set up in a way that will hurt one day, though all may be well now. What hurts already, `status` says.
+//! `kubectl bizra doctor`: finds misconfigurations that can cause an outage later. `status` reports current problems.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,10 +31,10 @@ use crate::{
     runtime::unknown_fields,
 };
 
-/// Annotation of the class that volumes have whose claim names none.
+/// Annotation that marks the storage class for PVCs that do not name one.
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
-/// What is looked at, or why it could not be read.
+/// The objects to check, or the reason why they could not be read.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// The network.
@@ -43,31 +43,31 @@ pub struct Seen {
     pub nodes: Vec<BizraNode>,
     /// Their pods.
     pub pods: Result<Vec<Pod>, String>,
-    /// All disruption budgets beside them.
+    /// All disruption budgets in the namespace.
     pub budgets: Result<Vec<PodDisruptionBudget>, String>,
-    /// Classes of volumes.
+    /// The cluster's storage classes.
     pub classes: Result<Vec<StorageClass>, String>,
     /// The cluster's hosts.
     pub hosts: Result<Vec<Host>, String>,
-    /// Fields of our kinds that the API server drops.
+    /// Fields of the BIZRA kinds that the API server drops.
     pub unknown_fields: Result<Vec<String>, String>,
-    /// Whoever heals and changes the network.
+    /// State of the operator that manages the network.
     pub operator: Operator,
 }
 
-/// What was found of a network.
+/// The findings for one network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Findings {
     /// Namespace and name.
     pub network: String,
-    /// Each with what to do.
+    /// The misconfigurations, each with its remedy.
     pub mistakes: Vec<String>,
-    /// What could not be looked at, and why.
+    /// The checks that were skipped, and why.
     pub not_seen: Vec<String>,
 }
 
-/// Examines one network of a namespace, all of it, or those of all namespaces.
+/// Checks one network, all networks in a namespace, or the networks in all namespaces.
 pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Findings>, AskError> {
     let (networks, nodes) = networks(client, namespace, name).await?;
     let ours = definitions().map_err(kube::Error::SerdeError)?;
@@ -115,7 +115,7 @@ where
     listed.map_err(|error| brief(&error, &format!("list {} in namespace {namespace}", K::plural(&()))))
 }
 
-/// Says what is wrong with what was seen.
+/// Runs all checks on the observed objects.
 pub fn examine(seen: &Seen) -> Findings {
     let mut mistakes = orders(seen);
     let mut not_seen = Vec::new();
@@ -140,7 +140,7 @@ pub fn examine(seen: &Seen) -> Findings {
     }
 }
 
-/// What the specs of network and nodes say.
+/// Checks the specs of the network and its nodes.
 fn orders(seen: &Seen) -> Vec<String> {
     let (spec, mut found) = (&seen.network.spec, Vec::new());
     let status = seen.network.status.clone().unwrap_or_default();
@@ -209,7 +209,7 @@ fn old_definitions(fields: &[String]) -> Vec<String> {
     )]
 }
 
-/// An image whose name may mean another one tomorrow.
+/// Finds images whose tag can later refer to a different image.
 fn floating_images(pods: &[Pod]) -> Vec<String> {
     let images = pods.iter().flat_map(|pod| pod.spec.iter().flat_map(|spec| &spec.containers));
     let images: BTreeSet<&str> = images.filter_map(|container| container.image.as_deref()).collect();
@@ -222,7 +222,7 @@ fn floating_images(pods: &[Pod]) -> Vec<String> {
     images.into_iter().filter(is_floating).map(tell).collect()
 }
 
-/// Whether volumes can be made and can grow.
+/// Checks that volumes can be provisioned and expanded.
 fn volumes(seen: &Seen, classes: &[StorageClass]) -> Vec<String> {
     let storage = &seen.network.spec.template.storage;
     let is_default = |class: &StorageClass| class.annotations().get(DEFAULT_CLASS).is_some_and(|value| value == "true");
@@ -246,7 +246,7 @@ fn volumes(seen: &Seen, classes: &[StorageClass]) -> Vec<String> {
     }
 }
 
-/// Hosts that take no new pods: a node that has to be made anew finds no place on its own.
+/// Finds cordoned hosts, on which the pod of a node could not be recreated.
 fn cordoned_hosts(seen: &Seen) -> Result<Vec<String>, String> {
     let (pods, hosts) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.hosts.as_ref().map_err(Clone::clone)?);
     let is_cordoned = |host: &&Host| host.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
@@ -263,7 +263,8 @@ fn cordoned_hosts(seen: &Seen) -> Result<Vec<String>, String> {
     Ok(hosts.iter().filter(is_cordoned).filter_map(tell).collect())
 }
 
-/// Kubernetes evicts no pod that is in two budgets: hosts cannot be drained, and nodes not be changed.
+/// Finds pods that a second disruption budget covers. Kubernetes does not evict such pods, which blocks drains and
+/// rolling updates.
 fn second_budgets(seen: &Seen) -> Result<Vec<String>, String> {
     let (pods, budgets) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.budgets.as_ref().map_err(Clone::clone)?);
     let is_ours = |budget: &PodDisruptionBudget| {
@@ -301,7 +302,7 @@ fn selects(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool 
 }
 
 impl Findings {
-    /// For a terminal.
+    /// Formats the findings for a terminal.
     pub fn show(&self) -> String {
         let head = match self.mistakes.len() {
             0 => "nothing found".to_owned(),

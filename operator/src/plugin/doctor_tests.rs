@@ -22,7 +22,7 @@ fn conditions(conditions: &[(&str, &str)]) -> Vec<Condition> {
     serde_json::from_value(conditions.iter().map(condition).collect::<Value>()).unwrap()
 }
 
-/// Four validators, each on a host of its own, in a cluster without a fault.
+/// Four validators on separate hosts, in a healthy cluster.
 fn healthy() -> Seen {
     let mut network = fixtures::network("demo-1");
     network.status = Some(serde_json::from_value(json!({"conditions": conditions(&[("UpToDate", "")])})).unwrap());

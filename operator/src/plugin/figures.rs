@@ -1,14 +1,14 @@
-//! What a node says of itself, read from its metrics.
+//! Parses the status that a node reports in its metrics.
 
 use serde::Serialize;
 
-/// A node's own figures at one moment. What an older node does not say is none.
+/// One sample of a node's metrics. Metrics that an older node does not export are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Figures {
-    /// Latest finalised block.
+    /// Height of the node's latest finalized block.
     pub height: u64,
-    /// The same of the network.
+    /// Highest finalized height in the network that the node knows of.
     pub network_height: u64,
     /// In sync and, as a validator, able to vote.
     pub ready: bool,
@@ -16,25 +16,25 @@ pub struct Figures {
     pub power: Option<u64>,
     /// Power of all validators.
     pub total_power: Option<u64>,
-    /// What it may do with its key.
+    /// Signing state.
     pub signing: Option<String>,
-    /// Seconds without blocks so far.
+    /// Total seconds without new blocks.
     pub stalled_seconds: Option<f64>,
-    /// End of its certificate, seconds since 1970.
+    /// Expiry of the node's certificate, in Unix seconds.
     pub certificate_not_after_seconds: Option<i64>,
-    /// Share of the volume that is used, of 1.
+    /// Used fraction of the volume, from 0 to 1.
     pub volume_used: Option<f64>,
     /// Version of the binary.
     pub version: Option<String>,
     /// Current view.
     pub view: Option<u64>,
-    /// Transactions that took effect since the process began.
+    /// Transactions applied since the process started.
     pub applied: Option<u64>,
-    /// Time of processors that it has used.
+    /// Total CPU time of the process.
     pub cpu_seconds: Option<f64>,
-    /// Memory that it holds.
+    /// Resident memory of the process.
     pub resident_bytes: Option<u64>,
-    /// Peers that accept what it sends.
+    /// Peers that accept the node's messages.
     pub connected_peers: Option<u64>,
 }
 
@@ -44,7 +44,7 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 }
 
 impl Figures {
-    /// Reads the text format of Prometheus; none if it is not that of a node.
+    /// Parses the Prometheus text format. Returns `None` if the metrics are not from a node.
     pub fn parse(text: &str) -> Option<Self> {
         let figure =
             |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map(str::trim);

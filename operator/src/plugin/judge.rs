@@ -1,4 +1,4 @@
-//! From what was seen to what is wrong, the worst first.
+//! Evaluates the observed state of a network and lists its problems, most severe first.
 
 use std::fmt;
 
@@ -10,50 +10,50 @@ use crate::{
     domain::conditions::{find, is_true},
 };
 
-/// A node, and what it has said at two moments a second apart; the reason if it could not be asked.
+/// A node and two samples of its metrics.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// As the API server has it.
+    /// The object from the API server.
     pub object: BizraNode,
-    /// Its own words.
+    /// Two samples taken about a second apart, or the reason why the node could not be queried.
     pub words: Result<[Figures; 2], String>,
 }
 
-/// Whoever heals and changes the network.
+/// State of the operator that manages the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
-    /// One is at work.
+    /// An operator holds the lease.
     Leads,
-    /// None is; since when, or why.
+    /// No operator is active; the text says since when, or why.
     Absent(String),
-    /// That cannot be told, for this reason.
+    /// The state cannot be determined, for this reason.
     Untold(String),
 }
 
-/// How a network is.
+/// Overall health of a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Verdict {
-    /// Nothing is wrong.
+    /// The network is healthy.
     Well,
-    /// Something is.
+    /// The network has a problem.
     Trouble,
-    /// Nobody says whether there are blocks.
+    /// No node responded, so it is unknown whether blocks are produced.
     Unknown,
 }
 
-/// What is shown of a network.
+/// The status of a network, as the plugin shows it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Picture {
     /// Namespace and name.
     pub network: String,
-    /// Its chain.
+    /// The chain ID.
     pub chain_id: String,
-    /// How it is.
+    /// Overall health.
     pub verdict: Verdict,
-    /// What is wrong, the worst first, and what is merely not known.
+    /// Problems, most severe first, and facts that could not be determined.
     pub troubles: Vec<String>,
-    /// The highest block that anybody has finalised.
+    /// Highest height that any node has finalized.
     pub height: Option<u64>,
     /// Voting power.
     pub power: Option<Power>,
@@ -64,14 +64,14 @@ pub struct Picture {
 /// Voting power of a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Power {
-    /// In sync and able to vote.
+    /// Power that is in sync and able to vote.
     pub ready: u64,
-    /// Of all validators.
+    /// Power of all validators.
     pub total: u64,
 }
 
 impl Power {
-    /// Whether blocks are made when validators with this power of the ready ones are away, too.
+    /// Whether a quorum remains if ready validators with power `away` also go down.
     pub(super) fn is_quorum_without(self, away: u64) -> bool {
         u128::from(self.ready.saturating_sub(away)) * 3 > u128::from(self.total) * 2
     }
@@ -84,20 +84,20 @@ impl fmt::Display for Power {
     }
 }
 
-/// What was heard of a node.
+/// The result of querying a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Heard {
-    /// Its name.
+    /// Name of the node.
     pub name: String,
-    /// Its last word.
+    /// The latest sample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub says: Option<Figures>,
-    /// Why there is none.
+    /// Why there is no sample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// Judges a network.
+/// Evaluates the health of a network.
 pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture {
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
@@ -111,7 +111,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
     let power = total.filter(|total| *total > 0).map(|total| Power { ready, total });
     let power = power.or_else(|| operators_word(&status.quorum));
     let hibernated = is_true(&status.conditions, condition::HIBERNATED);
-    // A node that hears nobody counts seconds by itself: the one that counts least is right.
+    // An isolated node also counts stalled seconds, so the chain has halted only if every node reports a stall.
     let stands = !words.is_empty()
         && words.iter().all(|[before, now]| {
             now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
@@ -179,13 +179,13 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
     Picture { network: name, chain_id, verdict, troubles, height, power, nodes: nodes.iter().map(heard).collect() }
 }
 
-/// The power that the operator has told last.
+/// The power that the operator last reported.
 fn operators_word(quorum: &QuorumStatus) -> Option<Power> {
     let (ready, total) = (quorum.ready_power.parse().ok()?, quorum.total_power.parse().ok()?);
     (total > 0).then_some(Power { ready, total })
 }
 
-/// What is wrong with a node. That it cannot be asked is told by itself only if others can.
+/// Describes a node's problem. A failed query alone is reported only if other nodes respond.
 fn of_node(node: &Node, others_answer: bool) -> Option<String> {
     let name = node.object.metadata.name.as_deref().unwrap_or_default();
     let conditions = node.object.status.as_ref().map_or(&[][..], |status| &status.conditions);
@@ -232,7 +232,7 @@ mod tests {
         }
     }
 
-    /// Four validators that make a block between their two words, but for what `change` does to each.
+    /// Four validators that finalize a block between their two samples, with `change` applied to each.
     fn picture(change: impl Fn(usize, &mut Node)) -> Picture {
         let mut nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), words: Ok([word(41), word(42)]) }).collect();
@@ -298,7 +298,7 @@ mod tests {
             halted.troubles[0].starts_with("THE CHAIN STANDS STILL; validators with power 200 of 400"),
             "{halted:?}"
         );
-        // One alone that hears nobody.
+        // A single isolated node.
         let cut_off = of(2, stall);
         assert!(cut_off.troubles.iter().all(|trouble| !trouble.contains("STANDS STILL")), "{cut_off:?}");
     }

@@ -1,4 +1,4 @@
-//! The logs of all nodes of a network, in one.
+//! Merges the logs of all nodes of a network.
 
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _,
@@ -18,29 +18,30 @@ use crate::resources::labels;
 /// Container of a node's pod that runs the node.
 const CONTAINER: &str = "node";
 
-/// What is meant of the logs.
+/// Selects the log lines to show.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection {
-    /// Only what is younger.
+    /// Only lines newer than this.
     pub since_seconds: Option<i64>,
     /// Only the last lines of each node.
     pub tail_lines: Option<i64>,
-    /// Go on with what comes.
+    /// Whether to stream new lines.
     pub follow: bool,
 }
 
-/// A line of a node.
+/// A log line of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// When the kubelet took it.
+    /// The kubelet's timestamp.
     pub at: Timestamp,
-    /// Who wrote it.
+    /// Name of the node.
     pub node: String,
-    /// As it was written.
+    /// The unmodified line.
     pub text: String,
 }
 
-/// Hands out the lines of a network's nodes: by time, and those that come while it is followed as they come. `take` ends it with `false`.
+/// Passes the log lines of a network's nodes to `take`, sorted by time or, when following, in order of arrival. Stops
+/// when `take` returns `false`.
 pub async fn logs(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -91,14 +92,14 @@ pub async fn logs(
     Ok(())
 }
 
-/// A line with the kubelet's time before it.
+/// Parses a line that starts with the kubelet's timestamp.
 fn read(node: &str, line: &str) -> Option<Line> {
     let (at, text) = line.split_once(' ')?;
     Some(Line { at: at.parse().ok()?, node: node.to_owned(), text: text.to_owned() })
 }
 
 impl Line {
-    /// For people.
+    /// Formats the line as human-readable text.
     pub fn text(&self) -> String {
         let time = self.at.strftime("%H:%M:%S%.3f");
         let Ok(Value::Object(mut fields)) = serde_json::from_str(&self.text) else {
@@ -115,7 +116,7 @@ impl Line {
         format!("{time} {} {level:>5} {message} {}", self.node, rest.join(" ")).trim_end().to_owned()
     }
 
-    /// For programs: what the node wrote, with its name.
+    /// Formats the line as JSON: the logged fields plus the node's name.
     pub fn json(&self) -> String {
         let mut fields = match serde_json::from_str(&self.text) {
             Ok(Value::Object(fields)) => fields,

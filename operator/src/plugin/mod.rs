@@ -1,5 +1,5 @@
-//! `kubectl bizra`: what somebody wants to know of a network at night, and orders that do not stop it. What nodes say themselves counts, and
-//! what the operator has written of them only where they cannot be asked.
+//! The `kubectl bizra` commands, which diagnose a network and operate it without halting the chain. They rely on what
+//! the nodes report, and use the operator's status only if the nodes cannot be queried.
 
 mod ask;
 pub mod complete;

@@ -1,4 +1,4 @@
-//! Orders: a node that is to sign nothing for a while, and pods that are to be made anew. None is carried out that would stop the chain.
+//! The `fence`, `unfence` and `restart` commands. An operation that would halt the chain is rejected.
 
 use std::time::{Duration, Instant};
 
@@ -17,16 +17,16 @@ use super::{
 };
 use crate::api::{Activity, BizraNode, Network, Reconciliation};
 
-/// Why an order was not carried out.
+/// Why an operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
-    /// It would do harm, or has not been followed.
+    /// The operation is unsafe, or did not complete in time.
     #[error("{0}")]
     Refused(String),
-    /// The API server refuses, or is not there.
+    /// The API server rejected the request or is unreachable.
     #[error("API request failed: {}", message(.0))]
     Api(#[from] kube::Error),
-    /// The network cannot be looked at.
+    /// The network's status cannot be read.
     #[error(transparent)]
     Ask(#[from] AskError),
 }
@@ -37,7 +37,7 @@ impl From<FolderError> for OrderError {
     }
 }
 
-/// Whether the chain goes on without the vote of this node.
+/// Checks that the chain keeps its quorum without this node.
 pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
     if picture.verdict == Verdict::Unknown {
         return Err(format!(
@@ -45,7 +45,7 @@ pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
         ));
     }
     let says = picture.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
-    // One that cannot vote is missing already.
+    // A node that cannot vote is already missing from the quorum.
     let own = says.filter(|word| word.ready).and_then(|word| word.power).unwrap_or(0);
     match picture.power {
         _ if own == 0 => Ok(()),
@@ -57,7 +57,7 @@ pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
     }
 }
 
-/// Has a node sign nothing, and waits until it says so itself. `force` does it although the chain stops.
+/// Fences a node and waits until the node confirms it. `force` skips the quorum check.
 pub async fn fence(
     client: &Client,
     (namespace, name): (&str, &str),
@@ -73,7 +73,7 @@ pub async fn fence(
     sign(client, (namespace, name), &json!("Fenced"), patience, |state| state == "Fenced").await
 }
 
-/// Lets a node sign again, and waits until it says that it is no longer fenced.
+/// Unfences a node and waits until the node reports that it is no longer fenced.
 pub async fn unfence(client: &Client, at: (&str, &str), patience: Duration) -> Result<(), OrderError> {
     sign(client, at, &Value::Null, patience, |state| state != "Fenced").await
 }
@@ -103,7 +103,8 @@ async fn sign(
     .await
 }
 
-/// Restarts a node, or all of a network one after the other, each when the one before is in sync again. `tell` hears of every step.
+/// Restarts a node, or all nodes of a network one at a time, waiting for each to be in sync again. Reports every step
+/// to `tell`.
 pub async fn restart(
     client: &Client,
     (namespace, name): (&str, &str),
@@ -127,7 +128,7 @@ pub async fn restart(
     Ok(())
 }
 
-/// Whether somebody makes the pods anew.
+/// Checks that the operator will recreate the pods.
 fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
     if let Operator::Absent(why) = operator {
         return Err(format!("no operator is active, so the pods would not be recreated: {why}"));
@@ -168,7 +169,7 @@ async fn restart_one(
         }
         match pods.evict(&name, &EvictParams::default()).await {
             Ok(_) => Ok(None),
-            // Its disruption budget.
+            // The disruption budget blocks the eviction.
             Err(kube::Error::Api(status)) if status.code == 429 => Ok(Some(status.message.clone())),
             Err(error) => Err(error.into()),
         }

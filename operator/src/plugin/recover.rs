@@ -1,5 +1,5 @@
-//! What owners need to restart a chain that has lost a third of its power for good: the keys of all nodes and the reports of the survivors,
-//! read from the volumes of a network that hibernates.
+//! Collects what the owners need to restart a chain that has permanently lost a third of its power: the public keys of
+//! all nodes and the reports of the surviving nodes. Both are read from the volumes of a hibernated network.
 
 use std::{
     path::Path,
@@ -37,27 +37,27 @@ use crate::{
     },
 };
 
-/// What the volume of a node has told.
+/// The result of reading a node's volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surveyed {
     /// The node.
     pub name: String,
-    /// Its voting power when that was last known; 0 for a full node.
+    /// Last known voting power; 0 for a full node.
     pub power: u64,
-    /// The height that its report vouches for, or why there is no report.
+    /// The height that the node's report attests, or why there is no report.
     pub height: Result<u64, String>,
     /// Whether its key was reported.
     pub has_key: bool,
 }
 
-/// What a pod has said.
+/// The output of a survey pod.
 struct Said {
     key: Option<Box<KeyReport>>,
     report: Result<String, String>,
 }
 
-/// Reads the volumes of all nodes of a network that hibernates, and writes what they know into a new folder: `genesis.json`, of each node
-/// `NODE.json`, its key, and of each that holds the chain `NODE.report.json`.
+/// Reads the volumes of all nodes of a hibernated network into a new directory. The directory contains `genesis.json`,
+/// a key report `NODE.json` for each node, and `NODE.report.json` for each node that has the chain.
 pub async fn survey(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -78,7 +78,7 @@ pub async fn survey(
 
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
-    // All at once: volumes that are made now have to keep off each other's hosts.
+    // Start all pods at once, so that volumes that are provisioned now land on different hosts.
     let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, patience))).await;
     let mut surveyed = Vec::new();
     for (node, said) in nodes.iter().zip(said) {
@@ -104,7 +104,7 @@ pub async fn survey(
     Ok(surveyed)
 }
 
-/// Has a pod read the volume of a node, and removes it.
+/// Runs a pod that reads the volume of a node, then deletes the pod.
 async fn read(
     client: &Client,
     network: &Network,
@@ -122,7 +122,7 @@ async fn read(
         if pods.get_opt(&name).await?.is_some() {
             return Ok(Some("its pod has not terminated".to_owned()));
         }
-        // One that an interrupted survey has left.
+        // Delete a pod left over from an interrupted survey.
         if pods.get_opt(&survey::name(&name)).await?.is_some() {
             pods.delete(&survey::name(&name), &DeleteParams::default()).await?;
             return Ok(Some("the pod of a previous survey has not terminated".to_owned()));
@@ -154,7 +154,7 @@ async fn read(
         survey::pod(node, &name, &inputs).map_err(|error| OrderError::Refused(error.to_string()))
     };
     match pods.create(&PostParams::default(), &build(false)?).await {
-        // Where the cluster gives users and groups, it refuses pods that name their own.
+        // A cluster that assigns user and group IDs rejects pods that set their own.
         Err(kube::Error::Api(status)) if status.code == 403 => {
             pods.create(&PostParams::default(), &build(true)?).await?;
         }
@@ -166,7 +166,7 @@ async fn read(
     said
 }
 
-/// Waits for the end of a pod, and reads what it has reported.
+/// Waits for a pod to terminate and reads its output.
 async fn listen(
     pods: &Api<Pod>,
     name: &str,
@@ -195,7 +195,7 @@ async fn listen(
     Ok(Said { key, report: Ok(pods.logs(name, &node).await?) })
 }
 
-/// Why one of the containers has failed.
+/// The error message of the first failed container.
 fn refusal(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let mut containers =
@@ -207,7 +207,7 @@ fn refusal(pod: &Pod) -> Option<String> {
     Some(told.unwrap_or(message))
 }
 
-/// For people: what each node had, and the command that comes next.
+/// Formats each node's result and the command to run next.
 pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let line = |node: &Surveyed| match &node.height {
         Ok(height) => format!("{}: height {height}\n", node.name),

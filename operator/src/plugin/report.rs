@@ -1,5 +1,5 @@
-//! A folder for whoever is asked for help: objects, events, what nodes say, and logs if they are wanted. No Secret is read, and no value of an
-//! environment variable is kept.
+//! Writes a support bundle: objects, events, node metrics and, optionally, logs. It reads no Secrets and redacts the
+//! values of environment variables.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::api::{GROUP, VERSION};
 
-/// What is written of a namespace: group, version, kind, plural.
+/// The kinds to collect from the namespace: group, version, kind and plural.
 const KINDS: [(&str, &str, &str, &str); 12] = [
     (GROUP, VERSION, "Network", "networks"),
     (GROUP, VERSION, "BizraNode", "bizranodes"),
@@ -35,21 +35,21 @@ const KINDS: [(&str, &str, &str, &str); 12] = [
     ("", "v1", "ResourceQuota", "resourcequotas"),
 ];
 
-/// Lines of each node's log.
+/// Number of log lines to collect per node.
 const LOG_LINES: i64 = 5_000;
 
-/// Why there is no report.
+/// Why the report failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReportError {
     /// There is no such network.
     #[error(transparent)]
     Ask(#[from] AskError),
-    /// It cannot be written.
+    /// The directory cannot be written.
     #[error(transparent)]
     Write(#[from] FolderError),
 }
 
-/// Writes a report on a network into a folder that is not there yet. What could not be read is in `not-read.txt`.
+/// Writes a report on a network into a new directory. `not-read.txt` lists anything that could not be read.
 pub async fn report(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -101,7 +101,7 @@ pub async fn report(
     Ok(())
 }
 
-/// Takes out what others should not see, and what nobody reads.
+/// Removes values that may be sensitive, and `managedFields`, which is only noise.
 fn redact(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(redact),

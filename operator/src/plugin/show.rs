@@ -1,4 +1,4 @@
-//! A picture as text, for a terminal.
+//! Formats a network's status for a terminal.
 
 use k8s_openapi::jiff::Timestamp;
 
@@ -6,10 +6,10 @@ use super::{Figures, Heard, Picture, Power, Verdict};
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
 
-/// What is not known.
+/// Placeholder for an unknown value.
 const UNKNOWN: &str = "?";
 
-/// Two lines on the network, what is wrong, and a line for each node.
+/// Formats a two-line summary, the problems, and a table with one row per node.
 pub fn show(picture: &Picture, now: Timestamp) -> String {
     let Picture { network, chain_id, verdict, troubles, height, power, nodes } = picture;
     let word = match verdict {
@@ -32,7 +32,7 @@ pub(super) fn or_unknown(value: Option<String>) -> String {
     value.unwrap_or_else(|| UNKNOWN.to_owned())
 }
 
-/// A line for each node below the names of the columns; `cells` are those behind the name of one that answers.
+/// Formats a table with one row per node. `cells` returns the cells that follow the name of a node that responded.
 pub(super) fn table(head: &[&str], nodes: &[Heard], cells: impl Fn(&str, &Figures) -> Vec<String>) -> String {
     let row = |Heard { name, says, .. }: &Heard| {
         let unknown = || head[1..].iter().map(|_| UNKNOWN.to_owned()).collect();
@@ -50,7 +50,7 @@ pub(super) fn table(head: &[&str], nodes: &[Heard], cells: impl Fn(&str, &Figure
     rows.iter().map(line).collect()
 }
 
-/// The cells behind a node's name.
+/// The cells that follow a node's name.
 fn figures(word: &Figures, now: Timestamp) -> [String; 7] {
     let days = |end: i64| format!("{} d", (end - now.as_second()).max(0) / 86_400);
     [

@@ -1,4 +1,4 @@
-//! What a network does at the moment: how fast blocks and transactions come, and what that takes.
+//! `kubectl bizra top`: current block rate, transaction rate and resource usage.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{
 
 const HEAD: [&str; 8] = ["NODE", "HEIGHT", "BLOCKS/S", "TRANSACTIONS/S", "NULLIFIED VIEWS", "CPU", "MEMORY", "PEERS"];
 
-/// A line on the network and one for each node, from what they said at two moments.
+/// Formats a summary line and one row per node from two samples.
 pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
     let cells = |name: &str, now: &Figures| {
         let earlier = before.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
@@ -19,9 +19,9 @@ pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
     format!("{}, chain {}\n{trouble}\n{}", now.network, now.chain_id, table(&HEAD, &now.nodes, cells))
 }
 
-/// The cells behind a node's name.
+/// The cells that follow a node's name.
 fn figures(before: Option<&Figures>, now: &Figures, seconds: f64) -> [String; 7] {
-    // Less than before: the process is another one.
+    // A counter that decreased means that the process restarted.
     let risen = |of: fn(&Figures) -> Option<f64>| Some(of(now)? - of(before?)?).filter(|risen| *risen >= 0.0);
     let rate = |of| risen(of).map(|risen| risen / seconds);
     let height = |figures: &Figures| Some(figures.height as f64);
@@ -68,7 +68,7 @@ mod tests {
             text.ends_with("demo-v0  13      1.5       100             2                25 %  64 MiB  3\n"),
             "{text}"
         );
-        // Another process.
+        // The process restarted.
         let text = pace(&picture(Some(said(10, 100, 1.0))), &picture(Some(said(13, 0, 0.5))), apart);
         assert!(
             text.ends_with("demo-v0  13      1.5       ?               0                ?    64 MiB  3\n"),

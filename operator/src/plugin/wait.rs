@@ -1,4 +1,4 @@
-//! Waiting for a network, in scripts and pipelines.
+//! Waits until a network reaches a goal, for scripts and pipelines.
 
 use std::{
     str::FromStr,
@@ -13,15 +13,15 @@ use crate::{
     domain::conditions::find,
 };
 
-/// Between two looks.
+/// Interval between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is waited for.
+/// The state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// The network is as its spec says.
+    /// The network is `Ready`.
     Ready,
-    /// Every node runs what the spec asks for.
+    /// Every node matches the spec.
     Current,
     /// A new block.
     Progress,
@@ -45,7 +45,8 @@ impl FromStr for Goal {
     }
 }
 
-/// Looks again and again until nothing is missing. `late` makes an error of what still is when `patience` has passed since `begun`.
+/// Polls until the callback reports nothing missing. Once `timeout` has passed since `begun`, fails with the message
+/// that `late` builds from the last result.
 pub(super) async fn until(
     (begun, patience): (Instant, Duration),
     late: impl Fn(&str) -> String,
@@ -60,7 +61,7 @@ pub(super) async fn until(
     Ok(())
 }
 
-/// Waits for the goal; the error says what was in its way at last.
+/// Waits for the goal. On a timeout, the error says what was last blocking it.
 pub async fn wait(
     client: &Client,
     (namespace, name): (&str, &str),
@@ -88,7 +89,7 @@ pub async fn wait(
     .await
 }
 
-/// Why the condition is not true of the present spec.
+/// Explains why the condition is not true for the current spec.
 fn unmet(network: &Network, type_: &str) -> Option<String> {
     let status = network.status.clone().unwrap_or_default();
     if Some(status.observed_generation) != network.metadata.generation {

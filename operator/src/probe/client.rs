@@ -1,4 +1,4 @@
-//! One question to one node's admin port.
+//! Sends one request to a node's admin port.
 
 use std::{
     future::Future,
@@ -27,28 +27,28 @@ use tonic::{
 use super::{Connection, ProbeTarget};
 use crate::certificates::{CertificateError, Trust};
 
-/// Questions that may wait for one connection; there is one at a time.
+/// Maximum number of queued requests per connection. Only one is in flight at a time.
 const QUESTIONS_MAX: usize = 4;
 
-/// Why a node could not be asked, or did not answer.
+/// Why a request to a node failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeError {
-    /// No client certificate could be made.
+    /// The client certificate could not be created.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// A certificate or key cannot be read.
     #[error("cannot read a certificate or key of the CA: {0}")]
     Pem(#[from] pem::Error),
-    /// Certificates and key do not make a client.
+    /// The certificates and the key do not form a valid client configuration.
     #[error("cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),
-    /// The node's name cannot be that of a server.
+    /// The node's name is not a valid server name.
     #[error("the node's name is not a valid TLS server name: {0}")]
     Name(#[from] InvalidDnsNameError),
     /// The connection could not be set up.
     #[error("cannot connect to the admin port: {0}")]
     Connection(#[from] tonic::transport::Error),
-    /// The node did not answer.
+    /// The request failed with a gRPC status.
     #[error("the admin port returned {code}: {message}")]
     Refused {
         /// gRPC status code.
@@ -56,18 +56,18 @@ pub(super) enum ProbeError {
         /// Its message.
         message: String,
     },
-    /// The answer is empty.
+    /// The response has no status.
     #[error("the admin port returned an empty response")]
     Empty,
 }
 
-/// What all connections to the nodes of one network share: the operator's certificate and whom it believes. One for each
-/// connection would be the largest part of the operator's memory.
+/// The TLS configuration that all connections to a network's nodes share: the operator's certificate and the trusted
+/// CAs. One copy per connection would dominate the operator's memory usage.
 #[derive(Default)]
 pub(super) struct SharedTls(Mutex<Option<(Arc<ClientConfig>, u64)>>);
 
 impl SharedTls {
-    /// The configuration, and when it should be replaced, in seconds since 1970.
+    /// Returns the configuration and the time to renew it, in Unix seconds.
     fn current(&self, trust: &Trust, now: u64) -> Result<(Arc<ClientConfig>, u64), ProbeError> {
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((config, renew_at)) = current.as_ref().filter(|(_, renew_at)| now < *renew_at) {
@@ -85,7 +85,7 @@ impl SharedTls {
             .with_root_certificates(roots)
             .with_client_auth_cert(chain, key)?;
         config.alpn_protocols = vec![b"h2".to_vec()];
-        // Nodes give no tickets.
+        // Nodes issue no session tickets.
         config.resumption = Resumption::disabled();
         let config = Arc::new(config);
         *current = Some((Arc::clone(&config), client.renew_at));
@@ -93,8 +93,8 @@ impl SharedTls {
     }
 }
 
-/// A connection to a node that shows the operator's certificate and accepts only the node's own. It is made when the first
-/// question is asked.
+/// Creates a connection that presents the operator's certificate and accepts only this node's certificate. It connects
+/// lazily, on the first request.
 pub(super) fn connect(
     node: &str,
     target: &ProbeTarget,
@@ -105,7 +105,7 @@ pub(super) fn connect(
     let (config, renew_at) = tls.current(trust, now)?;
     let address = SocketAddr::new(target.address, bizra_proto::port::ADMIN);
     let connector = Connector { address, name: ServerName::try_from(node.to_owned())?, config };
-    // Not `https`: the connection that is handed out is encrypted already.
+    // Not `https`, because the connector already returns an encrypted stream.
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?.buffer_size(QUESTIONS_MAX);
     Ok(Connection { channel: endpoint.connect_with_connector_lazy(connector), renew_at })
 }
@@ -136,7 +136,7 @@ impl Service<Uri> for Connector {
     }
 }
 
-/// Asks for the status.
+/// Requests the node's status.
 pub(super) async fn ask(channel: Channel) -> Result<NodeStatus, ProbeError> {
     let answer = AdminClient::new(channel)
         .get_status(GetStatusRequest {})

@@ -1,6 +1,8 @@
-//! What nodes say of themselves. A poller asks every running node in the background, over mutual TLS; controllers read
-//! the latest answer and never wait for one. No answer, or an old one, is not a healthy node. Of its power a node is not believed:
-//! [`crate::chain`] tells what counts, and a node whose key is in the validator set is asked to prove it, once for each pod.
+//! Collects the status that nodes report. A poller queries every running node in the background over mutual TLS.
+//! Controllers read the latest response and never wait for one. A missing or stale response does not count as healthy.
+//!
+//! The power that a node reports is not trusted: [`crate::chain`] determines it. A node whose key is in the validator
+//! set must prove that it holds the key, once per pod.
 
 mod client;
 mod poller;
@@ -27,41 +29,43 @@ use crate::{
     chain::{Chain, Holder, Mark, Validators, weigh},
 };
 
-/// Questions a second, of all nodes together. With more nodes than that times the interval each is asked less often, and its
-/// answer counts for longer: what a node does not say itself, its pod's status does.
+/// Maximum requests per second across all nodes. If there are more nodes than this rate covers in one interval, each is
+/// polled less often and its response stays valid longer. The pod status covers what the node has not reported.
 const QUESTIONS_PER_SECOND: usize = 250;
 
-/// The same of all nodes that are asked [rarely](Pace::Rare). Each question costs a handshake then, and more answers than these could not be
-/// written into statuses anyway.
+/// The same limit for nodes that are polled [rarely](Pace::Rare). Each of those requests costs a handshake, and more
+/// responses could not be written to statuses anyway.
 const RARE_QUESTIONS_PER_SECOND: usize = 5;
 
-/// Connections that are kept; with more nodes than that, to validators only. The others are connected to for each question.
+/// Maximum number of persistent connections. With more nodes, only validators keep one, and the others are dialed for
+/// each request.
 const CONNECTIONS_MAX: usize = 256;
 
-/// Rounds of questions that an answer counts for, when there are more nodes than can be asked within the interval.
+/// Number of polling rounds for which a response stays valid if not all nodes can be polled within the interval.
 const ROUNDS_AN_ANSWER_COUNTS: u32 = 4;
 
-/// How long a node has that is asked right before another one is taken down.
+/// Timeout of the live request that is sent just before another node is taken down.
 const ASK_NOW_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Namespace and name of a `BizraNode`.
 pub type NodeKey = (String, String);
 
-/// What a node says of itself.
+/// The status that a node reports.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Word {
-    /// It runs and has not been asked yet, because this operator has just come to know it. Nothing is known against what
-    /// was known before; the first answer, or the lack of one, comes within seconds.
+    /// The node is running but has not been polled, because this operator has only just discovered it. Its previous
+    /// state is assumed to hold. The first response or timeout follows within seconds.
     Unasked,
-    /// Nothing that counts: it does not run, gives no answer, or its last answer is too old. The reason is for people.
+    /// No usable status: the node is not running, does not respond, or its last response is stale. Holds a
+    /// human-readable reason.
     Unknown(String),
-    /// Its latest answer. Only `power` and `total_power` are not its own word but the chain's, and both 0 as long as that is not
-    /// known ([`weigh`]).
+    /// The latest response. `power` and `total_power` come from the chain instead of the node, and both are 0 while
+    /// they are unknown ([`weigh`]).
     Status(Box<NodeStatus>),
 }
 
 impl Word {
-    /// The answer, if there is one that counts.
+    /// The response, if there is a usable one.
     pub fn status(&self) -> Option<&NodeStatus> {
         match self {
             Self::Status(said) => Some(said),
@@ -70,17 +74,17 @@ impl Word {
     }
 }
 
-/// How often a node is asked.
+/// How often a node is polled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// At the poller's interval.
     Usual,
-    /// Less often where there are many nodes, and only as long as the chain gives it no power.
+    /// Less often if there are many nodes, and only while the node has no power on the chain.
     Rare,
 }
 
 impl Pace {
-    /// How long it takes at least to ask so many nodes.
+    /// Minimum time needed to poll this many nodes.
     fn round(self, nodes: usize) -> Duration {
         let per_second = match self {
             Self::Usual => QUESTIONS_PER_SECOND,
@@ -90,14 +94,14 @@ impl Pace {
     }
 }
 
-/// A node to be asked.
+/// A node to poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeTarget {
-    /// Uid of the pod that runs it; an answer counts for this pod only.
+    /// UID of the node's pod. A response is valid only for this pod.
     pub pod_uid: String,
     /// Address of the pod.
     pub address: IpAddr,
-    /// Uid of its Network, whose authority signs both sides' certificates.
+    /// UID of the Network, whose CAs sign the certificates of both sides.
     pub network_uid: String,
 }
 
@@ -120,18 +124,19 @@ struct Entry {
     word: Word,
     proof: Option<Proof>,
     pace: Pace,
-    /// Since when it is asked at this pace.
+    /// When the current pace took effect.
     known_since: Instant,
     asked_at: Option<Instant>,
     connection: Option<Connection>,
-    /// The furthest that the node in this pod has said it is.
+    /// The furthest progress that the node in this pod has reported.
     furthest: Progress,
-    /// When it last came further.
+    /// When it last made progress.
     progressed_at: Instant,
 }
 
 impl Entry {
-    /// It is asked rarely only if it has no power among these validators, and its answer was weighed by their total.
+    /// A node is polled rarely only if it has no power in this validator set and its response was weighed with this
+    /// set's total.
     fn set_pace(&mut self, wanted: Pace, validators: Option<&Validators>) {
         let has_no_say = |(said, validators): (&NodeStatus, &Validators)| {
             said.total_power == validators.total()
@@ -144,37 +149,37 @@ impl Entry {
     }
 }
 
-/// How far a node is: its height, and the chunks of a snapshot on its way.
+/// A node's progress: its height, and the chunks of a snapshot that it is downloading.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Progress {
     height: u64,
     chunks: u64,
 }
 
-/// Whom a network's nodes and the operator believe, and what all connections to them share.
+/// The CAs of a network, and the TLS configuration that all connections to its nodes share.
 struct Trusted {
     trust: Trust,
     tls: client::SharedTls,
 }
 
-/// All nodes being asked, and what they said. Bounded by the number of `BizraNode`s.
+/// All polled nodes and their latest responses. Bounded by the number of `BizraNode`s.
 pub struct Probes {
     entries: Mutex<BTreeMap<NodeKey, Entry>>,
     trusts: Mutex<BTreeMap<String, Arc<Trusted>>>,
     chains: Mutex<BTreeMap<String, Arc<Chain>>>,
-    /// An answer older than this does not count.
+    /// Maximum age of a usable response.
     freshness: Duration,
     newcomer: Notify,
 }
 
 impl Probes {
-    /// None yet. Answers count for `freshness`.
+    /// Creates an empty set. Responses stay valid for `freshness`.
     pub fn new(freshness: Duration) -> Self {
         let (entries, trusts, chains) = (Mutex::default(), Mutex::default(), Mutex::default());
         Self { entries, trusts, chains, freshness, newcomer: Notify::new() }
     }
 
-    /// Starts asking a node, or goes on if it is the same pod at the same address.
+    /// Starts polling a node. Does nothing if the same pod at the same address is already polled.
     pub fn ask(&self, key: NodeKey, target: ProbeTarget) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         if entries.get(&key).is_none_or(|entry| entry.target != target) {
@@ -195,7 +200,7 @@ impl Probes {
         }
     }
 
-    /// Says how often a node is to be asked from now on.
+    /// Sets how often a node is polled.
     pub fn set_pace(&self, key: &NodeKey, pace: Pace) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(entry) = entries.get_mut(key) else { return };
@@ -203,17 +208,17 @@ impl Probes {
         entry.set_pace(pace, validators.as_deref());
     }
 
-    /// How long it takes at least until a node is asked again at this pace.
+    /// Minimum time until a node at this pace is polled again.
     pub fn round(&self, pace: Pace) -> Duration {
         pace.round(self.entries.lock().unwrap_or_else(PoisonError::into_inner).len())
     }
 
-    /// Stops asking a node.
+    /// Stops polling a node.
     pub fn forget(&self, key: &NodeKey) {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
-    /// What the node in this pod said last.
+    /// The latest status of the node in this pod.
     pub fn latest(&self, key: &NodeKey, pod_uid: &str) -> Word {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         match entries.get(key) {
@@ -229,7 +234,8 @@ impl Probes {
         }
     }
 
-    /// As [`Self::latest`], for what cannot be taken back: a node whose last word is from when it was asked rarely is asked now.
+    /// Like [`Self::latest`], for irreversible actions. If the last response dates from rare polling, the node is
+    /// queried now.
     pub async fn recent(&self, key: &NodeKey, pod_uid: &str) -> Word {
         let rested =
             |entry: &Entry| entry.pace == Pace::Rare || entry.asked_at.is_some_and(|at| at < entry.known_since);
@@ -237,20 +243,20 @@ impl Probes {
         if has_rested { self.ask_now(key, pod_uid).await } else { self.latest(key, pod_uid) }
     }
 
-    /// For how long the node in this pod has come no further, as far as this operator has looked on.
+    /// How long the node in this pod has made no progress while this operator has observed it.
     pub fn idle(&self, key: &NodeKey, pod_uid: &str) -> Duration {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let entry = entries.get(key).filter(|entry| entry.target.pod_uid == pod_uid);
         entry.map_or(Duration::ZERO, |entry| entry.progressed_at.elapsed())
     }
 
-    /// The highest block that the node was known to have finalised, also after it has fallen silent.
+    /// The highest finalized height that the node has reported, even if it no longer responds.
     pub fn last_height(&self, key: &NodeKey) -> Option<u64> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         entries.get(key).map(|entry| entry.furthest.height).filter(|height| *height > 0)
     }
 
-    /// Asks the node in this pod now. A pod that is not known has not been asked.
+    /// Queries the node in this pod now. Returns `Unasked` for an unknown pod.
     pub async fn ask_now(&self, key: &NodeKey, pod_uid: &str) -> Word {
         match self.question(key).filter(|question| question.target.pod_uid == pod_uid) {
             Some(question) => {
@@ -262,15 +268,15 @@ impl Probes {
         }
     }
 
-    /// A connection to the node in this pod and to no other, over which it can be asked for more than its status; none if it is
-    /// not known how to reach it.
+    /// An authenticated connection to the node in this pod, for requests other than its status. Returns `None` if the
+    /// operator does not know how to reach it.
     pub fn channel(&self, key: &NodeKey, pod_uid: &str) -> Option<Channel> {
         let question = self.question(key).filter(|question| question.target.pod_uid == pod_uid)?;
         poller::connection(&question).ok().map(|connection| connection.channel)
     }
 
-    /// Makes a network's authorities known, so that its nodes can be asked. Until then they stay unasked: after a start
-    /// of the operator a node may well be met before its network.
+    /// Registers a network's CAs, so that its nodes can be polled. Until then they stay `Unasked`: after a restart, the
+    /// operator may see a node before its network.
     pub fn trust(&self, network_uid: &str, trust: Trust) {
         let mut trusts = self.trusts.lock().unwrap_or_else(PoisonError::into_inner);
         if trusts.get(network_uid).is_some_and(|known| known.trust == trust) {
@@ -279,7 +285,7 @@ impl Probes {
         let trusted = Trusted { trust, tls: client::SharedTls::default() };
         trusts.insert(network_uid.to_owned(), Arc::new(trusted));
         drop(trusts);
-        // Connections show and believe certificates of the time they were made.
+        // Existing connections still use the certificates that they were created with.
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         for entry in entries.values_mut().filter(|entry| entry.target.network_uid == network_uid) {
             entry.connection = None;
@@ -287,14 +293,14 @@ impl Probes {
         self.newcomer.notify_one();
     }
 
-    /// Forgets a network's authorities and its chain.
+    /// Removes a network's CAs and its chain.
     pub fn distrust(&self, network_uid: &str) {
         self.trusts.lock().unwrap_or_else(PoisonError::into_inner).remove(network_uid);
         self.chains.lock().unwrap_or_else(PoisonError::into_inner).remove(network_uid);
     }
 
-    /// Makes a network's genesis known, from which it is proven who validates. Until then no node has any power. `mark` is how far an
-    /// operator before this one came.
+    /// Registers a network's genesis, from which the validator set is verified. Until then no node has power. `mark` is
+    /// the progress of a previous operator.
     pub fn begin(&self, network_uid: &str, genesis: &Genesis, hash: Digest, mark: Option<Mark>) {
         let mut chains = self.chains.lock().unwrap_or_else(PoisonError::into_inner);
         if chains.get(network_uid).is_none_or(|known| known.genesis_hash() != hash) {
@@ -302,7 +308,7 @@ impl Probes {
         }
     }
 
-    /// Where the next operator is to go on with this network's chain.
+    /// The point from which the next operator should resume verifying this network's chain.
     pub fn mark(&self, network_uid: &str) -> Option<Mark> {
         self.chain(network_uid).map(|chain| chain.mark())
     }
@@ -311,7 +317,8 @@ impl Probes {
         self.chains.lock().unwrap_or_else(PoisonError::into_inner).get(network_uid).cloned()
     }
 
-    /// What counts of a node's answer. `proof` is of the key that it has proven. Of several with one key the first has it.
+    /// Replaces the power in a node's response with the verified power. `proof` is the node's key proof. If several
+    /// nodes prove the same key, the first one holds it.
     fn weighed(
         &self,
         entries: &BTreeMap<NodeKey, Entry>,
@@ -344,7 +351,7 @@ impl Probes {
         self.trusts.lock().unwrap_or_else(PoisonError::into_inner).get(network_uid).cloned()
     }
 
-    /// Resolves when there is a node that has not been asked yet.
+    /// Resolves when there is a node that has not been polled yet.
     async fn newcomer(&self) {
         self.newcomer.notified().await;
     }
@@ -361,8 +368,8 @@ impl Probes {
         Some(Question { key: key.clone(), target, trusted, chain, proof: entry.proof, connection, keep })
     }
 
-    /// Whom a changed validator set concerns is asked as usual again: a node may come to vote without a word to the operator.
-    /// `reviewed` are the sets of the last time, by network.
+    /// Returns nodes that a new validator set affects to the usual pace, because a node can become a voter without the
+    /// operator's involvement. `reviewed` holds the sets from the previous call, by network.
     fn review_paces(&self, reviewed: &mut BTreeMap<String, Arc<Validators>>) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let mut sets = BTreeMap::new();
@@ -381,8 +388,8 @@ impl Probes {
         *reviewed = sets;
     }
 
-    /// Nodes that have never been asked, and at most `others_max` of those that were asked longer ago than `interval`, the
-    /// longest first. Those that are asked rarely come last, and have their share of that number.
+    /// Selects the nodes that have never been polled, and up to `others_max` nodes last polled more than `interval`
+    /// ago, oldest first. Rarely polled nodes come last and get their share of that limit.
     fn questions(&self, interval: Duration, others_max: usize) -> Vec<Question> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut newcomers, mut usual, mut rare) = (Vec::new(), Vec::new(), Vec::new());
@@ -410,7 +417,7 @@ impl Probes {
         chosen.filter_map(|(_, key, entry, keep)| self.question_to(key, entry, keep)).collect()
     }
 
-    /// Keeps an answer; true if something changed that a controller should look at.
+    /// Stores a response. Returns true if it changed in a way that needs a reconcile.
     fn record(&self, key: &NodeKey, target: &ProbeTarget, answer: Answer) -> bool {
         let Answer { word, proof, connection } = answer;
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
@@ -433,35 +440,35 @@ impl Probes {
     }
 }
 
-/// A node to be asked now, with what is needed for it.
+/// A request to a node, with everything needed to send it.
 struct Question {
     key: NodeKey,
     target: ProbeTarget,
     trusted: Arc<Trusted>,
     chain: Option<Arc<Chain>>,
-    /// What it has proven before.
+    /// The node's earlier key proof.
     proof: Option<Proof>,
     connection: Option<Connection>,
     keep: Keep,
 }
 
-/// What came of a question.
+/// The result of a request.
 struct Answer {
-    /// The node's word, not weighed yet.
+    /// The reported status, not yet weighed.
     word: Word,
     proof: Option<Proof>,
-    /// The connection, if it is good for the next question.
+    /// The connection, if it can be reused.
     connection: Option<Connection>,
 }
 
-/// Whether a connection is kept for the next question.
+/// Whether a connection is kept for the next request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Keep {
     Yes,
     No,
 }
 
-/// The part of an answer that is worth waking a controller for. Heights are not.
+/// The part of a response whose change triggers a reconcile. Heights are excluded.
 #[derive(PartialEq)]
 enum Significance<'a> {
     Unasked,

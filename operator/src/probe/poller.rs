@@ -1,4 +1,4 @@
-//! Asks all nodes, again and again, some at a time and never more than so many a second.
+//! Polls all nodes continuously, with limits on concurrency and request rate.
 
 use std::{
     collections::BTreeMap,
@@ -16,21 +16,21 @@ use super::{
     witness,
 };
 
-/// Longest time between two looks at who is to be asked.
+/// Maximum interval between two checks for nodes that are due.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How nodes are asked.
+/// Polling settings.
 #[derive(Clone, Copy, Debug)]
 pub struct PollSettings {
-    /// Time between two questions to a node.
+    /// Interval between two requests to a node.
     pub interval: Duration,
-    /// Time a node has to answer.
+    /// Timeout of a request.
     pub timeout: Duration,
-    /// Nodes asked at the same time.
+    /// Maximum number of concurrent requests.
     pub concurrency: usize,
 }
 
-/// Runs for ever. A node whose state changed in a way that matters is sent to `changed`.
+/// Polls forever. Sends a node to `changed` when its state changes significantly.
 pub async fn poll_forever(
     probes: Arc<Probes>,
     settings: PollSettings,
@@ -50,7 +50,7 @@ pub async fn poll_forever(
             }
             () = probes.newcomer() => 0,
         };
-        // Who will be due before the next look is due now.
+        // Treat nodes that become due before the next tick as due now.
         let interval = settings.interval.saturating_sub(look / 2);
         stream::iter(probes.questions(interval, others_max))
             .for_each_concurrent(settings.concurrency, |question| {
@@ -61,7 +61,7 @@ pub async fn poll_forever(
                     answers.with_label_values(&[result]).inc();
                     answer.connection = answer.connection.filter(|_| question.keep == Keep::Yes);
                     if probes.record(&question.key, &question.target, answer) {
-                        // A full queue means the controllers are behind; they will come by anyway.
+                        // A full queue means that the controllers are behind. They will reconcile the node anyway.
                         let _ = changed.try_send(question.key);
                     }
                 }
@@ -70,7 +70,7 @@ pub async fn poll_forever(
     }
 }
 
-/// The connection that is there, or another one.
+/// Returns the existing connection, or creates a new one.
 pub(super) fn connection(question: &Question) -> Result<Connection, ProbeError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let known = question.connection.clone().filter(|connection| now < connection.renew_at);
@@ -78,7 +78,7 @@ pub(super) fn connection(question: &Question) -> Result<Connection, ProbeError> 
     known.map_or_else(|| client::connect(&question.key.1, &question.target, trust, tls, now), Ok)
 }
 
-/// Asks for the status, and for what the node has to show besides. Each may take as long as `timeout`.
+/// Requests the node's status, and then its proofs. Each of the two may take up to `timeout`.
 pub(super) async fn put(question: &Question, timeout: Duration) -> Answer {
     let silent = |why| Answer { word: Word::Unknown(why), proof: question.proof, connection: None };
     let connection = match connection(question) {
@@ -90,7 +90,7 @@ pub(super) async fn put(question: &Question, timeout: Duration) -> Answer {
             let proof = witness::examine(question, &connection.channel, &status, timeout).await;
             Answer { word: Word::Status(Box::new(status)), proof, connection: Some(connection) }
         }
-        // The next round connects anew, in case the certificates have changed.
+        // The next round reconnects, in case the certificates have changed.
         Ok(Err(error)) => silent(error.to_string()),
         Err(_) => silent(format!("no response within {} s", timeout.as_secs())),
     }

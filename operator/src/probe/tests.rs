@@ -66,7 +66,7 @@ fn who_was_asked_longest_ago_is_asked_first_and_newcomers_do_not_wait() {
     assert_eq!(asked(Duration::from_mins(1), 9), ["b"]);
 }
 
-/// What one of five nodes of a network says: those with keys 1 to 4 validate.
+/// The status of one of a network's five nodes. Those with keys 1 to 4 are validators.
 fn claims(key: u8, power: u64, height: u64) -> Word {
     Word::Status(Box::new(NodeStatus {
         public_key: hex::encode([key; 32]),
@@ -138,7 +138,7 @@ fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
 
 #[tokio::test]
 async fn nothing_is_taken_down_by_the_word_of_a_node_that_was_asked_rarely() {
-    // Without an authority nobody can be asked.
+    // Without a CA, no node can be queried.
     let probes = Probes::new(Duration::from_mins(1));
     probes.begin("n", &genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default()), Digest::default(), None);
     let node = ("default".to_owned(), "reader".to_owned());

@@ -1,5 +1,6 @@
-//! What a node has to show besides its word: how the validators of its epoch follow from those that are known, and that it holds the key
-//! it names. At rest nothing is asked: an epoch is shown once, by whoever comes first, and a key is proven once for each pod.
+//! Requests the proofs that back a node's status: that the validator set of its epoch follows from the known set, and
+//! that it holds the key that it reports. An idle network needs no requests: each epoch is proven once, by the first
+//! node to respond, and each key once per pod.
 
 use std::time::{Duration, Instant};
 
@@ -15,16 +16,17 @@ use tonic::{Status, transport::Channel};
 use super::{Proof, Question};
 use crate::{chain::Chain, ledger};
 
-/// Where a node leads.
+/// The result of following a node's epoch links.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Way {
-    /// To the epoch that it is in, or to none that is not known.
+    /// The node's epoch is verified, or it is not newer than the known epoch.
     Known,
-    /// Not to the epoch that it says it is in.
+    /// The links do not reach the epoch that the node reports.
     Missing,
 }
 
-/// Returns the proof that the node has given, now or before. All of it has this much time; what is left is asked in the next round.
+/// Returns the node's current or earlier key proof. All requests share one timeout, and unfinished work continues in
+/// the next round.
 pub(super) async fn examine(
     question: &Question,
     channel: &Channel,
@@ -45,7 +47,7 @@ pub(super) async fn examine(
     proof
 }
 
-/// Follows the links that the node gives, up to the epoch that it says it is in.
+/// Follows the node's epoch links up to the epoch that it reports.
 async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Status> {
     let mut ledger = LedgerClient::new(channel.clone());
     while let Some(from) = chain.next_link(said) {
@@ -66,8 +68,8 @@ async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Stat
     Ok(Way::Known)
 }
 
-/// Has the node prove the key that it names, if that is a validator's. The address in the question is of nobody and was never used before,
-/// so the answer cannot be one that another node has given.
+/// Requests a proof of the node's key if that key belongs to a validator. The challenge is a fresh random address, so
+/// the node cannot replay another node's response.
 async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
     let key: [u8; 32] = decode_hex(&said.public_key)?;
     if let Some(proof) = question.proof.filter(|proof| proof.key == key) {
@@ -89,7 +91,7 @@ async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain:
     }
 }
 
-/// Asks who validates where no link says it.
+/// Requests the validator set of an epoch that no link reaches.
 async fn tell(chain: &Chain, channel: &Channel, said: u64, proof: Option<Proof>) -> Result<(), Status> {
     let sought = chain.sought();
     if sought.is_none() && proof.is_none() {

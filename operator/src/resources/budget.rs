@@ -16,7 +16,8 @@ use crate::{
     planted::{self, Bug},
 };
 
-/// How many validators must stay: all but as many of the most powerful as together hold less than a third.
+/// The number of validators that must stay available: all except as many of the most powerful as together hold less
+/// than a third of the power.
 pub fn least_available(powers: &[u64]) -> i32 {
     let total: u128 = powers.iter().copied().map(u128::from).sum();
     let mut largest_first = powers.to_vec();
@@ -48,8 +49,8 @@ pub fn disruption_budget(network: &Network, name: &str, namespace: &str, powers:
     }
 }
 
-/// The budget of a pool with so many nodes that have no vote: a drain may take away as many as a change does. Those with a vote are in the
-/// budget of validators; a pod in two could not be evicted at all.
+/// The budget for a pool with this many non-voting nodes. A drain may evict as many nodes as a rolling update. Voting
+/// nodes are in the validators' budget instead, because a pod in two budgets cannot be evicted.
 pub fn of_pool(pool: &NodePool, name: &str, namespace: &str, full_nodes: usize) -> PodDisruptionBudget {
     let network = &pool.spec.network_ref.name;
     let with_pool = |mut all_labels: BTreeMap<String, String>| {
@@ -71,7 +72,7 @@ pub fn of_pool(pool: &NodePool, name: &str, namespace: &str, full_nodes: usize) 
     }
 }
 
-/// An integer, because percentages and `maxUnavailable` need a scale subresource the pods' owner has not.
+/// Uses an integer, because percentages and `maxUnavailable` need a scale subresource, which the pods' owner lacks.
 fn spec(selector: BTreeMap<String, String>, least: i32) -> PodDisruptionBudgetSpec {
     PodDisruptionBudgetSpec {
         min_available: Some(IntOrString::Int(least)),

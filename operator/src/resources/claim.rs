@@ -1,4 +1,5 @@
-//! The volume claim of a node. It has no owner: it outlives the node, because the keys and the signing record are on it.
+//! The PVC of a node. It has no owner reference and outlives the node, because it holds the keys and the signing
+//! record.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use k8s_openapi::{
 use super::{labels, names};
 use crate::api::{AccessMode, StorageSpec};
 
-/// A claim that only one pod can use at a time, on whichever host.
+/// Builds the PVC. By default only one pod in the cluster can use it at a time.
 pub fn claim(
     node: &str,
     namespace: &str,
@@ -48,7 +49,7 @@ fn access_mode(storage: &StorageSpec) -> &'static str {
     }
 }
 
-/// Notes on a claim which genesis its data belongs to.
+/// Records on a PVC which genesis its data belongs to.
 pub fn set_genesis(claim: &mut PersistentVolumeClaim, hash: &str) {
     let metadata = &mut claim.metadata;
     let label = labels::genesis_label(hash).to_owned();
@@ -56,7 +57,7 @@ pub fn set_genesis(claim: &mut PersistentVolumeClaim, hash: &str) {
     metadata.annotations.get_or_insert_default().insert(labels::GENESIS_HASH.to_owned(), hash.to_owned());
 }
 
-/// True if the claim was bound to a volume that is not there any more.
+/// True if the PVC was bound to a volume that no longer exists.
 pub fn is_lost(claim: &PersistentVolumeClaim) -> bool {
     claim.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Lost")
 }

@@ -1,4 +1,4 @@
-//! `ConfigMap`s that are owned: a node's configuration and a network's certificates.
+//! The owned `ConfigMap`s: a node's configuration and a network's certificates.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -16,10 +16,10 @@ use crate::api::{BizraNode, Network, RetentionSpec, Signing};
 pub const FILE: &str = "node.toml";
 /// Key of the network's certificate authority.
 pub const AUTHORITY: &str = "ca.crt";
-/// Key of the authority that signs the operator's client certificate.
+/// Key of the CA that signs the operator's client certificate.
 pub const OPERATOR_AUTHORITY: &str = "operator-ca.crt";
 
-/// The line that fences a node. It is taken up while the node runs, so it makes no other revision of the pod.
+/// The line that fences a node. A running node reloads it, so it does not change the pod's revision.
 const FENCE: &str = "signing = \"fenced\"\n";
 
 /// True if this configuration file fences its node.
@@ -27,20 +27,20 @@ pub fn is_fenced(file: &str) -> bool {
     file.contains(FENCE)
 }
 
-/// Begins the list of the nodes that follow, at the end of the file. It is taken up while the node runs, too.
+/// Marks the start of the follower list at the end of the file. A running node reloads this list too.
 const FOLLOWERS: &str = "\n# Nodes that follow.\n";
 
-/// The list of the nodes that follow; empty if there are none.
+/// The follower list; empty if there are no followers.
 pub fn followers(file: &str) -> &str {
     file.split_once(FOLLOWERS).map_or("", |(_, followers)| followers)
 }
 
-/// The part of a configuration file that a pod has to be made anew for.
+/// The part of a configuration file whose change requires a new pod.
 pub fn pod_part(file: &str) -> String {
     file.split_once(FOLLOWERS).map_or(file, |(before, _)| before).replace(FENCE, "")
 }
 
-/// Key of a node's certificate. The schema refuses nodes whose certificates would be called like an authority's.
+/// Key of a node's certificate. The schema rejects node names that would collide with the key of a CA certificate.
 pub fn certificate_key(node: &str) -> String {
     format!("{node}.crt")
 }
@@ -50,23 +50,23 @@ struct Peers {
     peers: Vec<PeerConfiguration>,
 }
 
-/// Whom a node talks to. A node takes no stream of whom it does not know.
+/// The peers of a node. A node accepts no connections from unknown peers.
 #[derive(Clone, Copy, Debug)]
 pub struct Neighbours<'a> {
-    /// The validators: whoever follows a chain gets it from them.
+    /// The validators, from which every node receives the chain.
     pub validators: &'a [String],
-    /// The nodes that follow, if this node is a validator.
+    /// The full nodes that follow this node, if it is a validator.
     pub followers: &'a [String],
 }
 
-/// What the specs of a node and its Network ask of the process.
+/// The process settings from the specs of a node and its Network.
 #[derive(Clone, Copy, Debug)]
 pub struct Wishes<'a> {
     /// Whether it may sign.
     pub signing: Signing,
-    /// Web pages that may use its REST interface.
+    /// Origins from which browsers may call the REST API.
     pub allowed_origins: &'a [String],
-    /// How much of the past it keeps; none for everything.
+    /// How much block history to keep; `None` keeps everything.
     pub retention: Option<&'a RetentionSpec>,
 }
 

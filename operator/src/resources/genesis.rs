@@ -10,7 +10,7 @@ use super::{labels, names};
 /// Key of the genesis file.
 pub const FILE: &str = "genesis.json";
 
-/// Builds the `ConfigMap`. The bytes made here are the genesis for ever: they are never serialised again.
+/// Builds the `ConfigMap`. These exact bytes are the genesis permanently; they are never serialized again.
 pub fn config_map(network: &str, namespace: &str, genesis: &Genesis) -> Result<ConfigMap, serde_json::Error> {
     let file = serde_json::to_string_pretty(genesis)?;
     let hash = hash(&file);
@@ -31,7 +31,7 @@ pub fn config_map(network: &str, namespace: &str, genesis: &Genesis) -> Result<C
     })
 }
 
-/// Lower-case hex of the hash that names a genesis file.
+/// The hash that identifies a genesis file, in lowercase hex.
 pub fn hash(file: &str) -> String {
     hex::encode(genesis_hash(file.as_bytes()))
 }

@@ -1,4 +1,4 @@
-//! When a volume is grown, and to what. Pure.
+//! Decides when to expand a volume, and to what size. The module is pure.
 
 use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 const MEBIBYTE: u128 = 1 << 20;
-/// Percent of a volume in use above which it is told of even if nothing can be done by itself.
+/// Usage, in percent, at which a volume is reported even if it cannot be expanded automatically.
 const TOLD_PERCENT: u128 = 90;
 
 /// How full a volume is.
@@ -20,14 +20,14 @@ const TOLD_PERCENT: u128 = 90;
 pub enum Fill {
     /// Not known.
     Unknown,
-    /// So many percent of it are in use.
+    /// The percentage in use.
     Percent(u128),
-    /// The node has stopped, because nothing more can be written.
+    /// The node has stopped because the volume is full.
     Full,
 }
 
 impl Fill {
-    /// From bytes of the file system; 0 in all stands for unknown.
+    /// Computes the usage from file system bytes. A total of 0 means unknown.
     pub fn of(total: u64, free: u64) -> Self {
         if total == 0 {
             return Self::Unknown;
@@ -45,24 +45,24 @@ impl Fill {
     }
 }
 
-/// What becomes of a volume.
+/// The decision for a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Growth {
-    /// It is large enough, or larger than anybody asked: it is left as it is.
+    /// The volume is large enough, or larger than requested, and is left unchanged.
     Enough,
-    /// It is asked to be this large.
+    /// Request this size.
     To(String),
-    /// It was asked to be larger than anybody wants by now, and is not: it is asked to be this large instead.
+    /// A pending expansion is larger than now desired. Request this size instead.
     BackTo(String),
-    /// A growth is under way.
+    /// An expansion is in progress.
     UnderWay,
-    /// It should grow, and may not before this.
+    /// The volume should grow, but not before this time.
     NotBefore(Timestamp),
-    /// It should grow, and nobody has allowed that, or not so far.
+    /// The volume should grow, but automatic expansion is disabled or has reached its limit.
     NotAllowed,
 }
 
-/// Judges a bound claim.
+/// Evaluates a bound PVC.
 pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill, now: Timestamp) -> Growth {
     let status = existing.status.as_ref();
     let bound = status.and_then(|status| status.phase.as_deref()) == Some("Bound");
@@ -72,7 +72,7 @@ pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill
         .and_then(|spec| spec.resources.as_ref())
         .and_then(|resources| resources.requests.as_ref())
         .and_then(|requests| bytes(&requests.get("storage")?.0));
-    // Growing needs a bound volume; until then the claim is too young to be too small.
+    // Only a bound PVC can be expanded.
     let (Some(requested), true) = (requested, bound) else { return Growth::Enough };
     let shrinks = |wanted| planted::is(Bug::VolumeShrinks) && wanted < requested;
     if bytes(&storage.size).is_some_and(|wanted| wanted > requested || shrinks(wanted)) {
@@ -99,13 +99,13 @@ pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill
     match grown_at.and_then(|at| at.checked_add(pause).ok()).filter(|at| *at > now) {
         Some(at) => Growth::NotBefore(at),
         None if target % MEBIBYTE == 0 => Growth::To(format!("{}Mi", target / MEBIBYTE)),
-        // The limit itself, in the words of the spec.
+        // The limit itself, as written in the spec.
         None => Growth::To(auto.limit.clone()),
     }
 }
 
-/// The size to ask for instead of one that was a mistake: as long as a volume has not grown, Kubernetes takes less, but no less than a
-/// little more than there is. What somebody else has asked for stays.
+/// The size to request in place of a mistaken one. Until a volume has grown, Kubernetes accepts a smaller request,
+/// provided that it exceeds the current capacity. A size that the operator did not request is left unchanged.
 fn taken_back(
     existing: &PersistentVolumeClaim,
     storage: &StorageSpec,
@@ -121,7 +121,7 @@ fn taken_back(
         .then(|| if wanted >= least { storage.size.clone() } else { format!("{}Mi", least / MEBIBYTE) })
 }
 
-/// True if somebody should know how full it is.
+/// True if the usage is high enough to report.
 pub fn is_trouble(fill: Fill) -> bool {
     fill.percent() >= TOLD_PERCENT
 }
@@ -130,7 +130,7 @@ fn threshold(auto: &AutoGrowSpec) -> u128 {
     u128::try_from(auto.threshold_percent).unwrap_or(100)
 }
 
-/// What a claim remembers of its growth.
+/// The value of the annotation that records an expansion on a PVC.
 pub fn grown_at(now: Timestamp) -> String {
     // Whole seconds are enough.
     Timestamp::from_second(now.as_second()).unwrap_or(now).to_string()
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(judged("1Gi", Fill::Full), Growth::To("1280Mi".to_owned()));
         assert_eq!(judged("1280Mi", Fill::Full), Growth::To("1500Mi".to_owned()));
         assert_eq!(judged("1500Mi", Fill::Full), Growth::NotAllowed);
-        // Grown by somebody else, beyond the limit: left as it is.
+        // A volume that was expanded manually beyond the limit is left unchanged.
         assert_eq!(judged("9Gi", Fill::Percent(10)), Growth::Enough);
         assert_eq!(judged("9Gi", Fill::Percent(99)), Growth::NotAllowed);
     }

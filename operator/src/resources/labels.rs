@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Who made the object. Watches select on it.
+/// The manager of the object. Watches select on it.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Value of [`MANAGED_BY`], and the name of the field manager.
 pub const MANAGER: &str = "bizra-operator";
@@ -10,21 +10,22 @@ pub const MANAGER: &str = "bizra-operator";
 pub const NAME: &str = "app.kubernetes.io/name";
 /// Value of [`NAME`] on everything that belongs to a node.
 pub const NODE_NAME_VALUE: &str = "bizra-node";
-/// Name of the Network, on pods that are no nodes: everything labelled [`NETWORK`] is looked after as one.
+/// Name of the Network, on pods that are not nodes. Every pod labeled [`NETWORK`] is managed as a node.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
-/// What role a node was made for.
+/// The role that a node was created for.
 pub const COMPONENT: &str = "app.kubernetes.io/component";
 /// Name of the Network.
 pub const NETWORK: &str = "bizra.io/network";
-/// Namespace of the Network, where the object lives in another one.
+/// Namespace of the Network, on objects in another namespace.
 pub const NETWORK_NAMESPACE: &str = "bizra.io/network-namespace";
-/// Uid of the Network.
+/// UID of the Network.
 pub const NETWORK_UID: &str = "bizra.io/network-uid";
-/// Name of the Secret itself, on a Secret with the seed of a network's owners: Secrets are listed by labels, not read by name.
+/// The Secret's own name, on the Secret with the seed of a network's owners. Secrets are listed by label, not read by
+/// name.
 pub const OWNERS: &str = "bizra.io/owners";
-/// Annotation of an authority's Secret: the how manyth of its network it is. Without it, the first.
+/// Annotation of a CA Secret: its generation within the network. Defaults to the first.
 pub const AUTHORITY_GENERATION: &str = "bizra.io/authority-generation";
-/// Annotation of an authority's Secret: `spec.certificates.rotation` when it was made. Without it, 0.
+/// Annotation of a CA Secret: the value of `spec.certificates.rotation` at its creation. Defaults to 0.
 pub const ROTATION: &str = "bizra.io/rotation";
 /// Name of the `BizraNode`.
 pub const NODE: &str = "bizra.io/node";
@@ -34,24 +35,24 @@ pub const POOL: &str = "bizra.io/pool";
 pub const CHAIN_ID: &str = "bizra.io/chain-id";
 /// First half of the genesis hash (a label holds at most 63 characters); the annotation of this name has all of it.
 pub const GENESIS_HASH: &str = "bizra.io/genesis-hash";
-/// Annotation: uid of the claim a pod was made for.
+/// Annotation: UID of the PVC that a pod was created for.
 pub const VOLUME_ID: &str = "bizra.io/volume-id";
-/// Annotation: hash of what a pod was made from.
+/// Annotation: hash of the inputs that a pod was built from.
 pub const REVISION: &str = "bizra.io/revision";
 /// Annotation of a `BizraNode`: revision of the template its Network has given it.
 pub const TEMPLATE_REVISION: &str = "bizra.io/template-revision";
-/// Annotation of a `BizraNode` that is controlled, and of a pod: the image of those that name none, which is the one of the
-/// operator that made it. It stays, so a new operator restarts nobody, and a spec that names no image any more goes back to it.
+/// Annotation of a controlled `BizraNode` and of a pod: the default image of the operator that created it. It never
+/// changes, so an operator upgrade restarts no nodes, and removing the image from a spec reverts to it.
 pub const DEFAULT_IMAGE: &str = "bizra.io/default-image";
 /// Annotation: hash of the documents mounted into a pod; writing it makes the kubelet refresh the mounts at once.
 pub const DOCUMENTS: &str = "bizra.io/documents";
-/// Annotation of a pod: uid of the pod that it replaces as a repair.
+/// Annotation of a pod: UID of the pod that it replaces in a repair.
 pub const REPAIR: &str = "bizra.io/repair";
-/// Annotation of a `BizraNode`: the one whose place it takes, because the host of that was lost.
+/// Annotation of a `BizraNode`: the node that it replaces because that node's host was lost.
 pub const REPLACES: &str = "bizra.io/replaces";
-/// Annotation of a volume claim: when the operator has grown it by itself.
+/// Annotation of a PVC: the time of the last automatic expansion.
 pub const GROWN_AT: &str = "bizra.io/grown-at";
-/// Annotation of a volume claim: the size that the operator has asked for last.
+/// Annotation of a PVC: the size that the operator last requested.
 pub const ASKED_SIZE: &str = "bizra.io/asked-size";
 /// Annotation: hash of the last applied manifest.
 pub const APPLIED: &str = "bizra.io/applied";
@@ -60,7 +61,7 @@ pub const DATA_FINALIZER: &str = "bizra.io/data";
 /// Annotation that keeps Argo CD from pruning what outlives the Network.
 pub const ARGOCD_SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 
-/// What a node was made for. What it is, the chain decides.
+/// The role that a node was created for. The chain determines its actual role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Component {
     /// One of the genesis validators a Network controls.
@@ -79,14 +80,14 @@ impl Component {
     }
 }
 
-/// Labels of what belongs to a whole network.
+/// Labels of objects that belong to a whole network.
 pub fn of_network(network: &str) -> BTreeMap<String, String> {
     [(MANAGED_BY, MANAGER), (NAME, NODE_NAME_VALUE), (NETWORK, network)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into()
 }
 
-/// Labels of what belongs to one node.
+/// Labels of objects that belong to one node.
 pub fn of_node(network: &str, node: &str) -> BTreeMap<String, String> {
     let mut labels = of_network(network);
     labels.insert(NODE.to_owned(), node.to_owned());
@@ -105,7 +106,7 @@ pub fn component_selector(network: &str, component: Component) -> BTreeMap<Strin
     labels
 }
 
-/// Selects the pods of a pool, as the API server reads it.
+/// The label selector for the pods of a pool, in string form.
 pub fn pool_selector(pool: &str) -> String {
     format!("{POOL}={pool}")
 }

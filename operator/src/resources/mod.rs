@@ -1,4 +1,4 @@
-//! Pure builders of Kubernetes objects: owner in, object out. Nothing here reads a clock or the API server.
+//! Pure builders that derive Kubernetes objects from their owner. They read neither a clock nor the API server.
 
 pub mod budget;
 pub mod claim;
@@ -36,7 +36,7 @@ pub fn controlled_by<K: Resource<DynamicType = ()>>(owner: &K) -> OwnerReference
     }
 }
 
-/// Whose the objects are.
+/// The Network that owns the objects.
 struct Owner<'a> {
     network: &'a Network,
     name: &'a str,

@@ -1,10 +1,11 @@
-//! Names of everything the operator makes. They are fixed, so that a second creation meets the first.
+//! Names of all objects that the operator creates. They are deterministic, so a repeated create finds the existing
+//! object.
 
 use sha2::{Digest as _, Sha256};
 
 use super::short_hash;
 
-/// Longest name of a host, without its domain.
+/// Maximum length of a host name, without its domain.
 const HOST_LENGTH_MAX: usize = 63;
 
 /// The genesis validator with this ordinal.
@@ -12,7 +13,7 @@ pub fn validator(network: &str, ordinal: i32) -> String {
     format!("{network}-v{ordinal}")
 }
 
-/// The ordinal in the name of a network's own validator; none if the name is not one a network gives.
+/// The ordinal in the name of a network's own validator, or `None` for any other name.
 pub fn validator_ordinal(network: &str, name: &str) -> Option<i32> {
     name.strip_prefix(network)?.strip_prefix("-v")?.parse().ok()
 }
@@ -22,12 +23,13 @@ pub fn pool_node(pool: &str, ordinal: i32) -> String {
     format!("{pool}-{ordinal}")
 }
 
-/// The ordinal of a pool's node; none if the name is not one a pool gives.
+/// The ordinal in the name of a pool's node, or `None` for any other name.
 pub fn ordinal(pool: &str, node: &str) -> Option<i32> {
     node.strip_prefix(pool)?.strip_prefix('-')?.parse().ok()
 }
 
-/// The how manyth replacement of a validator's node. What would be too long for a host name ends in a hash instead.
+/// The name of a node's replacement with this number. A name that would be too long for a host name is shortened with a
+/// hash.
 pub fn replacement(node: &str, number: u32) -> String {
     let suffix = format!("-r{number}");
     if node.len() + suffix.len() <= HOST_LENGTH_MAX {
@@ -43,12 +45,12 @@ pub fn is_replacement(node: &str, name: &str) -> bool {
     number.is_some_and(|number| replacement(node, number) == name)
 }
 
-/// The volume claim of a node.
+/// The PVC of a node.
 pub fn claim(node: &str) -> String {
     format!("{node}-data")
 }
 
-/// The node whose volume claim has this name.
+/// The node whose PVC has this name.
 pub fn node_of_claim(claim: &str) -> Option<&str> {
     claim.strip_suffix("-data")
 }
@@ -78,12 +80,12 @@ pub fn api_service(network: &str) -> String {
     format!("{network}-api")
 }
 
-/// The headless Service of the nodes that answer a gateway.
+/// The headless Service of the nodes behind a gateway.
 pub fn backends_service(network: &str) -> String {
     format!("{network}-backends")
 }
 
-/// The gateway, and what belongs to it.
+/// The gateway and its related objects.
 pub fn gateway(network: &str) -> String {
     format!("{network}-gateway")
 }
@@ -103,12 +105,12 @@ pub fn full_nodes(network: &str) -> String {
     format!("{network}-full-nodes")
 }
 
-/// The Service by which full nodes find the read model with the history of accounts.
+/// The Service through which full nodes reach the projection that serves account history.
 pub fn history(network: &str) -> String {
     format!("{network}-history")
 }
 
-/// The policy that closes off projections.
+/// The network policy that isolates projections.
 pub fn projections(network: &str) -> String {
     format!("{network}-projections")
 }
@@ -118,7 +120,7 @@ pub fn projection(network: &str, name: &str) -> String {
     format!("{network}-projection-{name}")
 }
 
-/// True if this is the name of one.
+/// True if this is the name of one of the network's projections.
 pub fn is_projection(network: &str, name: &str) -> bool {
     name.strip_prefix(network).is_some_and(|rest| rest.starts_with("-projection-"))
 }
@@ -133,29 +135,29 @@ pub fn disruption_budget(network: &str) -> String {
     format!("{network}-validators")
 }
 
-/// The policy that closes off the nodes of a network.
+/// The network policy that isolates the nodes of a network.
 pub fn network_policy(network: &str) -> String {
     format!("{network}-nodes")
 }
 
-/// The policy that lets clients reach the nodes that are theirs.
+/// The network policy that admits clients to the nodes that serve them.
 pub fn clients_policy(network: &str) -> String {
     format!("{network}-clients")
 }
 
-/// The Secret with a network's certificate authority, in the operator's namespace. The uid is part of it: a network
-/// that is deleted and applied again gets a new authority, and the old one can be swept without asking who uses it.
+/// The Secret with a network's CAs, in the operator's namespace. The name derives from the UID, so a network that is
+/// deleted and recreated gets new CAs, and the old Secret can be deleted without checking for users.
 pub fn authority(network_uid: &str, generation: u32) -> String {
     let digest = hex::encode(Sha256::digest(network_uid.as_bytes()));
     let name = format!("bizra-authority-{}", digest.get(..16).unwrap_or(&digest));
-    // The first was made before there were others.
+    // The first generation predates rotation and has no suffix.
     if generation <= 1 { name } else { format!("{name}-{generation}") }
 }
 
-/// The Secret with the seed of a network's generated owners, in the operator's namespace. It outlives the Network, as the chain does,
-/// and belongs to whoever continues that chain.
+/// The Secret with the seed of a network's generated owners, in the operator's namespace. Like the chain, it outlives
+/// the Network and passes to any Network that resumes the chain.
 pub fn owners(namespace: &str, network: &str, chain_id: &str) -> String {
-    // None of them holds a slash.
+    // None of the parts can contain a slash.
     let digest = hex::encode(Sha256::digest(format!("{namespace}/{network}/{chain_id}").as_bytes()));
     format!("bizra-owners-{}", digest.get(..16).unwrap_or(&digest))
 }
@@ -165,7 +167,7 @@ pub fn host(node: &str, network: &str, namespace: &str) -> String {
     format!("{node}.{}.{namespace}.svc", nodes_service(network))
 }
 
-/// True of a DNS subdomain, which is what the API server takes as the name of an object.
+/// True if the text is a DNS subdomain, which is the API server's format for object names.
 pub fn is_subdomain(text: &str) -> bool {
     text.len() <= 253
         && text

@@ -1,5 +1,5 @@
-//! The policy that closes off a network's nodes, in both directions. It selects every node of the network, so that a new
-//! one is closed off before it starts.
+//! The network policy that isolates a network's nodes, for ingress and egress. It selects every node of the network, so
+//! a new node is isolated before it starts.
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -24,11 +24,11 @@ use crate::api::{Network, ServiceBackends, ServiceType};
 
 /// Label that the API server gives every namespace.
 const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
-/// What clients know of a node, and of a gateway.
+/// The client ports of a node or a gateway.
 const CLIENT_PORTS: [u16; 2] = [bizra_proto::port::GRPC, bizra_proto::port::HTTP];
-/// Where names are looked up: behind its Service, the resolver of `OpenShift` has a port of its own.
+/// DNS ports. The `OpenShift` resolver listens on 5353 behind its Service.
 const DNS: [u16; 2] = [53, 5353];
-/// What the charts of Prometheus call its pods.
+/// The name label that the Prometheus charts give their pods.
 const PROMETHEUS: &str = "prometheus";
 
 /// Builds the policy. The admin port is for the operator in its own namespace only.
@@ -62,7 +62,8 @@ pub fn network_policy(
     policy(network, names::network_policy(name), name, namespace, spec)
 }
 
-/// Builds the policy that lets clients reach full nodes alone. None if they may reach every node, as the other policy says then.
+/// Builds the policy that admits clients to full nodes only. Returns `None` if clients may reach every node, which the
+/// main policy covers.
 pub fn clients_policy(network: &Network, name: &str, namespace: &str, entrance: Entrance) -> Option<NetworkPolicy> {
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(service::backends(network, name))),
@@ -74,7 +75,7 @@ pub fn clients_policy(network: &Network, name: &str, namespace: &str, entrance: 
     is_wanted.then(|| policy(network, names::clients_policy(name), name, namespace, spec))
 }
 
-/// Lets in who talks to nodes: gateways, and clients unless they meet those.
+/// Admits the callers of the nodes: gateways, and clients unless they go through a gateway.
 fn callers(network: &Network, name: &str, entrance: Entrance) -> Vec<NetworkPolicyIngressRule> {
     let gateways = || from(Some(vec![pods(Role::Gateway.selector(name))]), &CLIENT_PORTS);
     let gateways = (entrance != Entrance::Nodes).then(gateways);
@@ -82,7 +83,7 @@ fn callers(network: &Network, name: &str, entrance: Entrance) -> Vec<NetworkPoli
     gateways.into_iter().chain(clients).collect()
 }
 
-/// Lets clients in. None if nobody is one.
+/// Admits clients. Returns `None` if no client is allowed.
 pub(super) fn clients(network: &Network) -> Option<NetworkPolicyIngressRule> {
     let published = network.spec.service.type_ != ServiceType::ClusterIP;
     let clients = match &network.spec.network_policy.clients {
@@ -93,13 +94,13 @@ pub(super) fn clients(network: &Network) -> Option<NetworkPolicyIngressRule> {
     unless_nobody(clients, &CLIENT_PORTS)
 }
 
-/// Lets in who reads the metrics. None if nobody does.
+/// Admits metrics scrapers. Returns `None` if no scraper is allowed.
 pub(super) fn monitoring(network: &Network) -> Option<NetworkPolicyIngressRule> {
     let peers = network.spec.network_policy.monitoring.as_deref().map_or_else(|| vec![prometheus()], sound);
     unless_nobody(Some(peers), &[bizra_proto::port::MONITORING])
 }
 
-/// Lets names be looked up, anywhere: some clusters' resolvers are no pods but addresses of the host.
+/// Allows DNS to any destination, because some clusters run their resolver on a host address instead of in pods.
 pub(super) fn resolvers() -> NetworkPolicyEgressRule {
     let ports = DNS.into_iter().flat_map(|number| [port("UDP", number), port("TCP", number)]);
     NetworkPolicyEgressRule { to: None, ports: Some(ports.collect()) }
@@ -162,17 +163,17 @@ pub(super) fn to(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Networ
     NetworkPolicyEgressRule { to: peers, ports: Some(tcp(ports)) }
 }
 
-/// A rule with an empty list of peers would let everybody in; nobody needs no rule.
+/// A rule with an empty peer list would admit all traffic, so an empty list produces no rule.
 fn unless_nobody(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Option<NetworkPolicyIngressRule> {
     (peers != Some(Vec::new())).then(|| from(peers, ports))
 }
 
-/// The peers that an API server would take. The others let nobody in, and [`unsound`] tells of them.
+/// The peers that the API server would accept. The others admit no traffic, and [`unsound`] reports them.
 fn sound(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
     peers.iter().filter(|peer| check(peer).is_ok()).cloned().collect()
 }
 
-/// What is wrong with the first peer that no API server would take.
+/// Describes the first peer that the API server would reject.
 pub fn unsound(network: &Network) -> Option<String> {
     let spec = &network.spec.network_policy;
     let lists = [("clients", &spec.clients), ("monitoring", &spec.monitoring)];
@@ -183,7 +184,7 @@ pub fn unsound(network: &Network) -> Option<String> {
     })
 }
 
-/// The rules of the API server, so that a mistake in one peer costs that peer and not the whole policy.
+/// Applies the API server's validation, so that an invalid peer disables only itself and not the whole policy.
 fn check(peer: &NetworkPolicyPeer) -> Result<(), String> {
     let NetworkPolicyPeer { ip_block, namespace_selector, pod_selector } = peer;
     let selectors = [namespace_selector, pod_selector];
@@ -214,7 +215,7 @@ fn check_block(block: &IPBlock) -> Result<(), String> {
 fn range(text: &str) -> Result<(IpAddr, u8), String> {
     let wrong = || format!("{text:?} is not a valid CIDR range; use a value such as 10.1.0.0/16");
     let (address, bits) = text.split_once('/').ok_or_else(wrong)?;
-    // Only in the form in which they would be printed: "010.0.0.0/08" has been read in more than one way.
+    // Accept only the canonical form: parsers disagree about "010.0.0.0/08".
     let address: IpAddr =
         address.parse().ok().filter(|parsed: &IpAddr| parsed.to_string() == address).ok_or_else(wrong)?;
     let bits: u8 = bits.parse().ok().filter(|parsed: &u8| parsed.to_string() == bits).ok_or_else(wrong)?;
@@ -225,7 +226,7 @@ fn range(text: &str) -> Result<(IpAddr, u8), String> {
     }
 }
 
-/// The address with all but its first `bits` bits cleared; none if it has not so many.
+/// Clears all but the first `bits` bits of the address. Returns `None` if the address has fewer bits.
 fn masked(address: IpAddr, bits: u8) -> Option<IpAddr> {
     let bits = u32::from(bits);
     match address {
@@ -263,7 +264,7 @@ fn check_requirement(requirement: &LabelSelectorRequirement) -> Result<(), Strin
     }
 }
 
-/// A label's key: a name, after a domain and a slash or alone.
+/// Validates a label key: a name with an optional domain prefix and slash.
 fn check_key(key: &str) -> Result<(), String> {
     let (domain, name) = match key.split_once('/') {
         Some((domain, name)) => (Some(domain), name),

@@ -86,7 +86,7 @@ fn a_published_service_is_open_and_a_list_of_clients_is_the_whole_list() {
     assert_eq!(rule(&named, 7300)["from"], json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]));
     let nobody = json!({"service": {"type": "NodePort"}, "networkPolicy": {"clients": [], "monitoring": []}});
     assert_eq!((rule(&nobody, 7200), rule(&nobody, 7500)), (Value::Null, Value::Null));
-    // Never a rule without peers for the ports that are nobody else's.
+    // The internal ports never get a rule without peers.
     for spec in [published, named, nobody] {
         assert!(rule(&spec, 7100)["from"].is_array() && rule(&spec, 7400)["from"].is_array());
     }

@@ -1,4 +1,4 @@
-//! The `BizraNode`s that Networks and pools control, and images.
+//! Builds the `BizraNode`s that Networks and pools control, and handles image references.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ fn controlled<K: Resource<DynamicType = ()>>(
         },
         spec: BizraNodeSpec {
             network_ref,
-            // Defaults are left out of what is applied: whoever orders otherwise for one node keeps the say.
+            // Defaults are omitted from the apply, so a user's override on a single node is preserved.
             reconciliation: Reconciliation::default(),
             signing: Signing::default(),
             template,
@@ -76,7 +76,7 @@ fn controlled<K: Resource<DynamicType = ()>>(
     })
 }
 
-/// The image of those that name none, by the nodes that are there already; of nodes made before that was noted, their own.
+/// The default image, as recorded on the existing nodes. For nodes that predate the annotation, it is their own image.
 pub fn settled_image<'a>(nodes: impl Iterator<Item = &'a BizraNode> + Clone) -> Option<ImageSpec> {
     let noted = nodes.clone().find_map(|node| pod::annotation(&node.metadata, labels::DEFAULT_IMAGE));
     let mut own = nodes.map(|node| &node.spec.template.image);
@@ -89,7 +89,8 @@ pub fn template(network: &Network, default_image: &ImageSpec) -> NodeTemplate {
     NodeTemplate { image: complete_image(&template.image, default_image), ..template.clone() }
 }
 
-/// The template in the words in which nodes have it already, if they ask for the same: `1Gi` where they have `1024Mi` makes no other pod.
+/// Rewrites the template's quantities to the notation that existing nodes use, if the values are equal. Changing
+/// `1024Mi` to `1Gi` thus recreates no pod.
 pub fn in_known_words<'a>(wanted: NodeTemplate, nodes: impl Iterator<Item = &'a BizraNode>) -> NodeTemplate {
     let mut known = None;
     for resources in nodes.map(|node| &node.spec.template.resources) {
@@ -118,7 +119,7 @@ pub fn parse_image(reference: &str) -> ImageSpec {
     ImageSpec { repository: Some(repository.to_owned()), tag, digest, ..ImageSpec::default() }
 }
 
-/// When a kubelet pulls the image, in Kubernetes' words.
+/// The pull policy as a Kubernetes string.
 pub(super) fn pull_policy(image: &ImageSpec) -> String {
     match image.pull_policy {
         PullPolicy::Always => "Always",
@@ -128,7 +129,7 @@ pub(super) fn pull_policy(image: &ImageSpec) -> String {
     .to_owned()
 }
 
-/// Fills what an [`ImageSpec`] leaves out from another one.
+/// Fills the unset fields of an [`ImageSpec`] from a default.
 pub fn complete_image(image: &ImageSpec, default: &ImageSpec) -> ImageSpec {
     let versioned = image.tag.is_some() || image.digest.is_some();
     ImageSpec {

@@ -1,10 +1,10 @@
-//! What a cluster wants of every pod, whatever its Network says.
+//! Cluster-wide requirements that apply to every pod, regardless of its Network.
 
-/// The ways of a cluster.
+/// Properties of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Platform {
-    /// Users and groups of pods are the cluster's to give, as on `OpenShift`, which refuses pods that name their own.
+    /// The cluster assigns user and group IDs to pods. `OpenShift` does so, and rejects pods that set their own.
     pub gives_ids: bool,
-    /// Pods have addresses of IPv6, or those before others.
+    /// Pods have only IPv6 addresses, or IPv6 is their primary family.
     pub is_ipv6: bool,
 }

@@ -1,4 +1,4 @@
-//! The pod of a node. Its spec is create-only: what it was made from is told by its revision.
+//! Builds the pod of a node. The pod spec is never updated; its revision identifies the inputs that it was built from.
 
 use std::collections::BTreeMap;
 
@@ -27,15 +27,15 @@ pub const CONFIG_DIR: &str = "/etc/bizra/config";
 pub const GENESIS_DIR: &str = "/etc/bizra/genesis";
 /// Where the certificates are, once there are any.
 pub const CERTIFICATES_DIR: &str = "/etc/bizra/certificates";
-/// Init container that makes or finds the keys and reports them.
+/// Init container that generates or loads the keys and reports them.
 pub const KEY_CONTAINER: &str = "key";
-/// Init container that sets the database aside; only in a pod that is made to repair its node.
+/// Init container that moves the database aside. Only a repair pod has it.
 pub const RESET_CONTAINER: &str = "reset";
 /// Init container that waits for genesis and certificates.
 pub const GENESIS_CONTAINER: &str = "genesis";
-/// Init containers that apply what owners have signed to restart the chain are called so, with a number.
+/// Name prefix of the numbered init containers that apply the owners' signed chain restarts.
 pub const RESTART_CONTAINER: &str = "restart-";
-/// Where those documents are, a folder for each.
+/// Where the restart documents are mounted, one directory each.
 const RESTARTS_DIR: &str = "/etc/bizra/restarts";
 /// The node itself.
 pub const NODE_CONTAINER: &str = "node";
@@ -45,8 +45,8 @@ pub const ZONE: &str = "topology.kubernetes.io/zone";
 
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 
-/// Keep meshes from taking a node in: its peers and its operator know it by certificates of their own, and a network policy that lets
-/// through what nodes need cuts a proxy off from the mesh.
+/// Exclude nodes from service meshes. Peers and the operator authenticate a node with the network's own certificates,
+/// and the node's network policy would cut a sidecar proxy off from the mesh.
 const NO_MESH_LABELS: [(&str, &str); 2] = [("sidecar.istio.io/inject", "false"), ("istio.io/dataplane-mode", "none")];
 const NO_MESH_ANNOTATION: (&str, &str) = ("linkerd.io/inject", "disabled");
 
@@ -56,51 +56,52 @@ const LINUX: (&str, &str) = ("kubernetes.io/os", "linux");
 /// User and group of every process; owns the volume.
 const USER: i64 = 65532;
 
-/// What a pod is made from, besides its node.
+/// The inputs of a pod, in addition to its node.
 pub struct Inputs<'a> {
     /// Namespace of the node.
     pub namespace: &'a str,
     /// Chain the node follows.
     pub chain_id: &'a str,
-    /// Uid of the claim; the signing record is bound to it.
+    /// UID of the PVC. The signing record is bound to it.
     pub volume_id: &'a str,
-    /// Text of the configuration file. Not in the pod, but a pod made from another one is of another revision.
+    /// Text of the configuration file. It is not part of the pod, but it is part of the revision.
     pub config: &'a str,
-    /// Image, complete.
+    /// The image, with defaults applied.
     pub image: &'a ImageSpec,
-    /// What the node was made for.
+    /// The role that the node was created for.
     pub component: labels::Component,
-    /// Where it asks for the history of accounts, if anybody knows it.
+    /// Address of the account history service, if there is one.
     pub history: Option<String>,
     /// Where it sends traces.
     pub traces: Option<&'a str>,
-    /// `ConfigMap`s with the restarts of the chain. No part of the revision: a node that runs has applied them.
+    /// `ConfigMap`s with the chain's restart documents. They are not part of the revision, because a running node has
+    /// already applied them.
     pub restarts: &'a [String],
-    /// What the cluster wants of every pod.
+    /// Cluster-wide pod requirements.
     pub platform: Platform,
-    /// What the pod is to repair. No part of its revision: it is as it should be once it has done that.
+    /// The repair to perform. It is not part of the revision, because the pod is up to date once the repair is done.
     pub repair: Option<RepairOrder<'a>>,
 }
 
-/// An order that a pod carries out before its node starts, once, however often its init containers are run.
+/// A repair that a pod performs before its node starts. It runs once, however often the init containers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RepairOrder<'a> {
-    /// Uid of the pod it replaces, which makes the order unique.
+    /// UID of the replaced pod, which serves as the idempotency key.
     pub replaces: &'a str,
-    /// What becomes of the database.
+    /// What to do with the database.
     pub database: DatabaseOrder,
-    /// Whether keys that refuse are set aside, and new ones made.
+    /// Whether to move unusable keys aside and generate new ones.
     pub replaces_keys: bool,
 }
 
-/// What becomes of a database.
+/// What a repair does with the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseOrder {
-    /// It stays.
+    /// Keep it.
     Keep,
-    /// It is set aside if the node itself has marked it as damaged.
+    /// Move it aside if the node has marked it as corrupt.
     ResetIfCorrupt,
-    /// It is set aside.
+    /// Move it aside.
     Reset,
 }
 
@@ -111,7 +112,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     let mut spec = pod_spec(owner, name, inputs);
     let revision = revision::of_pod(&spec, &template.pod.labels, &template.pod.annotations, inputs.config)?;
 
-    // What follows makes no other revision: pods that run without it are as good.
+    // The following changes do not affect the revision, because running pods need not be recreated for them.
     add_restarts(&mut spec, inputs.restarts);
     let selector = spec.node_selector.get_or_insert_default();
     selector.entry(LINUX.0.to_owned()).or_insert_with(|| LINUX.1.to_owned());
@@ -127,7 +128,7 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     let mut annotations = template.pod.annotations.clone();
     annotations.entry(NO_MESH_ANNOTATION.0.to_owned()).or_insert_with(|| NO_MESH_ANNOTATION.1.to_owned());
     if inputs.component == labels::Component::FullNode {
-        // An autoscaler of hosts knows no BizraNode, and takes it that nobody would make the pod again.
+        // The cluster autoscaler does not know `BizraNode` and would assume that nothing recreates the pod.
         annotations.entry(SAFE_TO_EVICT.to_owned()).or_insert_with(|| "true".to_owned());
     }
     annotations.insert(labels::VOLUME_ID.to_owned(), inputs.volume_id.to_owned());
@@ -214,7 +215,7 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
             port("admin", bizra_proto::port::ADMIN),
             port("monitoring", bizra_proto::port::MONITORING),
         ]),
-        // Opening a large database takes long; until it is open the process must not be killed for it.
+        // Opening a large database is slow, and the process must not be killed while it does so.
         startup_probe: Some(probe("/livez", 5, 120)),
         liveness_probe: Some(probe("/livez", 10, 6)),
         readiness_probe: Some(probe("/readyz", 2, 3)),
@@ -224,7 +225,7 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
             vec![data(), mount("config", CONFIG_DIR, true), genesis(), certificates()],
         )
     };
-    // Not in the configuration, since a node of an earlier version refuses what it does not know there.
+    // These are environment variables because older nodes reject unknown fields in the configuration file.
     let history = inputs.history.iter().map(|address| variable(("BIZRA_HISTORY", address.clone())));
     let traces = inputs.traces.iter().map(|&address| variable(("BIZRA_TRACES", address.to_owned())));
     main.env.get_or_insert_default().extend(history.chain(traces));
@@ -265,7 +266,7 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
     }
 }
 
-/// After the keys are there, and before anything opens the database.
+/// Adds the reset container after the key container and before anything opens the database.
 fn add_reset(spec: &mut PodSpec, order: &RepairOrder<'_>) {
     let condition: &[&str] = match order.database {
         DatabaseOrder::Keep => return,
@@ -283,7 +284,7 @@ fn add_reset(spec: &mut PodSpec, order: &RepairOrder<'_>) {
     init.insert(at + 1, reset);
 }
 
-/// Each document is applied after the genesis is pinned, in its order. One that was applied before is left as it is.
+/// Applies the documents in order, after the genesis is pinned. A document that is already applied is skipped.
 fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
     for (number, document) in (1..).zip(documents) {
         let name = format!("{RESTART_CONTAINER}{number}");
@@ -350,7 +351,7 @@ pub(super) fn probe(path: &str, period_seconds: i32, failures: i32) -> Probe {
     }
 }
 
-/// None rather than an empty list, which is what the API server makes of it.
+/// Returns `None` instead of an empty list, as the API server does.
 pub(super) fn pull_secrets(template: &NodeTemplate) -> Option<Vec<LocalObjectReference>> {
     let secrets = template.image_pull_secrets.iter();
     let secrets: Vec<_> = secrets.map(|secret| LocalObjectReference { name: secret.name.clone() }).collect();
@@ -361,7 +362,7 @@ pub(super) fn variable((name, value): (&str, String)) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() }
 }
 
-/// Every process runs as the same user, which is not root: ours, unless the cluster gives each namespace one.
+/// All processes run as the same non-root user: the image's user, unless the cluster assigns one per namespace.
 pub(super) fn pod_security(platform: Platform) -> PodSecurityContext {
     let user = (!platform.gives_ids).then_some(USER);
     PodSecurityContext {
@@ -389,7 +390,7 @@ pub(super) fn container_security() -> SecurityContext {
     }
 }
 
-/// What a pod beside the nodes gets if nothing else is said.
+/// Default resources for pods other than nodes.
 pub(super) fn modest_resources(cpu: &str, memory: &str) -> ResourceRequirements {
     let memory = ("memory".to_owned(), Quantity(memory.to_owned()));
     ResourceRequirements {
@@ -412,7 +413,8 @@ fn resources(wanted: Option<&ResourceRequirements>) -> ResourceRequirements {
     ResourceRequirements { requests: Some(requests), limits: Some(limits), claims: None }
 }
 
-/// Kubernetes must not move a node by itself: its volume may still be in use on a host that is only unreachable.
+/// Kubernetes must not move a node automatically, because its volume may still be in use on a host that is only
+/// unreachable.
 fn tolerations(wanted: &[Toleration]) -> Vec<Toleration> {
     let stay = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"].map(|taint| Toleration {
         key: Some(taint.to_owned()),
@@ -423,14 +425,14 @@ fn tolerations(wanted: &[Toleration]) -> Vec<Toleration> {
     stay.into_iter().chain(wanted.iter().cloned()).collect()
 }
 
-/// Selects the nodes of a network that were made for the same.
+/// Selects the nodes of a network that have the same role.
 fn alike(network: &str, component: labels::Component) -> LabelSelector {
     let mut match_labels = labels::selector(network);
     match_labels.insert(labels::COMPONENT.to_owned(), component.label().to_owned());
     LabelSelector { match_labels: Some(match_labels), ..LabelSelector::default() }
 }
 
-/// As evenly as can be, and never at the price of a pod that finds no host.
+/// Spreads pods evenly over zones, but never makes a pod unschedulable.
 fn spread_over_zones(network: &str, component: labels::Component) -> TopologySpreadConstraint {
     TopologySpreadConstraint {
         max_skew: 1,
@@ -441,7 +443,7 @@ fn spread_over_zones(network: &str, component: labels::Component) -> TopologySpr
     }
 }
 
-/// Validators of a network keep off each other's hosts; other nodes keep off each other's.
+/// Keeps the validators of a network on separate hosts, and likewise its other nodes.
 fn affinity(wanted: Option<Affinity>, spread: HostSpread, network: &str, component: labels::Component) -> Affinity {
     let term = PodAffinityTerm {
         label_selector: Some(alike(network, component)),
@@ -470,13 +472,13 @@ pub fn image(pod: &Pod) -> Option<&str> {
     containers.iter().find(|container| container.name == NODE_CONTAINER)?.image.as_deref()
 }
 
-/// What the kubelet says of a pod's node.
+/// The status of a pod's node container.
 pub fn node_status(pod: &Pod) -> Option<&ContainerStatus> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     statuses.iter().find(|container| container.name == NODE_CONTAINER)
 }
 
-/// The annotations of an object, or none.
+/// An annotation of an object.
 pub fn annotation<'a>(metadata: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     metadata.annotations.as_ref().and_then(|all: &BTreeMap<String, String>| all.get(key)).map(String::as_str)
 }

@@ -176,8 +176,8 @@ fn the_containers_run_what_the_node_offers() {
     assert_eq!(pod["spec"]["hostname"], json!("demo-v0"));
 }
 
-/// A changed revision means that pods will be restarted. If this fails because the pod has changed on purpose, say so in
-/// the changelog and take the new value over.
+/// A changed revision restarts pods. If this test fails because of an intended change, note it in the changelog and
+/// update the value.
 #[test]
 fn a_new_operator_does_not_change_the_revision_of_an_unchanged_node() {
     let pod = built(NodeTemplate::default());

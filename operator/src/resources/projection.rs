@@ -1,4 +1,5 @@
-//! Everything that a network's projections are made of: a Deployment each, and the way to the full nodes that they read from.
+//! Builds the objects of a network's projections: one Deployment each, and the Services and policies that connect them
+//! to full nodes.
 
 use std::collections::BTreeMap;
 
@@ -30,24 +31,25 @@ use crate::api::{Activity, ImageSpec, Network, ProjectionSink, ProjectionSpec};
 const NAME: &str = "bizra-projection";
 /// Key of the Secret for a store that has a URL.
 const URL: &str = "url";
-/// Where the whole Secret is: with the certificate of an authority, perhaps.
+/// Where the whole Secret is mounted, including an optional CA certificate.
 const STORE_DIR: &str = "/etc/bizra/store";
 const AUTHORITY: &str = "ca.crt";
 /// Key of the Secret for Kafka.
 const PROPERTIES: &str = "client.properties";
 
-/// The objects, by kind: as they are to be, or as they are.
+/// The desired or observed objects, by kind.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Parts {
-    /// By which projections find full nodes, and those the history of accounts.
+    /// Services through which projections find full nodes, and full nodes find the account history.
     pub services: Vec<Service>,
-    /// Who reaches whom.
+    /// Network policies.
     pub policies: Vec<NetworkPolicy>,
-    /// What runs.
+    /// Deployments.
     pub deployments: Vec<Deployment>,
 }
 
-/// Labels that select the pods of a network's projections. None of them is a node's: those are looked after one by one.
+/// Labels that select the pods of a network's projections. They exclude the node labels, because pods with those are
+/// managed individually.
 pub fn selector(network: &str) -> BTreeMap<String, String> {
     [(labels::NAME, NAME), (labels::INSTANCE, network)].map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
@@ -58,7 +60,7 @@ pub fn parts(network: &Network, name: &str, namespace: &str, platform: Platform,
         return Parts::default();
     }
     let owner = Owner { network, name, namespace, platform };
-    // They restart without harm, so that those without an image of their own go with the operator.
+    // Restarting a projection is harmless, so without an explicit image it follows the operator's version.
     let image = complete_image(&network.spec.template.image, default_image);
     Parts {
         services: [full_nodes(&owner)].into_iter().chain(history(&owner)).collect(),
@@ -67,7 +69,7 @@ pub fn parts(network: &Network, name: &str, namespace: &str, platform: Platform,
     }
 }
 
-/// A headless one, by which every full node that is ready is found.
+/// A headless Service that resolves to all ready full nodes.
 fn full_nodes(owner: &Owner<'_>) -> Service {
     Service {
         metadata: owner.metadata(names::full_nodes(owner.name)),
@@ -81,12 +83,12 @@ fn full_nodes(owner: &Owner<'_>) -> Service {
     }
 }
 
-/// The one that answers for the history of accounts: the first that writes PostgreSQL.
+/// The projection that serves account history: the first one that writes to PostgreSQL.
 fn historian(network: &Network) -> Option<&ProjectionSpec> {
     network.spec.projections.iter().find(|projection| projection.sink == ProjectionSink::PostgreSQL)
 }
 
-/// Where a network's full nodes ask for the history of accounts, if anybody knows it.
+/// The address at which a network's full nodes query account history, if a projection serves it.
 pub fn history_address(network: &Network, name: &str) -> Option<String> {
     historian(network).map(|_| format!("http://{}:{}", names::history(name), bizra_proto::port::GRPC))
 }
@@ -97,7 +99,7 @@ fn history(owner: &Owner<'_>) -> Option<Service> {
     Some(Service {
         metadata: owner.metadata(names::history(owner.name)),
         spec: Some(ServiceSpec {
-            // What comes through an address of the cluster may come from the host's, which no policy lets in.
+            // Traffic through a cluster IP may arrive with the host's address, which no policy admits.
             cluster_ip: Some("None".to_owned()),
             selector: Some(selector),
             ports: Some(vec![service::port("grpc", bizra_proto::port::GRPC)]),
@@ -107,8 +109,9 @@ fn history(owner: &Owner<'_>) -> Option<Service> {
     })
 }
 
-/// One lets projections and full nodes reach each other, whoever else may; the other lets nobody else reach projections but who reads metrics.
-/// Where they write only the Secret says, so that they may go anywhere.
+/// The first policy lets projections and full nodes reach each other, in addition to what other policies allow. The
+/// second admits only full nodes and metrics scrapers to projections. Their egress is unrestricted, because only the
+/// Secret has the database address.
 fn policies(owner: &Owner<'_>) -> Vec<NetworkPolicy> {
     let policy = |name: String, pods, ingress, egress: Option<_>| NetworkPolicy {
         metadata: owner.metadata(name),
@@ -149,14 +152,14 @@ fn deployment(owner: &Owner<'_>, projection: &ProjectionSpec, image: &ImageSpec)
         security_context: Some(pod_security(owner.platform)),
         ..PodSpec::default()
     };
-    // Without nodes there is nothing to be read.
+    // A hibernated network has no nodes to read from.
     let replicas = i32::from(owner.network.spec.activity != Activity::Hibernated);
     Deployment {
         metadata: owner.metadata(names::projection(owner.name, &projection.name)),
         spec: DeploymentSpec {
             replicas: Some(replicas),
             selector: LabelSelector { match_labels: Some(selector.clone()), ..LabelSelector::default() },
-            // Two at once do no harm, and no good.
+            // Running two replicas at once is harmless but has no benefit.
             strategy: Some(DeploymentStrategy { type_: Some("Recreate".to_owned()), rolling_update: None }),
             template: PodTemplateSpec {
                 metadata: Some(ObjectMeta { labels: Some(selector), ..ObjectMeta::default() }),
@@ -174,7 +177,7 @@ fn volumes(owner: &Owner<'_>, projection: &ProjectionSpec) -> Vec<Volume> {
         name: "store".to_owned(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(projection.secret.name.clone()),
-            // If it is not there the container says so, which a pod that waits for its volumes does not.
+            // If the Secret is missing, the container reports it. A pod that waits for its volumes would not.
             optional: Some(true),
             ..SecretVolumeSource::default()
         }),
@@ -183,7 +186,7 @@ fn volumes(owner: &Owner<'_>, projection: &ProjectionSpec) -> Vec<Volume> {
     vec![genesis, store]
 }
 
-/// The command that writes the store, and where that is.
+/// The subcommand for the database type, and the variable that locates the database.
 fn store(projection: &ProjectionSpec) -> (&'static str, EnvVar) {
     let command = match projection.sink {
         ProjectionSink::PostgreSQL => "postgres",

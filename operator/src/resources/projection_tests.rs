@@ -37,7 +37,7 @@ fn a_projection_reads_from_full_nodes_and_knows_its_store_from_the_secret_alone(
     assert_eq!((&secret["name"], &secret["key"]), (&json!("chain-store"), &json!("url")));
     let selector = parts.services[0].spec.as_ref().unwrap().selector.clone().unwrap();
     assert_eq!(selector[labels::COMPONENT], "full-node");
-    // What reads pods by their network must not find these.
+    // Code that selects pods by their network label must not find these.
     let labels = &deployment["spec"]["template"]["metadata"]["labels"];
     assert_eq!(labels.get(labels::NETWORK), None);
 }

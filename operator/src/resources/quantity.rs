@@ -1,14 +1,14 @@
-//! Amounts as Kubernetes writes them: `500m`, `1Gi`, `1e3`. The same amount has many forms.
+//! Parses Kubernetes quantities such as `500m`, `1Gi` and `1e3`. One value has many notations.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
 
-/// Digits behind the point that Kubernetes tells apart.
+/// Number of decimal places that Kubernetes distinguishes.
 const DIGITS: i32 = 9;
 const BILLION: u128 = 1_000_000_000;
 
-/// The amount in billionths, rounded up as Kubernetes does. None if this is no amount, or too large to be one.
+/// The quantity in billionths, rounded up as Kubernetes does. Returns `None` if it is invalid or too large.
 pub fn billionths(text: &str) -> Option<u128> {
     let end = text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
@@ -40,17 +40,17 @@ pub fn billionths(text: &str) -> Option<u128> {
     if power < 0 { Some(amount.div_ceil(shift)) } else { amount.checked_mul(shift) }
 }
 
-/// Bytes of an amount such as `10Gi`; none if it is not a whole number of them.
+/// The bytes in a quantity such as `10Gi`. Returns `None` if it is not a whole number.
 pub fn bytes(text: &str) -> Option<u128> {
     billionths(text).filter(|amount| amount % BILLION == 0).map(|amount| amount / BILLION)
 }
 
-/// True if both ask for the same, in whatever words.
+/// True if both specify the same resources, in any notation.
 pub fn are_same_resources(one: Option<&ResourceRequirements>, other: Option<&ResourceRequirements>) -> bool {
     amounts(one) == amounts(other)
 }
 
-/// What is asked for, by list and resource; the text itself where that is no amount.
+/// The quantities by list and resource. An invalid quantity is kept as text.
 fn amounts(resources: Option<&ResourceRequirements>) -> BTreeMap<(bool, &str), Result<u128, &str>> {
     let Some(resources) = resources else { return BTreeMap::new() };
     let lists = [(false, &resources.requests), (true, &resources.limits)];

@@ -1,5 +1,5 @@
-//! Revisions: hashes that change exactly when a pod would have to be made anew. Nothing an operator upgrade alone touches is
-//! in them; golden tests pin both.
+//! Revisions are hashes that change exactly when a pod must be recreated. They include nothing that an operator upgrade
+//! alone changes. Golden tests pin both kinds of revision.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,13 @@ use crate::{
     memo::Memo,
 };
 
-/// The revision of a template: the same for every node that is meant to be like it. The one place that lists which fields
-/// may change a pod: a new field does not compile until it is decided here.
+/// The revision of a template, shared by all nodes that use it. This is the only list of the fields that change a pod,
+/// and a new field does not compile until it is handled here.
 pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error> {
     let NodeTemplate {
         image,
         image_pull_secrets,
-        // The claim grows in place.
+        // The PVC is expanded in place.
         storage: _,
         retention,
         resources,
@@ -55,14 +55,15 @@ pub fn of_pod(
     annotations: &BTreeMap<String, String>,
     config: &str,
 ) -> Result<String, serde_json::Error> {
-    // Every look at a node asks, and to write the inputs out costs a fraction of sorting them.
+    // Every node reconcile needs this, and serializing the inputs costs a fraction of sorting them.
     static REVISIONS: Memo<String> = Memo::new(16_384);
     REVISIONS.result(&[&serde_json::to_vec(&(spec, labels, annotations))?, config.as_bytes()], || {
         hash(json!({ "spec": spec, "labels": labels, "annotations": annotations, "config": config }))
     })
 }
 
-/// Keys sorted, and what says nothing left out: a field that is absent and one that is empty are the same pod.
+/// Hashes the value with sorted keys and without empty fields, so an absent field and an empty one give the same
+/// revision.
 fn hash(value: Value) -> Result<String, serde_json::Error> {
     Ok(short_hash(&serde_json::to_vec(&normalised(value))?))
 }
@@ -94,8 +95,8 @@ mod tests {
     use super::*;
     use crate::api::StorageSpec;
 
-    /// A changed revision means that every node will be restarted. If this fails because templates have changed on purpose,
-    /// say so in the changelog and take the new value over.
+    /// A changed revision restarts every node. If this test fails because of an intended change, note it in the
+    /// changelog and update the value.
     #[test]
     fn a_new_operator_does_not_change_the_revision_of_an_unchanged_template() {
         let template = NodeTemplate { image: node::parse_image("localhost/bizra:dev"), ..NodeTemplate::default() };

@@ -1,4 +1,4 @@
-//! The two Services of a network that clients and nodes know.
+//! The two main Services of a network: one for clients and one for nodes.
 
 use std::collections::BTreeMap;
 
@@ -48,18 +48,18 @@ pub fn nodes(network: &Network, name: &str, namespace: &str) -> Service {
     }
 }
 
-/// What clients meet behind their Service.
+/// The backends of the client Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entrance {
     /// The nodes themselves.
     Nodes,
-    /// The nodes, while gateways come or go and talk to them as well.
+    /// The nodes, while gateways are starting or terminating and also connect to them.
     Either,
     /// Gateways.
     Gateway,
 }
 
-/// Selects the nodes that answer clients: all of the network, or its full nodes.
+/// Selects the nodes that serve clients: all nodes of the network, or its full nodes.
 pub(super) fn backends(network: &Network, name: &str) -> BTreeMap<String, String> {
     match network.spec.service.backends {
         ServiceBackends::AllNodes => labels::selector(name),

@@ -1,4 +1,4 @@
-//! The pod that reads the volume of a node which does not run: it reports the key, and what the volume knows of the chain.
+//! The pod that reads the volume of a stopped node and reports its public key and chain state.
 
 use k8s_openapi::api::core::v1::{Container, EnvVar, Pod};
 
@@ -13,13 +13,13 @@ pub fn name(node: &str) -> String {
     format!("{node}-survey")
 }
 
-/// Builds it from the pod that the node would have, so that it gets to the volume wherever and however the node would. `inputs` are as for
-/// that pod.
+/// Derives the survey pod from the node's regular pod, so that it is scheduled and mounts the volume in the same way.
+/// `inputs` are those of the regular pod.
 pub fn pod(owner: &BizraNode, node: &str, inputs: &Inputs<'_>) -> Result<Pod, serde_json::Error> {
     let mut pod = pod::pod(owner, node, inputs)?;
     pod.metadata.name = Some(name(node));
     let Some(spec) = &mut pod.spec else { return Ok(pod) };
-    // A volume that has no keys yet gets them, as in the pod of a new node.
+    // A volume without keys gets new ones, as in the pod of a new node.
     spec.init_containers.iter_mut().flatten().for_each(quiet);
     spec.init_containers.get_or_insert_default().retain(|container| container.name == KEY_CONTAINER);
     spec.containers.retain(|container| container.name == NODE_CONTAINER);
@@ -34,7 +34,7 @@ pub fn pod(owner: &BizraNode, node: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     Ok(pod)
 }
 
-/// Its log is the report.
+/// Disables logging, because the container's log is the report.
 fn quiet(container: &mut Container) {
     let level = EnvVar { name: "BIZRA_LOG".to_owned(), value: Some("off".to_owned()), value_from: None };
     container.env = Some(vec![level]);

@@ -1,16 +1,16 @@
-//! What a watch has told of one kind, pruned to what plans read.
+//! A watch-driven cache of one kind, pruned to the fields that plans read.
 //!
-//! A cache is behind the API server, by milliseconds or by as long as a watch hangs. What makes it safe to plan from one:
+//! A cache lags the API server, by milliseconds or for as long as a watch hangs. Three rules make it safe to plan from:
 //!
-//! 1. *Own writes are read.* Every write of this process leaves a debt here: the version it made, or the uid it ended. Until the
-//!    watch has paid it, the object is [`Answer::Behind`], and whoever reads asks the API server instead. A write whose outcome
-//!    is not known, that was given up half-way, or that somebody else was faster than, is such a debt too. What the API server
-//!    answers pays only debts that are older than the question.
-//! 2. *Not here is not nowhere.* Watches select by label. An object that is not here may be there without the label, so what
-//!    would be overwritten is asked for before it is made. See [`Answer::Absent`].
-//! 3. *It never goes back.* A list from an API server that is itself behind replaces no object by an older one.
+//! 1. *Read your own writes.* Every write by this process records a pending write here: the version that it created, or
+//!    the UID that it deleted. Until the watch delivers that change, the object is [`Answer::Behind`] and readers query
+//!    the API server instead. A write that has an unknown outcome, was canceled or lost a race is also pending. A live
+//!    read clears only the pending writes that are older than the read.
+//! 2. *A miss does not prove absence.* Watches select by label, so an uncached object may exist without the label. An
+//!    object that could be overwritten is read live before it is created. See [`Answer::Absent`].
+//! 3. *Versions never go back.* A list from a lagging API server does not replace an object with an older version.
 //!
-//! What cannot be taken back (a genesis, a permit, an eviction, a deletion) is never decided from here; see
+//! Irreversible actions (a genesis, a permit, an eviction, a deletion) are never decided from the cache; see
 //! `controllers::reading`.
 
 use std::{
@@ -30,9 +30,9 @@ use crate::planted::{self, Bug};
 /// Namespace and name of an object.
 pub type ObjectKey = (String, String);
 
-/// An answer of the API server that an object is not there counts for this long.
+/// How long a not-found response from the API server stays valid.
 const ABSENCE_COUNTS: Duration = Duration::from_secs(1);
-/// Answers of that sort that are kept.
+/// Maximum number of cached not-found responses.
 const ABSENCES_MAX: usize = 4096;
 
 /// A kind that can be cached.
@@ -46,68 +46,70 @@ pub trait Cached:
     + Sync
     + 'static
 {
-    /// What is read of many without opening each.
+    /// A summary that can be read for many objects without deserializing them.
     type Brief: Clone + Debug + Send + Sync;
 
     /// Label selector of the watch; empty for all objects.
     const SELECTOR: &'static str;
 
-    /// The brief of this one.
+    /// Summarizes this object.
     fn brief(&self) -> Self::Brief;
 
     /// Name of the Network it belongs to.
     fn network(&self) -> Option<&str>;
 
-    /// True if it is kept as text and read when it is looked up: one of many that few look at. The types of Kubernetes have room
-    /// for all that an object may have; a pod is a fifth as large as text.
+    /// True if the object is stored as JSON and deserialized on lookup. This suits numerous objects that are rarely
+    /// read: the Kubernetes types reserve space for every possible field, and a pod takes a fifth of the memory as
+    /// JSON.
     fn is_packed(&self) -> bool {
         false
     }
 
-    /// Drops what no plan reads. Objects read from the API server are pruned, too, so that no plan can come to depend on it.
+    /// Drops the fields that no plan reads. Live reads are pruned too, so that no plan can come to depend on those
+    /// fields.
     fn prune(&mut self);
 }
 
-/// What the cache knows of an object.
+/// The result of a cache lookup.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Answer<K> {
-    /// It is like this.
+    /// The cached object.
     Known(Arc<K>),
-    /// It is not here. The API server has said a moment ago that it is not there either.
+    /// Not cached, and the API server recently reported that it does not exist.
     Gone,
-    /// It is not here; it may be there without the label.
+    /// Not cached, but it may exist without the label.
     Absent,
-    /// This process has written it later than the cache knows.
+    /// This process has written a version that the cache has not seen yet.
     Behind,
 }
 
-/// A change that a watch has told.
+/// A change that a watch delivered.
 #[derive(Clone, Debug)]
 pub struct Change<K> {
-    /// As it was; none if it is new.
+    /// The previous state; `None` if the object is new.
     pub old: Option<Arc<K>>,
-    /// As it is; none if it is gone.
+    /// The current state; `None` if the object was deleted.
     pub new: Option<Arc<K>>,
-    /// The change is a status this process has written: it is no news to the object's own controller.
+    /// The change is a status update by this process, so the object's own controller need not react to it.
     pub is_own_report: bool,
 }
 
-/// What the watch still has to tell of an own write.
+/// A write by this process that the watch has not delivered yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Debt {
     /// This version of the object, or a later one.
     Version {
         /// The version.
         version: String,
-        /// It was the object's own status that was written.
+        /// The write was an update of the object's own status.
         is_report: bool,
     },
-    /// The end of the object with this uid, or that its end has begun.
+    /// The deletion of the object with this UID, or the start of its termination.
     End {
-        /// The uid.
+        /// The UID.
         uid: String,
     },
-    /// Nobody knows: only the API server can tell.
+    /// The outcome is unknown, and only a live read can resolve it.
     Unknown,
 }
 
@@ -122,12 +124,12 @@ struct Inner<K: Cached> {
     /// Names by namespace and network.
     by_network: BTreeMap<ObjectKey, BTreeSet<String>>,
     debts: HashMap<ObjectKey, Owed>,
-    /// Own writes so far, of all objects.
+    /// Number of writes by this process so far, across all objects.
     writes: u64,
     absences: HashMap<ObjectKey, Instant>,
 }
 
-/// An object as it is kept.
+/// An object in its stored form.
 struct Stored<K: Cached> {
     brief: K::Brief,
     body: Body<K>,
@@ -147,7 +149,7 @@ impl<K: Cached> Body<K> {
         }
     }
 
-    /// None only if what was written cannot be read, which is as if it were not here: the API server is asked.
+    /// Returns `None` only if the stored JSON cannot be parsed. The caller then reads from the API server.
     fn open(&self) -> Option<Arc<K>> {
         match self {
             Self::Open(object) => Some(Arc::clone(object)),
@@ -158,7 +160,7 @@ impl<K: Cached> Body<K> {
 
 struct Owed {
     debt: Debt,
-    /// The how manyth own write it was.
+    /// Sequence number of the write.
     write: u64,
     since: Instant,
 }
@@ -169,16 +171,16 @@ impl Owed {
     }
 }
 
-/// How long a watch is waited for.
+/// How long to wait for a watch.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// While it tells nothing: it may hang.
+    /// Timeout while the watch delivers no events, in case it hangs.
     pub silence: Duration,
-    /// While it tells of other objects, counted from the write or the last live read: it is behind.
+    /// Timeout while the watch delivers events for other objects, counted from the write or the last live read.
     pub lag: Duration,
 }
 
-/// The own writes at some time.
+/// The write counter at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Before(u64);
 
@@ -217,8 +219,8 @@ impl<K: Cached> Cache<K> {
         }
     }
 
-    /// Waits until the watch has told all of this object that this process knows must come. False if that cannot be known, if the watch
-    /// tells nothing at all for `patience.silence`, or if the debt is older than `patience.lag`.
+    /// Waits until the watch has delivered this process's pending write to the object. Returns false if the write's
+    /// outcome is unknown, if the watch is silent for `timeouts.silence`, or if the write is older than `timeouts.lag`.
     pub async fn catch_up(&self, key: &ObjectKey, patience: Patience) -> bool {
         loop {
             let progress = self.progress.notified();
@@ -233,18 +235,18 @@ impl<K: Cached> Cache<K> {
         }
     }
 
-    /// What the watch has told last, whatever has been written since: to know whom a change concerns, not to plan from.
+    /// The last state that the watch delivered, ignoring pending writes. Use it to route events, never for planning.
     pub fn last_told(&self, key: &ObjectKey) -> Option<Arc<K>> {
         let body = self.inner().objects.get(key).map(|stored| stored.body.clone());
         body?.open()
     }
 
-    /// All objects of a network, by name. Own writes may be missing: see [`behind`](Self::behind).
+    /// All objects of a network, ordered by name. Pending writes may be missing; see [`behind`](Self::behind).
     pub fn of_network(&self, namespace: &str, network: &str) -> Vec<Arc<K>> {
         self.some_of_network(namespace, network, |_| true)
     }
 
-    /// The same of those whose names are asked for.
+    /// The objects of a network whose names match the predicate.
     pub fn some_of_network(&self, namespace: &str, network: &str, is_meant: impl Fn(&str) -> bool) -> Vec<Arc<K>> {
         let inner = self.inner();
         let stored: Vec<Body<K>> =
@@ -253,13 +255,13 @@ impl<K: Cached> Cache<K> {
         stored.iter().filter_map(Body::open).collect()
     }
 
-    /// The names of all objects of a network, and what is told of each without opening it.
+    /// The names and summaries of all objects of a network.
     pub fn briefs_of_network(&self, namespace: &str, network: &str) -> BTreeMap<String, K::Brief> {
         let inner = self.inner();
         inner.stored(namespace, network, |_| true).map(|(name, stored)| (name.clone(), stored.brief.clone())).collect()
     }
 
-    /// Those of a namespace that this process has written later than the cache knows, statuses aside.
+    /// The objects in a namespace that have pending writes, other than status updates.
     pub fn behind(&self, namespace: &str) -> Vec<ObjectKey> {
         let inner = self.inner();
         let is_report = |debt: &Debt| matches!(debt, Debt::Version { is_report: true, .. });
@@ -267,17 +269,17 @@ impl<K: Cached> Cache<K> {
         behind.map(|(key, _)| key.clone()).collect()
     }
 
-    /// How many objects there are.
+    /// Number of cached objects.
     pub fn len(&self) -> usize {
         self.inner().objects.len()
     }
 
-    /// True if there is none.
+    /// True if the cache is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Notes an own write.
+    /// Records a write by this process.
     pub fn owe(&self, key: ObjectKey, mut debt: Debt) {
         let mut inner = self.inner();
         inner.absences.remove(&key);
@@ -285,7 +287,7 @@ impl<K: Cached> Cache<K> {
         let write = inner.writes;
         let is_paid = is_paid(inner.open(&key).as_deref(), &debt);
         match (inner.debts.get_mut(&key), &mut debt) {
-            // A version that is not known to be the latest must not hide that nothing is known.
+            // A version that may not be the latest must not mask an unknown outcome.
             (Some(owed), _) if owed.debt == Debt::Unknown => {
                 owed.write = write;
                 return;
@@ -295,11 +297,11 @@ impl<K: Cached> Cache<K> {
             {
                 return;
             }
-            // It stands for both writes now.
+            // The entry now represents both writes.
             (Some(Owed { debt: Debt::Version { is_report: was_report, .. }, .. }), Debt::Version { is_report, .. }) => {
                 *is_report = *is_report && *was_report;
             }
-            // Its beginning has still to be told, so that it is not here says nothing of its end.
+            // The watch has not delivered the earlier write yet, so a cache miss does not prove the deletion.
             (Some(_), Debt::End { .. }) => {
                 inner.debts.insert(key, Owed::new(debt, write));
                 return;
@@ -311,13 +313,13 @@ impl<K: Cached> Cache<K> {
         }
     }
 
-    /// To be taken before the API server is asked for what is [learnt](Self::learn) then.
+    /// Call this before a live read whose result is passed to [`learn`](Self::learn).
     pub fn before(&self) -> Before {
         Before(self.inner().writes)
     }
 
-    /// Notes what the API server has said of an object. The question may have been answered before an own write that has
-    /// ended meanwhile; then nothing is learnt.
+    /// Records the result of a live read. The result is ignored if this process has written the object since the read
+    /// began, because it may predate that write.
     pub fn learn(&self, key: &ObjectKey, live: Option<&K>, before: Before) {
         let mut inner = self.inner();
         if inner.debts.get(key).is_some_and(|owed| Before(owed.write) > before) {
@@ -328,7 +330,7 @@ impl<K: Cached> Cache<K> {
         let cached = inner.open(key);
         let cached = cached.as_deref();
         let debt = match live {
-            // No watch will ever tell of it, so the API server has to be asked each time.
+            // No watch selects this object, so it must be read live every time.
             Some(live) if !selects(K::SELECTOR, live) => Debt::Unknown,
             Some(live) => Debt::Version { version: live.resource_version().unwrap_or_default(), is_report: false },
             None => {
@@ -347,21 +349,21 @@ impl<K: Cached> Cache<K> {
         }
     }
 
-    /// A watch tells that an object is like this now; none if that is nothing new.
+    /// Applies an object from the watch. Returns `None` if the cache already has this version or a newer one.
     pub fn put(&self, object: K) -> Option<Change<K>> {
         let change = self.inner().put(object);
         self.progress.notify_waiters();
         change
     }
 
-    /// A watch tells that an object is gone.
+    /// Applies a deletion from the watch.
     pub fn remove(&self, object: &K) -> Change<K> {
         let change = self.inner().remove(&key_of(object), object.resource_version());
         self.progress.notify_waiters();
         change
     }
 
-    /// A watch has told all objects of a namespace (none means everywhere) anew, and these are all there are.
+    /// After a relist of a namespace (`None` means all namespaces), removes every object that was not listed.
     pub fn keep_only(&self, namespace: Option<&str>, listed: &BTreeSet<ObjectKey>) -> Vec<Change<K>> {
         let mut inner = self.inner();
         let is_gone = |key: &&ObjectKey| {
@@ -422,7 +424,7 @@ impl<K: Cached> Inner<K> {
         Some(Change { old, new: Some(object), is_own_report })
     }
 
-    /// `version` is the one at which it went, if that is known.
+    /// `version` is the resource version of the deletion, if known.
     fn remove(&mut self, key: &ObjectKey, version: Option<String>) -> Change<K> {
         let old = self.objects.remove(key).and_then(|stored| stored.body.open());
         if let Some(old) = &old {
@@ -456,7 +458,7 @@ pub fn key_of<K: Resource<DynamicType = ()>>(object: &K) -> ObjectKey {
     (object.namespace().unwrap_or_default(), object.name_any())
 }
 
-/// The object of this name. Plans look for many in lists of a hundred, so nothing is allocated.
+/// Finds an object by name. It does not allocate, because plans do many lookups in lists of about a hundred objects.
 pub fn named<'a, K: Resource>(objects: &'a [K], name: &str) -> Option<&'a K> {
     objects.iter().find(|object| object.meta().name.as_deref() == Some(name))
 }
@@ -473,8 +475,8 @@ fn is_paid<K: Cached>(object: Option<&K>, debt: &Debt) -> bool {
     }
 }
 
-/// Versions of a kind are numbers that grow (Kubernetes says so since 1.35, and was so before). Should they not be numbers, only
-/// the same version is known not to be older.
+/// Resource versions of a kind are increasing numbers. Kubernetes guarantees this since 1.35, and it also held before.
+/// If they are not numbers, only an equal version is known not to be older.
 fn is_at_least(version: &str, wanted: &str) -> bool {
     match (version.parse::<u64>(), wanted.parse::<u64>()) {
         (Ok(version), Ok(wanted)) => version >= wanted,
@@ -482,7 +484,7 @@ fn is_at_least(version: &str, wanted: &str) -> bool {
     }
 }
 
-/// True if a watch with this selector, a list of labels that must be there, tells of this object.
+/// True if a watch with this selector, a list of required labels, selects the object.
 fn selects<K: Cached>(selector: &str, object: &K) -> bool {
     selector.split(',').filter(|label| !label.is_empty()).all(|label| object.labels().contains_key(label))
 }

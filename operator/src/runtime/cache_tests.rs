@@ -12,7 +12,7 @@ fn map(name: &str, uid: &str, version: u64) -> ConfigMap {
     map.metadata.namespace = Some("default".to_owned());
     map.metadata.uid = Some(uid.to_owned());
     map.metadata.resource_version = Some(version.to_string());
-    // As one of many: kept as text.
+    // Labeled as one of many objects, so that it is stored as JSON.
     let labels = [(labels::NETWORK, "demo"), (labels::NODE, name)];
     map.metadata.labels = Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
     map
@@ -26,7 +26,7 @@ fn version(version: u64) -> Debt {
     Debt::Version { version: version.to_string(), is_report: false }
 }
 
-/// A watch tells these and no others; how many changes that were.
+/// Simulates a relist with exactly these objects, and returns the number of changes.
 fn list(cache: &Cache<ConfigMap>, namespace: Option<&str>, objects: Vec<ConfigMap>) -> usize {
     let listed = objects.iter().map(key_of).collect();
     let told = objects.into_iter().filter_map(|object| cache.put(object)).count();
@@ -51,7 +51,7 @@ fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
     assert_eq!(cache.look(&key("a")), Answer::Behind);
     cache.put(map("a", "u", 13));
     assert_eq!(known(&cache, "a").as_deref(), Some("13"));
-    // An answer that comes after the watch has told leaves no debt.
+    // A response that arrives after the watch event leaves no pending write.
     cache.owe(key("a"), version(13));
     assert_eq!(known(&cache, "a").as_deref(), Some("13"));
 }
@@ -80,7 +80,7 @@ fn an_object_that_was_written_and_deleted_by_somebody_else_at_once_is_no_debt_fo
     cache.owe(key("a"), version(5));
     cache.remove(&map("a", "u", 6));
     assert_eq!(cache.look(&key("a")), Answer::Absent);
-    // The watch was interrupted meanwhile and lists anew: the API server has to be asked once.
+    // The watch was interrupted and relists, so one live read is needed.
     cache.owe(key("b"), version(5));
     list(&cache, None, Vec::new());
     assert_eq!(cache.look(&key("b")), Answer::Behind);
@@ -107,7 +107,7 @@ fn an_answer_that_is_older_than_an_own_write_pays_nothing() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
     let before = cache.before();
-    // The question is on its way; meanwhile the object is written.
+    // The object is written while the live read is in flight.
     cache.owe(key("a"), version(12));
     cache.learn(&key("a"), Some(&map("a", "u", 10)), before);
     assert_eq!(cache.look(&key("a")), Answer::Behind);
@@ -177,7 +177,7 @@ fn an_own_report_is_told_from_other_changes() {
     assert!(cache.behind("default").is_empty());
     assert!(cache.put(map("a", "u", 2)).unwrap().is_own_report);
     assert!(!cache.put(map("a", "u", 3)).unwrap().is_own_report);
-    // A report on top of another write stands for both.
+    // A status update on top of another write represents both writes.
     cache.owe(key("a"), version(4));
     cache.owe(key("a"), Debt::Version { version: "5".to_owned(), is_report: true });
     cache.put(map("a", "u", 4));
@@ -209,7 +209,7 @@ async fn a_watch_that_tells_of_others_is_waited_for_but_not_for_ever() {
         let cache = Cache::default();
         cache.owe(key("a"), version(1_000));
         let telling = async {
-            // Together longer than the silence that is borne.
+            // In total, longer than the silence timeout.
             for number in 1..=60 {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 cache.put(map("b", "v", number));

@@ -1,4 +1,4 @@
-//! Counts what is asked of the API server.
+//! Counts requests to the API server.
 
 use std::task::{Context, Poll};
 
@@ -45,7 +45,7 @@ impl Service<Request<Body>> for Counted {
     }
 }
 
-/// Verb and resource of a request; names of objects and namespaces are left out.
+/// Returns the verb and resource of a request, without object or namespace names.
 fn classify(method: &Method, uri: &Uri, headers: &HeaderMap) -> (&'static str, String) {
     let mut parts: Vec<&str> = uri.path().split('/').filter(|part| !part.is_empty()).collect();
     let root = match parts.first() {

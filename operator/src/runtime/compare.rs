@@ -1,11 +1,11 @@
-//! Whether a live object already is what a manifest asks for.
+//! Checks whether a live object already matches a manifest.
 
 use serde_json::Value;
 
 use crate::resources::quantity::billionths;
 
-/// True if every leaf of `desired` is in `live` with the same value. What `live` has besides is the API server's and
-/// other managers' business. Empty objects and lists ask for nothing.
+/// True if every leaf of `desired` is in `live` with the same value. Other fields of `live` belong to the API server
+/// and other field managers. Empty objects and lists impose no requirement.
 pub fn covers(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(key, wanted)| {
@@ -20,7 +20,7 @@ pub fn covers(live: &Value, desired: &Value) -> bool {
     }
 }
 
-/// `0.5` and `500m` are the same amount of a resource, and the API server writes the latter for the former.
+/// Compares quantities by value, because the API server normalizes `0.5` to `500m`.
 fn covers_quantities(live: &Value, desired: &Value) -> bool {
     let same = |live: &str, desired: &str| {
         live == desired || billionths(live).is_some_and(|live| Some(live) == billionths(desired))

@@ -1,5 +1,5 @@
-//! Kubernetes Events: best-effort. A failed one is logged and forgotten; no clean-up path waits for one, and when there are more
-//! than can be published, the newest are dropped.
+//! Publishes Kubernetes Events on a best-effort basis. A failure is logged and not retried, no cleanup path waits for
+//! an event, and the newest events are dropped when the queue is full.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -25,36 +25,36 @@ use tokio::sync::mpsc;
 
 use crate::resources::labels;
 
-/// Longest note the API server takes, in bytes.
+/// Maximum length of a note that the API server accepts, in bytes.
 const NOTE_MAX_BYTES: usize = 1000;
-/// Events that may wait to be published.
+/// Maximum number of queued events.
 const WAITING_MAX: usize = 4096;
-/// Events published at the same time.
+/// Maximum number of events that are published concurrently.
 const PUBLISHED_AT_ONCE: usize = 4;
-/// Longest an event takes to be published.
+/// Timeout for publishing one event.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// The same event of an object within this time is counted on the first one.
+/// A repeated event for an object within this interval is counted in the series of the first one.
 const SERIES_TIME: Duration = Duration::from_mins(6);
-/// Events that are remembered to be counted on.
+/// Maximum number of events that are remembered for series.
 const REMEMBERED_MAX: usize = 1024;
 
 /// How important an event is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
-    /// As it should be.
+    /// Normal operation.
     Normal,
-    /// Somebody may want to look.
+    /// May need attention.
     Warning,
 }
 
-/// Something worth telling about an object.
+/// An event to publish for an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Announcement {
-    /// How important it is.
+    /// The event type.
     pub severity: Severity,
-    /// CamelCase.
+    /// The reason, in `CamelCase`.
     pub reason: String,
-    /// For people.
+    /// The human-readable message.
     pub note: String,
 }
 
@@ -65,7 +65,8 @@ pub struct Announcer {
 }
 
 impl Announcer {
-    /// Publishes as this operator instance, in the background, as long as there is an announcer. Must be called within a runtime.
+    /// Spawns a task that publishes as this operator instance until the last clone is dropped. Must be called within a
+    /// Tokio runtime.
     pub fn new(client: Client, instance: &str) -> Self {
         let (waiting, receiver) = mpsc::channel(WAITING_MAX);
         let publisher = Arc::new(Publisher { client, instance: instance.to_owned(), recent: Mutex::default() });
@@ -110,7 +111,7 @@ impl Publisher {
         };
         if let Some((name, count)) = again {
             let series = EventSeries { count, last_observed_time: now };
-            // Everything else of an Event, its note too, cannot be changed.
+            // All other fields of an Event, including its note, are immutable.
             let patch = json!({"series": series});
             return events.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop);
         }
@@ -136,10 +137,10 @@ impl Publisher {
     }
 }
 
-/// Uid of an object and reason of an event.
+/// The UID of an object and the reason of an event.
 type Place = (String, String);
 
-/// What was published lately.
+/// Recently published events.
 #[derive(Default)]
 struct Recent {
     events: HashMap<Place, (String, i32, Instant)>,
@@ -147,8 +148,8 @@ struct Recent {
 }
 
 impl Recent {
-    /// The name of the event to count this one on, and how many it stands for then; none if it is a new one, which is
-    /// remembered by `name`.
+    /// Returns the name and new count of the series that this event continues. Returns `None` for a new event, which is
+    /// remembered under `name`.
     fn count(&mut self, place: Place, name: &str, now: Instant) -> Option<(String, i32)> {
         if let Some((name, count, last)) = self.events.get_mut(&place)
             && now.saturating_duration_since(*last) < SERIES_TIME
@@ -169,7 +170,7 @@ impl Recent {
     }
 }
 
-/// At most `max` bytes of `text`, cut between characters.
+/// Truncates `text` to at most `max` bytes, at a character boundary.
 pub fn shorten(text: &str, max: usize) -> String {
     let end = (0..=max.min(text.len())).rev().find(|&index| text.is_char_boundary(index)).unwrap_or(0);
     text.get(..end).unwrap_or_default().to_owned()

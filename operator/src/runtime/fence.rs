@@ -1,5 +1,5 @@
-//! A leader that was paused, or whose host stood still, is late to learn that another one leads. By then its lease has run
-//! out by its own clock, so nothing that it has begun is written any more.
+//! Blocks the writes of a stale leader. A leader whose process or host was paused learns late that another replica
+//! leads. By then its lease has expired on its own clock, so its remaining writes are rejected.
 
 use std::{
     future::Future,
@@ -25,19 +25,19 @@ impl Tenure {
         Self { until }
     }
 
-    /// True while nobody else can have taken the lease.
+    /// True while no other replica can have acquired the lease.
     pub fn lasts(&self) -> bool {
         self.until.borrow().is_some_and(|until| Instant::now() < until)
     }
 
-    /// The same client, but for writes after the tenure: they fail.
+    /// Wraps the client so that writes fail once the tenure has ended.
     pub fn fence(self, client: Client) -> Client {
         let namespace = client.default_namespace().to_owned();
         Client::new(Fence { client, tenure: self }, namespace)
     }
 }
 
-/// A write was held back.
+/// A write was blocked.
 #[derive(Debug, thiserror::Error)]
 #[error("write blocked: the lease was not renewed in time, and another replica may lead")]
 struct NotLeading;
@@ -62,7 +62,7 @@ impl Service<Request<Body>> for Fence {
             if !matches!(*request.method(), Method::GET | Method::HEAD) && !tenure.lasts() {
                 return Err(NotLeading.into());
             }
-            // In a box of its own, so that the outer client finds the inner one's error in it.
+            // Box the error directly, so that the outer client can find the inner client's error in it.
             client.send(request).await.map_err(Into::into)
         })
     }
@@ -87,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// An API server that knows nothing and counts.
+    /// A mock API server that counts requests and responds with 404.
     #[derive(Clone, Default)]
     struct Counting(Arc<AtomicU32>);
 

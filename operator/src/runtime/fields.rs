@@ -1,12 +1,12 @@
-//! Whether the API server knows every field that is written to it: it drops the others without a word.
+//! Checks that the API server knows every field that the operator writes. It silently drops unknown fields.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Client;
 use serde_json::Value;
 use tonic::codegen::http::Request;
 
-/// Fields of these definitions that the API server does not know, such as `Network.spec.retention`. They are of one group and version, whose kinds
-/// are served in one document. Whoever may use the API server may ask that.
+/// Returns the fields of these CRDs that the API server does not know, such as `Network.spec.retention`. The CRDs share
+/// one group and version, so one OpenAPI document covers them. Any user of the API server may read that document.
 pub async fn unknown_fields(
     client: &Client,
     definitions: &[CustomResourceDefinition],
@@ -35,7 +35,7 @@ fn schema_of<'a>(served: &'a Value, kind: &str) -> &'a Value {
     schemas.map(|(_, schema)| schema).find(|schema| is_meant(schema)).unwrap_or(&Value::Null)
 }
 
-/// The outermost field is told, not those in it.
+/// Reports only the outermost unknown field, not the fields nested in it.
 fn compare(ours: &Value, served: &Value, path: &str, unknown: &mut Vec<String>) {
     for (name, field) in ours["properties"].as_object().into_iter().flatten() {
         let path = format!("{path}.{name}");

@@ -1,4 +1,4 @@
-//! Fills a cache from a watch, for ever.
+//! Keeps a cache filled from a watch.
 
 use std::{collections::BTreeSet, pin::pin};
 
@@ -10,12 +10,12 @@ use kube::{
 
 use super::cache::{Cache, Cached, Change, key_of};
 
-/// Objects of a page, where the server has no streaming lists.
+/// Page size if the server does not support streaming lists.
 const PAGE_SIZE: u32 = 100;
 
-/// Watches a kind in a namespace (none means everywhere) and hands every change to `changed` after the cache has it; after
-/// the first full list, `listed` is called. Lists are streamed where the server can: then no list of everything is ever in
-/// memory, neither here nor there.
+/// Watches a kind in a namespace (`None` means all namespaces). Calls `changed` for every change after the cache has
+/// applied it, and `listed` after the first full list. Lists are streamed if the server supports it, so that neither
+/// side holds a full list in memory.
 pub async fn follow<K: Cached>(
     client: Client,
     namespace: Option<String>,
@@ -39,7 +39,8 @@ pub async fn follow<K: Cached>(
         while let Some(event) = events.next().await {
             match event.map(|event| event.modify(Cached::prune)) {
                 Ok(watcher::Event::Init) => listed_now.clear(),
-                // Kept as it comes: a whole list as it is told takes many times the room of what is kept.
+                // Store each object as it arrives: a full unpruned list takes many times the memory of the cached
+                // objects.
                 Ok(watcher::Event::InitApply(object)) => {
                     listed_now.insert(key_of(&object));
                     cache.put(object).into_iter().for_each(&changed);
@@ -64,7 +65,7 @@ pub async fn follow<K: Cached>(
     }
 }
 
-/// The server does not know `sendInitialEvents`, or does not want it.
+/// True if the server does not support `sendInitialEvents` or has disabled it.
 fn cannot_stream(error: &watcher::Error) -> bool {
     matches!(error, watcher::Error::WatchStartFailed(kube::Error::Api(status)) if matches!(status.code, 400 | 422))
 }
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
     use crate::runtime::Answer;
 
-    /// Streams one list and then has no news for ever.
+    /// Streams one list and then stays silent.
     #[derive(Clone, Default)]
     struct OneList(Arc<AtomicBool>);
 
@@ -134,7 +135,7 @@ mod tests {
         }
         let key = |name: &str| ("n".to_owned(), name.to_owned());
         assert!(matches!(cache.look(&key("fine")), Answer::Known(_)));
-        // Nothing is known of the other: it is asked for before anything is made of that.
+        // The unreadable object is a cache miss, so it is read live before anything depends on it.
         assert_eq!(cache.look(&key("unreadable")), Answer::Absent);
     }
 }

@@ -1,5 +1,5 @@
-//! Leadership by a Lease. It saves work; safety never needs it. Whoever loses the lease ends the process, because
-//! whatever it has begun may be going on elsewhere.
+//! Leader election with a Lease. It avoids duplicate work; safety never depends on it. A replica that loses the lease
+//! exits, because another replica may have taken over its work in progress.
 
 use std::{thread, time::Duration};
 
@@ -19,12 +19,12 @@ use tokio::{
 
 use super::Tenure;
 
-/// Times of an election. A leader stops renewing at `renew_deadline`, well before others may take over at `duration`.
+/// Timing of the election. A leader stops renewing at `renew_deadline`, well before others may take over at `duration`.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaseSettings {
     /// Others may take the lease this long after the last renewal they saw.
     pub duration: Duration,
-    /// A leader that has not renewed for this long has lost.
+    /// A leader that has not renewed for this long has lost the lease.
     pub renew_deadline: Duration,
     /// Time between two attempts.
     pub retry: Duration,
@@ -40,18 +40,18 @@ impl Default for LeaseSettings {
     }
 }
 
-/// How long giving the lease back may take.
+/// Timeout for releasing the lease.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Why leadership ended.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// Somebody else holds the lease now.
+    /// Another replica holds the lease now.
     #[error("lost the lease {lease} to {holder}; another replica takes over")]
     Taken {
         /// Name of the lease.
         lease: String,
-        /// Who holds it.
+        /// The current holder.
         holder: String,
     },
     /// It could not be renewed in time.
@@ -62,20 +62,20 @@ pub enum LeaseError {
         /// The renew deadline.
         seconds: u64,
     },
-    /// There is no thread to seek it on, or no runtime there.
+    /// The lease thread or its runtime could not be started.
     #[error("cannot start the thread that renews the lease: {0}")]
     Thread(#[from] std::io::Error),
-    /// There is no client for it.
+    /// The client for the lease could not be created.
     #[error("cannot create a client for the lease: {0}")]
     Client(#[from] kube::Error),
-    /// The thread that keeps it has died.
+    /// The lease thread has died.
     #[error("the thread that renews the lease has stopped; exiting so that another replica can take over")]
     Abandoned,
 }
 
-/// A lease that is sought and kept on a thread of its own, over a connection of its own: it is renewed in time however much
-/// there is to do, as after a start, when all objects are looked at at once. That the others still work is for the liveness
-/// probe to tell.
+/// A lease that is acquired and renewed on a dedicated thread with a dedicated connection. It is therefore renewed on
+/// time under any load, such as after startup, when all objects are reconciled at once. The liveness probe checks that
+/// the other threads still work.
 pub struct Leadership {
     taken: oneshot::Receiver<Tenure>,
     lost: oneshot::Receiver<LeaseError>,
@@ -83,7 +83,7 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Begins to seek the lease `name` in `namespace`.
+    /// Starts acquiring the lease `name` in `namespace`.
     pub fn seek(
         config: kube::Config,
         namespace: &str,
@@ -101,13 +101,13 @@ impl Leadership {
                 let mut elector = Elector::new(Client::try_from(config)?, &namespace, &name, &identity, settings);
                 let leading = async {
                     elector.acquire().await;
-                    // Should nobody listen any more, `is_left` is next.
+                    // If the receiver was dropped, `is_left` resolves next.
                     let _ = has_taken.send(elector.tenure());
                     elector.keep().await
                 };
                 tokio::select! {
                     error = leading => return Err(error),
-                    // Asked to, or the other end was dropped.
+                    // A release was requested, or the sender was dropped.
                     _ = is_left => {}
                 }
                 elector.release().await;
@@ -122,7 +122,7 @@ impl Leadership {
         Ok(Self { taken, lost, leave })
     }
 
-    /// Waits until this process leads, or cannot come to; how long it may write then, always as of the last renewal.
+    /// Waits until this process is the leader or the election fails. The returned tenure follows every renewal.
     pub async fn taken(&mut self) -> Result<Tenure, LeaseError> {
         match (&mut self.taken).await {
             Ok(tenure) => Ok(tenure),
@@ -135,15 +135,15 @@ impl Leadership {
         (&mut self.lost).await.unwrap_or(LeaseError::Abandoned)
     }
 
-    /// Gives the lease back, so that another replica need not wait.
+    /// Releases the lease, so that another replica need not wait for it to expire.
     pub async fn release(self) {
         drop(self.leave);
-        // The thread drops its end when it is through.
+        // The thread drops its sender when it finishes.
         let _ = self.lost.await;
     }
 }
 
-/// What was last seen of another holder, on our own clock: clocks of different hosts are never compared.
+/// The last observation of another holder, timed on the local clock. Clocks of different hosts are never compared.
 struct Sighting {
     holder: String,
     version: String,
@@ -176,12 +176,12 @@ impl Elector {
         }
     }
 
-    /// How long this process may write, always as of the last renewal.
+    /// The period in which this process may write. It follows every renewal.
     pub fn tenure(&self) -> Tenure {
         Tenure::new(self.until.subscribe())
     }
 
-    /// The lease was taken or renewed by an attempt that began at `begun`; returns that.
+    /// Records that an attempt that started at `begun` acquired or renewed the lease, and returns `begun`.
     fn renewed(&self, begun: Instant) -> Instant {
         self.until.send_replace(Some(begun + self.settings.renew_deadline));
         begun
@@ -204,7 +204,7 @@ impl Elector {
         }
     }
 
-    /// Keeps the lease; returns when it is lost.
+    /// Renews the lease until it is lost.
     pub async fn keep(&mut self) -> LeaseError {
         let mut renewed = Instant::now();
         loop {
@@ -229,8 +229,8 @@ impl Elector {
         }
     }
 
-    /// Gives the lease back, so that another replica need not wait. A renewal that was given up half-way may have changed it: then
-    /// it is read again.
+    /// Releases the lease, so that another replica need not wait for it to expire. A canceled renewal may have changed
+    /// the lease, in which case it is read again.
     pub async fn release(&mut self) {
         let releasing = async {
             loop {
@@ -284,7 +284,7 @@ impl Elector {
                 Ok(true)
             }
             Err(kube::Error::Api(status)) if status.code == 409 => {
-                // Somebody else wrote, or our own write succeeded and its answer was lost.
+                // Either another replica wrote, or this replica's write succeeded and the response was lost.
                 self.held = None;
                 let live = self.api.get_opt(&self.name).await?;
                 if live.as_ref().is_some_and(|lease| self.is_ours(lease)) {
@@ -304,7 +304,7 @@ impl Elector {
         }
     }
 
-    /// True once the lease has not changed for its whole duration, measured here.
+    /// True once the lease has been unchanged for its whole duration, on the local clock.
     fn has_run_out(&mut self, live: &Lease, holder: &str) -> bool {
         let version = live.metadata.resource_version.clone().unwrap_or_default();
         match &self.sighting {

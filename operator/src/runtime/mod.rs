@@ -1,4 +1,5 @@
-//! What every operator needs, whatever its kinds: caches that know what they lack, writes with preconditions, no write at rest, leadership, events.
+//! Operator infrastructure that is independent of the kinds: caches that track pending writes, writes with
+//! preconditions, a comparison that avoids writes when idle, leader election and events.
 
 mod cache;
 mod calls;

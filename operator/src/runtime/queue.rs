@@ -1,6 +1,6 @@
-//! What waits to be reconciled. An object is in the queue at most once and is never reconciled twice at the same time; what
-//! happens to it meanwhile brings it back. A wake-up call waits a moment for others, but never longer for more of them, so
-//! that an object which changes all the time still gets its turn.
+//! The reconcile queue. An object is queued at most once and is never reconciled concurrently; a change during a
+//! reconcile queues it again. A wake-up is delayed briefly to coalesce it with others. Further wake-ups never extend
+//! the delay, so an object that changes constantly is still reconciled.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -12,17 +12,17 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::ObjectKey;
 
-/// An object rests for so many times what its last reconciliation took before a change brings it back: however busy its
-/// surroundings, it leaves most of the time to others.
+/// After a reconcile, an object waits this multiple of the reconcile's duration before a change can queue it again. A
+/// busy object thus leaves most of the time to others.
 const REST_FACTOR: u32 = 4;
-/// Longest rest.
+/// Upper limit of that wait.
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
 /// A queue of one kind. Bounded by the number of its objects.
 #[derive(Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
-    /// Something became due earlier than a worker may know.
+    /// Signals that an object became due earlier than a worker expects.
     news: Notify,
 }
 
@@ -34,12 +34,12 @@ struct State {
 
 #[derive(Default)]
 struct Entry {
-    /// When it is due, if it waits.
+    /// When the object is due, if it is queued.
     due: Option<Instant>,
     is_running: bool,
-    /// It was woken while it was running.
+    /// Set if the object was woken during its reconcile.
     again: Option<Instant>,
-    /// No change brings it back before.
+    /// No change queues the object before this time.
     rests_until: Option<Instant>,
 }
 
@@ -48,14 +48,14 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes an object: it is due after `delay`, or when it is due anyway if that is sooner.
+    /// Makes an object due after `delay`, unless it is already due sooner.
     pub(crate) fn wake(&self, key: ObjectKey, delay: Duration) {
         self.state().wake(key, Instant::now(), delay);
         self.news.notify_one();
     }
 
-    /// Waits for the object that has been due longest; says how long it was. It has to be given back with
-    /// [`done`](Self::done).
+    /// Waits for the object that has been due longest, and returns it with its waiting time. The caller must return it
+    /// with [`done`](Self::done).
     pub(crate) async fn next(&self) -> (ObjectKey, Duration) {
         loop {
             let (taken, left) = {
@@ -63,7 +63,7 @@ impl Queue {
                 (state.take(Instant::now()), state.due.first().map(|(at, _)| *at))
             };
             if let Some(taken) = taken {
-                // A call wakes one worker only, and that may be this one, which is busy from now on.
+                // A notification wakes only one worker. That may have been this one, which is now busy.
                 if left.is_some() {
                     self.news.notify_one();
                 }
@@ -81,13 +81,14 @@ impl Queue {
         }
     }
 
-    /// Gives an object back. It comes again after `again`, or sooner if it is woken; with none it is forgotten until then.
+    /// Returns an object after its reconcile. It is due again after `again`, or sooner if it is woken. With `None`, it
+    /// leaves the queue until it is woken.
     pub(crate) fn done(&self, key: ObjectKey, took: Duration, again: Option<Duration>) {
         self.state().done(key, Instant::now(), took, again);
         self.news.notify_one();
     }
 
-    /// How many objects are due and wait for a worker.
+    /// Number of objects that are due and waiting for a worker.
     pub(crate) fn depth(&self) -> usize {
         self.state().depth(Instant::now())
     }

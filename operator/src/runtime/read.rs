@@ -1,12 +1,13 @@
-//! One object from the API server.
+//! Reads one object from the API server.
 
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
 
 use crate::resources::names::is_subdomain;
 
-/// Reads an object; none if there is none. A name that no object can have is not asked for: names become part of the path of
-/// a request as they are. The API server does not follow `../` in one that somebody refers to; a proxy before it may.
+/// Reads an object, or returns `None` if it does not exist. An invalid name is never requested, because names go into
+/// the request path unescaped. The API server does not resolve `../` in a referenced name, but a proxy in front of it
+/// might.
 pub async fn find<K>(api: &Api<K>, name: &str) -> Result<Option<K>, kube::Error>
 where
     K: Resource + Clone + DeserializeOwned + std::fmt::Debug,

@@ -1,54 +1,55 @@
-//! The workers of one kind. A reconciliation has one while it works, and leaves it to others while it waits for a watch or for a look that
-//! it shares.
+//! The worker slots of one kind. A reconcile holds a slot while it works, and releases it while it waits for a watch or
+//! for a shared live read.
 
 use std::{cell::Cell, pin::pin, sync::Arc, task::Poll};
 
 use futures::poll;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// For each worker so many reconciliations may have begun. Those that wait hold what they have read.
+/// Maximum number of started reconciles per worker. A waiting reconcile keeps what it has read in memory.
 const BEGUN_PER_WORKER: usize = 4;
 
 tokio::task_local! {
-    /// Empty while the task has stepped aside.
+    /// Empty while the task has released its slot.
     static WORKER: Cell<Option<OwnedSemaphorePermit>>;
 }
 
-/// See the module.
+/// A fixed number of worker slots.
 pub(crate) struct Workers {
     free: Arc<Semaphore>,
     count: usize,
 }
 
 impl Workers {
-    /// So many, all free.
+    /// Creates `count` free slots.
     pub(crate) fn new(count: usize) -> Self {
         Self { free: Arc::new(Semaphore::new(count)), count }
     }
 
-    /// Most reconciliations that may have begun, at work or aside.
+    /// Maximum number of started reconciles, working or waiting.
     pub(crate) fn begun_max(&self) -> usize {
         self.count * BEGUN_PER_WORKER
     }
 
-    /// Waits for a worker, in the order of asking.
+    /// Waits for a free slot, in FIFO order.
     pub(crate) async fn take(&self) -> Worker {
         // The semaphore is never closed.
         Worker(Arc::clone(&self.free).acquire_owned().await.ok())
     }
 }
 
-/// One of them; free again when dropped.
+/// A slot, released on drop.
 pub(crate) struct Worker(Option<OwnedSemaphorePermit>);
 
 impl Worker {
-    /// Does the work.
+    /// Runs the future in this slot.
     pub(crate) fn run<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         WORKER.scope(Cell::new(self.0), work)
     }
 }
 
-/// Waits without the task's worker, if it has one, and then for a worker again. What is ready at once costs no place in the queue.
+/// Releases the task's slot, if it has one, while it waits, and then acquires a slot again. A future that is ready
+/// immediately keeps the slot.
 pub(crate) async fn aside<T>(waiting: impl Future<Output = T>) -> T {
     let mut waiting = pin!(waiting);
     if let Poll::Ready(result) = poll!(&mut waiting) {

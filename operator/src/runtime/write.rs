@@ -1,5 +1,5 @@
-//! One write to the API server. Each is safe to repeat and to lose: names are fixed, creates meet `AlreadyExists`,
-//! deletes and patches carry the uid and version of what was observed.
+//! Single writes to the API server. Each write is safe to repeat or to lose: names are deterministic, a repeated create
+//! fails with `AlreadyExists`, and deletes and patches carry the UID and version of the observed object.
 
 use std::fmt::Debug;
 
@@ -21,7 +21,7 @@ use crate::{
     resources::{labels, short_hash},
 };
 
-/// Where an object is.
+/// Identifies an object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Target {
     resource: ApiResource,
@@ -30,7 +30,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// The place of `object`.
+    /// Identifies `object`.
     pub fn of<K: Resource<DynamicType = ()>>(object: &K) -> Self {
         Self {
             resource: ApiResource::erase::<K>(&()),
@@ -39,7 +39,7 @@ impl Target {
         }
     }
 
-    /// Kind and name, for people.
+    /// Kind and name, for messages.
     pub fn describe(&self) -> String {
         format!("{} {}/{}", self.resource.kind, self.namespace, self.name)
     }
@@ -67,7 +67,7 @@ impl Target {
 /// An object to be written.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// Where it goes.
+    /// The object to write to.
     pub target: Target,
     /// The whole object.
     pub body: Value,
@@ -83,7 +83,7 @@ impl Manifest {
         Ok(Self { target, body })
     }
 
-    /// Annotates the manifest with its own hash, so that a field taken out of it is noticed too.
+    /// Annotates the manifest with its own hash, so that the removal of a field is also detected.
     #[must_use]
     pub fn stamped(mut self) -> Self {
         let hash = short_hash(self.body.to_string().as_bytes());
@@ -97,33 +97,34 @@ impl Manifest {
 pub enum Write {
     /// Server-side apply with force: the object is ours.
     Apply(Manifest),
-    /// Create; an object that is there already stays as it is.
+    /// Creates the object. An existing object is left unchanged.
     Create(Manifest),
-    /// JSON merge patch of an object that must still have this uid and, if given, this version.
+    /// JSON merge patch of an object that must still have this UID and, if given, this version.
     Merge {
         /// What to patch.
         target: Target,
         /// The patch, without preconditions.
         patch: Value,
-        /// Uid the object must have.
+        /// UID that the object must have.
         uid: String,
         /// Version the object must have.
         resource_version: Option<String>,
     },
-    /// Delete of the object with this uid and version, and then of what it owns. A Deployment stays until its pods are gone.
+    /// Deletes the object with this UID and version, and then its dependents. A Deployment remains until its pods are
+    /// gone.
     Delete {
         /// What to delete.
         target: Target,
-        /// Uid the object must have.
+        /// UID that the object must have.
         uid: String,
         /// Version the object must have.
         resource_version: Option<String>,
     },
-    /// Evicts the pod with this uid and, if given, this version, within its disruption budget.
+    /// Evicts the pod with this UID and, if given, this version, subject to its disruption budget.
     Evict {
         /// The pod.
         target: Target,
-        /// Uid it must have.
+        /// UID that the pod must have.
         uid: String,
         /// Version it must have.
         resource_version: Option<String>,
@@ -131,7 +132,7 @@ pub enum Write {
 }
 
 impl Write {
-    /// What the write does to what, for logs.
+    /// The verb and target, for logs.
     pub fn describe(&self) -> String {
         match self {
             Self::Apply(manifest) => format!("apply {}", manifest.target.describe()),
@@ -153,7 +154,7 @@ impl Write {
         }
     }
 
-    /// What is written.
+    /// The object that is written.
     pub fn target(&self) -> &Target {
         match self {
             Self::Apply(manifest) | Self::Create(manifest) => &manifest.target,
@@ -161,13 +162,13 @@ impl Write {
         }
     }
 
-    /// True if it makes a volume larger.
+    /// True if the write expands a volume.
     pub fn grows_a_volume(&self) -> bool {
         let Self::Merge { target, patch, .. } = self else { return false };
         target.kind() == "PersistentVolumeClaim" && patch.pointer("/spec/resources/requests/storage").is_some()
     }
 
-    /// True if it takes something away.
+    /// True for a deletion or an eviction.
     pub fn removes(&self) -> bool {
         matches!(self, Self::Delete { .. } | Self::Evict { .. })
     }
@@ -181,7 +182,7 @@ impl Write {
         }
     }
 
-    /// Evicts `pod`. Its kubelet writes its status all the time; only the uid matters.
+    /// Evicts `pod`. Only the UID is a precondition, because the kubelet updates the status constantly.
     pub fn evict(pod: &Pod) -> Self {
         Self::Evict { target: Target::of(pod), uid: pod.uid().unwrap_or_default(), resource_version: None }
     }
@@ -192,7 +193,7 @@ impl Write {
         Self::Evict { target: Target::of(pod), uid, resource_version }
     }
 
-    /// Patches a pod whatever its version: its kubelet writes its status all the time, and only the uid matters.
+    /// Patches a pod. Only the UID is a precondition, because the kubelet updates the status constantly.
     pub fn merge_pod(pod: &Pod, patch: Value) -> Self {
         Self::Merge { target: Target::of(pod), patch, uid: pod.uid().unwrap_or_default(), resource_version: None }
     }
@@ -208,34 +209,34 @@ impl Write {
     }
 }
 
-/// How a write ended.
+/// The outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
     /// The object was written.
     Written,
-    /// Somebody was faster, or the object is gone or another one now: observe again.
+    /// Another writer was first, or the object was deleted or replaced. The caller must observe again.
     Superseded,
-    /// The disruption budget does not allow the eviction now, or the storage class not the growth of a volume; in the API
-    /// server's words.
+    /// The disruption budget blocks the eviction, or the storage class does not allow the expansion. Holds the API
+    /// server's message.
     Refused(String),
 }
 
-/// How a write ended, and what a cache has to have seen before it is planned from again.
+/// The outcome of a write, and the change that the cache must see before it is used for planning again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
-    /// How it ended.
+    /// The outcome.
     pub outcome: WriteOutcome,
-    /// What the cache of its kind owes.
+    /// The pending write for the cache of this kind.
     pub debt: Debt,
 }
 
 /// A write failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
-    /// The API server refused it or could not be reached.
+    /// The API server rejected the write or was unreachable.
     #[error("failed to {what}: {source}")]
     Api {
-        /// What was being done.
+        /// The attempted write.
         what: String,
         /// Why it failed.
         #[source]
@@ -244,8 +245,8 @@ pub enum WriteError {
 }
 
 impl WriteError {
-    /// True if the same write will be refused again, until somebody changes it or a rule of the API server. A namespace that
-    /// ends refuses everything, and nobody has to act.
+    /// True if the same write will be rejected until the write or a rule of the API server changes. A terminating
+    /// namespace rejects all writes but needs no manual action, so it does not count.
     pub fn is_refusal(&self) -> bool {
         let Self::Api { source: kube::Error::Api(status), .. } = self else { return false };
         let mut causes = status.details.iter().flat_map(|details| &details.causes);
@@ -253,7 +254,7 @@ impl WriteError {
     }
 }
 
-/// Executes one write. After a failure nobody knows what the object is like: the caches owe [`Debt::Unknown`].
+/// Executes one write. After a failure the object's state is unknown, so the cache must record [`Debt::Unknown`].
 pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError> {
     let written = |object: DynamicObject| match object.metadata.resource_version {
         Some(version) => Debt::Version { version, is_report: false },
@@ -299,7 +300,8 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
             if let Some(version) = resource_version {
                 preconditions["resourceVersion"] = json!(version);
             }
-            // Not `Api::evict`: what it calls `delete_options` the API server does not know, and the preconditions are lost.
+            // `Api::evict` sends `delete_options`, which the API server does not recognize, so it would lose the
+            // preconditions.
             let eviction = json!({
                 "apiVersion": "policy/v1",
                 "kind": "Eviction",
@@ -312,7 +314,7 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
             evicted.await.map(|_| Debt::End { uid: uid.clone() })
         }
     };
-    // Whoever was faster: what the object is like now has to be read.
+    // Another writer was first, so the object must be read again.
     let superseded = Ok(Done { outcome: WriteOutcome::Superseded, debt: Debt::Unknown });
     match result {
         Ok(debt) => Ok(Done { outcome: WriteOutcome::Written, debt }),
@@ -321,18 +323,18 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
         Err(kube::Error::Api(status)) if matches!(status.code, 429 | 500) && matches!(write, Write::Evict { .. }) => {
             Ok(Done { outcome: WriteOutcome::Refused(words_of(&status)), debt: Debt::Unknown })
         }
-        // Nothing else that is patched on a claim can be forbidden; its storage class allows no growth.
+        // No other patch of a PVC can be forbidden, so its storage class does not allow expansion.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) && write.grows_a_volume() => {
             Ok(Done { outcome: WriteOutcome::Refused(words_of(&status)), debt: Debt::Unknown })
         }
-        // 409 is a conflict or `AlreadyExists`. A missing object is what a delete wanted, and a patch has to look again.
+        // 409 is a conflict or `AlreadyExists`. A 404 is what a delete wanted, and a patch must observe again.
         Err(kube::Error::Api(status)) if status.code == 409 => superseded,
         Err(kube::Error::Api(status)) if status.code == 404 && is_on_existing(write) => superseded,
         Err(source) => Err(WriteError::Api { what: write.describe(), source }),
     }
 }
 
-/// Why the API server refused something. The causes say which budget it was.
+/// The API server's reason for a rejection. The causes name the disruption budget.
 fn words_of(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes).map(|cause| cause.message.as_str());
     let words: Vec<&str> =
@@ -344,12 +346,12 @@ fn is_on_existing(write: &Write) -> bool {
     matches!(write, Write::Merge { .. } | Write::Delete { .. } | Write::Evict { .. })
 }
 
-/// True if the API server says that the object is not there, and nothing less certain.
+/// True only if the API server reports that the object does not exist.
 pub fn is_not_found(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 404)
 }
 
-/// The apply that makes `live` what `desired` says, or none if it is that already.
+/// Returns the apply that makes `live` match `desired`, or `None` if it already matches.
 pub fn needs_apply<K>(live: Option<&K>, desired: &K) -> Result<Option<Write>, serde_json::Error>
 where
     K: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Debug,

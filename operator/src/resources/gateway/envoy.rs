@@ -1,7 +1,7 @@
-//! The configuration of Envoy: a pure function of the Network.
+//! Builds the Envoy configuration as a pure function of the Network.
 //!
-//! Each route says where it leads, how long it may take and which scope a token needs for it, so that no second list of paths has to
-//! agree with the first.
+//! Each route defines its cluster, its timeout and the token scope that it requires, so there is no second list of
+//! paths to keep in sync.
 
 use serde_json::{Value, json};
 
@@ -16,34 +16,35 @@ pub const CONFIG_DIR: &str = "/etc/envoy/config";
 pub const TLS_DIR: &str = "/etc/envoy/tls";
 /// Name of the configuration file.
 pub const FILE: &str = "envoy.json";
-/// Name of the file that tells where the certificate is; Envoy only watches certificates that such a file names.
+/// Name of the file that references the certificate. Envoy watches only certificates that such a file references.
 pub const TLS_FILE: &str = "tls.json";
 /// Port of the rate-limit service.
 pub const RATE_LIMIT_PORT: u16 = 8081;
 /// Domain of the limits, as the rate-limit service has it in its file.
 pub const RATE_LIMIT_DOMAIN: &str = "bizra";
-/// Envoy's own interface, for this pod alone.
+/// Port of Envoy's admin interface, reachable only within the pod.
 const ADMIN_PORT: u16 = 9901;
 
 /// Deadline of a request that does not wait for anything.
 const DEADLINE: &str = "3s";
-/// Deadline of a question that may wait for a receipt, which a node lets it do for 30 seconds.
+/// Deadline of a request that may wait for a receipt. A node allows such a wait for 30 seconds.
 const WAITING: &str = "33s";
-/// Longest life of a stream: a token is looked at when it begins.
+/// Maximum lifetime of a stream. Its token is checked only at the start.
 const STREAM: &str = "3600s";
-/// Longest body of a transaction over REST, as nodes take it.
+/// Maximum body size of a REST transaction, as on the nodes.
 const BODY_MAX_BYTES: u32 = 4096;
-/// Connections of a gateway to a port of a node, which takes 256 from one address.
+/// Maximum connections from one gateway to one port of a node. A node accepts 256 per address.
 const CONNECTIONS_PER_NODE: u32 = 240;
-/// Header with the user's name, for the choice of a node: what he asks for next is known there first.
+/// Header with the user's name, used to select a node. A user stays on one node, which is the first to know the results
+/// of that user's requests.
 const USER_HEADER: &str = "x-bizra-user";
 /// A cluster without members.
 const NO_COLLECTOR: &str = "nowhere";
-/// Pages for people.
+/// Path of the explorer's web pages.
 const EXPLORER: &str = "/explorer";
 const JWT: &str = "envoy.filters.http.jwt_authn";
 
-/// What a token has to allow.
+/// The scope that a token must have.
 #[derive(Clone, Copy)]
 enum Scope {
     Read,
@@ -63,7 +64,7 @@ impl Scope {
     }
 }
 
-/// Puts the type to a configuration of this type.
+/// Adds the `@type` field to a configuration.
 fn typed(type_: &str, mut fields: Value) -> Value {
     fields["@type"] = json!(format!("type.googleapis.com/envoy.{type_}"));
     fields
@@ -100,7 +101,7 @@ pub fn configuration(network: &Network, name: &str, platform: Platform, gateway:
     })
 }
 
-/// The file that tells where the certificate is.
+/// The file that references the certificate.
 pub fn certificate() -> Value {
     let file = |name: &str| json!({"filename": format!("{TLS_DIR}/{name}")});
     json!({"resources": [typed("extensions.transport_sockets.tls.v3.Secret", json!({
@@ -108,7 +109,7 @@ pub fn certificate() -> Value {
         "tls_certificate": {
             "certificate_chain": file("tls.crt"),
             "private_key": file("tls.key"),
-            // Kubernetes swaps a link; the files themselves never change.
+            // Kubernetes swaps a symbolic link; the files themselves never change.
             "watched_directory": {"path": TLS_DIR},
         },
     }))]})
@@ -126,7 +127,7 @@ fn anywhere(platform: Platform, port: u16) -> Value {
     address("0.0.0.0", port)
 }
 
-/// What clients talk to: both ports of a node, so that whoever knew the nodes needs another address at most.
+/// The client listener. It serves both client ports of a node, so existing clients need at most a new address.
 fn edge(network: &Network, name: &str, platform: Platform, gateway: &GatewaySpec) -> Value {
     let mut chain = json!({"filters": [{
         "name": "envoy.filters.network.http_connection_manager",
@@ -172,7 +173,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
         "RateLimit",
         json!({
             "domain": RATE_LIMIT_DOMAIN,
-            // The default of 20 ms would let everything through as soon as there is something to do.
+            // With the default of 20 ms, the limit would fail open under any load.
             "timeout": "0.25s",
             "failure_mode_deny": false,
             "rate_limited_as_resource_exhausted": true,
@@ -206,7 +207,8 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
             "stat_prefix": "edge",
             "use_remote_address": true,
             "xff_num_trusted_hops": gateway.trusted_proxies,
-            // Otherwise a path that is written in another way is another path for the rules, and the same for a node.
+            // Otherwise a different spelling of a path would bypass the rules and still reach the same endpoint on a
+            // node.
             "normalize_path": true,
             "merge_slashes": true,
             "path_with_escaped_slashes_action": "REJECT_REQUEST",
@@ -215,10 +217,10 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
                 "max_concurrent_streams": 100, "initial_stream_window_size": 65_536, "initial_connection_window_size": 1_048_576,
             },
             "stream_idle_timeout": "300s",
-            // From the first byte to the last: a route's deadline only begins when the whole request is there.
+            // Limits the time to receive the request. A route's deadline starts only once the request is complete.
             "request_timeout": DEADLINE,
             "request_headers_timeout": DEADLINE,
-            // One id from here to the block: that of the trace.
+            // The trace ID is the only ID from here to the block.
             "generate_request_id": false,
             "tracing": tracing(network, name),
             "access_log": [access_log()],
@@ -229,7 +231,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
     )
 }
 
-/// The tracer makes the ids. It wants a collector, and has nothing to send to that one.
+/// The tracer generates the IDs. It requires a collector, although it sends nothing to it.
 fn tracing(network: &Network, name: &str) -> Value {
     let sampler = |name: &str, kind: &str, config: Value| {
         let kind = format!("extensions.tracers.opentelemetry.samplers.v3.{kind}");
@@ -238,7 +240,7 @@ fn tracing(network: &Network, name: &str) -> Value {
     let none = json!({"sampling_percentage": {"numerator": 0}});
     let none = sampler("trace_id_ratio_based", "TraceIdRatioBasedSamplerConfig", none);
     let sampler = if network.spec.traces_endpoint.is_some() {
-        // Nodes trace what clients trace, and hear of it.
+        // Pass on the client's sampling decision, so that nodes trace what clients trace.
         sampler("parent_based", "ParentBasedSamplerConfig", json!({"wrapped_sampler": none}))
     } else {
         none
@@ -254,10 +256,10 @@ fn tracing(network: &Network, name: &str) -> Value {
     }})
 }
 
-/// Who is asked for, and whose word is taken.
+/// The JWT configuration: which requests need a token, and which issuer is trusted.
 fn tokens(authentication: &AuthenticationSpec) -> Value {
     let AuthenticationSpec { issuer, audiences, jwks_uri, public_explorer } = authentication;
-    // A request that no rule matches would not be asked for anything.
+    // A request that matches no rule would not need a token.
     let mut rules = vec![json!({"match": {"prefix": "/"}, "requires": {"provider_name": "issuer"}})];
     if *public_explorer {
         rules.insert(0, json!({"match": {"prefix": EXPLORER}}));
@@ -268,12 +270,12 @@ fn tokens(authentication: &AuthenticationSpec) -> Value {
             "audiences": audiences,
             "remote_jwks": {
                 "http_uri": {"uri": jwks_uri, "cluster": "keys", "timeout": "2s"},
-                // It is not asked again for a key that is not known.
+                // Envoy does not refetch the keys when it sees an unknown one.
                 "cache_duration": "60s",
                 "async_fetch": {"fast_listener": true},
                 "retry_policy": {"num_retries": 3},
             },
-            // Of a query, too, if nothing is said: tokens would be in every log.
+            // By default Envoy also accepts a query parameter, which would put tokens into every log.
             "from_headers": [{"name": "authorization", "value_prefix": "Bearer "}],
             "payload_in_metadata": "payload",
             "normalize_payload_in_metadata": {"space_delimited_claims": ["scope", "scp"]},
@@ -285,12 +287,12 @@ fn tokens(authentication: &AuthenticationSpec) -> Value {
     })
 }
 
-/// Whom a request counts for.
+/// The identity that a request is counted against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whose {
-    /// The user whom its token names.
+    /// The user that the token names.
     User,
-    /// Whoever has the client's address.
+    /// The client IP.
     Address,
 }
 
@@ -310,7 +312,7 @@ impl Whose {
     fn action(self) -> Value {
         match self {
             Self::Address => json!({"remote_address": {}}),
-            // What has no name shares one budget: without a value there would be no limit.
+            // Requests without a subject share one budget. Without a default value they would be unlimited.
             Self::User => json!({"metadata": {
                 "descriptor_key": "user",
                 "default_value": "-",
@@ -321,18 +323,18 @@ impl Whose {
     }
 }
 
-/// Everybody for whom requests count.
+/// All identities that requests are counted against.
 pub fn counted(gateway: &GatewaySpec) -> Vec<Whose> {
     std::iter::once(Whose::of(gateway)).chain(shows_pages(gateway).then_some(Whose::Address)).collect()
 }
 
-/// True if who has no token sees the explorer, and nothing else.
+/// True if clients without a token may use the explorer, and nothing else.
 fn shows_pages(gateway: &GatewaySpec) -> bool {
     gateway.authentication.as_ref().is_some_and(|authentication| authentication.public_explorer)
 }
 
-/// The second line, for when the counters that all gateways share are away. It is never stricter than they are: two full minutes may
-/// meet in one moment.
+/// The local fallback limit for when the shared counters are unavailable. It is never stricter than the shared limit,
+/// which can admit two full minutes of requests around a minute boundary.
 fn without_counters(gateway: &GatewaySpec, whose: Whose) -> Value {
     let requests = gateway.rate_limit.requests_per_minute;
     let bucket = |most: i64, each: i64| json!({"max_tokens": most, "tokens_per_fill": each, "fill_interval": "60s"});
@@ -352,7 +354,7 @@ fn without_counters(gateway: &GatewaySpec, whose: Whose) -> Value {
     })
 }
 
-/// Browsers ask before they ask with a token; nodes do not know that header.
+/// Browsers send a preflight request before a request with a token, and nodes do not know that header.
 fn cors(origins: &[String]) -> Value {
     let origin = |origin: &String| match origin.as_str() {
         "*" => json!({"safe_regex": {"regex": ".*"}}),
@@ -371,10 +373,10 @@ fn cors(origins: &[String]) -> Value {
     )
 }
 
-/// Where a route leads, and what it needs.
+/// The destination and requirements of a route.
 struct Route {
     path: Value,
-    /// None for everybody.
+    /// `None` for a public route.
     scope: Option<Scope>,
     cluster: &'static str,
     deadline: &'static str,
@@ -447,8 +449,8 @@ impl Route {
         json!({"match": self.path, "route": route, "typed_per_filter_config": filters})
     }
 
-    /// Another node is asked when one is gone. The same transaction twice is the same transaction, so that holds for payments as well;
-    /// what a node has answered to one stands.
+    /// Retries on another node if one is unreachable. Submitting a transaction twice is idempotent, so this applies to
+    /// payments too, but a node's response to a payment is never retried.
     fn retries(&self) -> Value {
         let mut policy = json!({
             "retry_on": "connect-failure,refused-stream,reset",
@@ -467,7 +469,7 @@ impl Route {
     }
 }
 
-/// Whoever has a token with this scope. Issuers write `scope` or `scp`, with blanks between or as a list.
+/// Matches tokens with this scope. Issuers use `scope` or `scp`, either space-separated or as a list.
 fn allowed(scope: Scope) -> Value {
     let claim = |claim: &str| {
         json!({"sourced_metadata": {"metadata_matcher": {
@@ -479,7 +481,7 @@ fn allowed(scope: Scope) -> Value {
     json!({"or_ids": {"ids": [claim("scope"), claim("scp")]}})
 }
 
-/// Answers of the gateway's own, in the form of the nodes'. gRPC has another.
+/// Formats the gateway's own error responses like those of the nodes. gRPC uses a different format.
 fn problems() -> Vec<Value> {
     let over_rest = json!({"header_filter": {"header": {
         "name": "content-type", "string_match": {"prefix": "application/grpc"}, "invert_match": true,
@@ -533,7 +535,7 @@ fn access_log() -> Value {
     })
 }
 
-/// Readiness and metrics, and nothing else of Envoy's own interface.
+/// Exposes readiness and metrics, and nothing else of Envoy's admin interface.
 fn monitoring(platform: Platform) -> Value {
     let routes =
         ["/ready", "/stats/prometheus"].map(|path| json!({"match": {"path": path}, "route": {"cluster": "admin"}}));
@@ -571,7 +573,7 @@ fn cluster(name: &str, host: &str, port: u16, is_http2: bool) -> Value {
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": typed(
                 "extensions.upstreams.http.v3.HttpProtocolOptions",
                 json!({"explicit_http_config": {"http2_protocol_options": {
-                    // A host that is gone without a word says nothing; its connection would be used on.
+                    // Without keepalives, the connection to a host that disappeared would stay in use.
                     "connection_keepalive": {"interval": "5s", "timeout": "2s"},
                 }}}),
             ),
@@ -580,14 +582,15 @@ fn cluster(name: &str, host: &str, port: u16, is_http2: bool) -> Value {
     cluster
 }
 
-/// A way to the nodes that are ready. Failures are counted for each way: if validators are out of reach, payments fail, and questions
-/// have done nothing wrong.
+/// A cluster of the ready nodes. Failures are counted per cluster, so failing payments, as when the validators are
+/// unreachable, do not affect queries.
 fn nodes(name: &str, network: &str, port: u16, is_http2: bool) -> Value {
     let mut cluster = cluster(name, &names::backends_service(network), port, is_http2);
     cluster["lb_policy"] = json!("MAGLEV");
-    // Never to all when most are out: they are out for a reason.
+    // Disable panic mode: never route to ejected nodes, even if most are ejected.
     cluster["common_lb_config"] = json!({"healthy_panic_threshold": {"value": 0}});
-    // The breaker. All 5xx would let clients put healthy nodes out, since what nobody serves counts as one.
+    // The circuit breaker. Counting all 5xx responses would let clients eject healthy nodes, because unimplemented
+    // requests count as 5xx.
     cluster["outlier_detection"] = json!({
         "consecutive_gateway_failure": 5,
         "enforcing_consecutive_gateway_failure": 100,
@@ -605,7 +608,7 @@ fn nodes(name: &str, network: &str, port: u16, is_http2: bool) -> Value {
     cluster
 }
 
-/// Where something of somebody else's listens.
+/// The address of an external service.
 pub(super) struct Endpoint<'a> {
     host: &'a str,
     pub(super) port: u16,
@@ -613,7 +616,7 @@ pub(super) struct Endpoint<'a> {
 }
 
 impl<'a> Endpoint<'a> {
-    /// Of an address or a URI, whose form the schema has checked.
+    /// Parses an address or a URI whose format the schema has validated.
     pub(super) fn of(text: &'a str) -> Self {
         let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
         let is_tls = scheme != "http";

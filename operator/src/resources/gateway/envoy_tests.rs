@@ -17,7 +17,7 @@ fn configured(spec: &Value) -> Value {
     configuration(&network, "demo", Platform::default(), network.spec.gateway.as_ref().unwrap())
 }
 
-/// Every gateway that is made differently.
+/// Every distinct gateway configuration.
 fn kinds() -> [(&'static str, Value); 5] {
     let issuer = |uri: &str| json!({"issuer": "https://id.example", "audiences": ["bizra"], "jwksUri": uri});
     [
@@ -46,7 +46,7 @@ fn envoy_takes_every_configuration() {
     let folder = tempfile::tempdir().unwrap();
     for (kind, spec) in kinds() {
         let file = folder.path().join(format!("{kind}.json"));
-        // Envoy looks for the certificate while it reads.
+        // Envoy opens the certificate file while it loads the configuration.
         let text = configured(&spec).to_string().replace(CONFIG_DIR, &folder.path().display().to_string());
         std::fs::write(&file, text).unwrap();
         std::fs::write(folder.path().join(TLS_FILE), certificate().to_string()).unwrap();

@@ -1,4 +1,4 @@
-//! Everything that a gateway is made of: Envoy, its rate-limit service, and the Redis that all of them count in.
+//! Builds the objects of a gateway: Envoy, its rate-limit service, and the Redis that holds the shared counters.
 
 pub mod envoy;
 mod surroundings;
@@ -17,31 +17,31 @@ use k8s_openapi::api::{
 use super::{Owner, labels, names, platform::Platform};
 use crate::api::Network;
 
-/// The objects, by kind: as they are to be, or as they are.
+/// The desired or observed objects, by kind.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Parts {
     /// Configurations.
     pub config_maps: Vec<ConfigMap>,
     /// Services.
     pub services: Vec<Service>,
-    /// Who reaches whom.
+    /// Network policies.
     pub policies: Vec<NetworkPolicy>,
     /// The disruption budget.
     pub budgets: Vec<PodDisruptionBudget>,
-    /// What runs.
+    /// Deployments.
     pub deployments: Vec<Deployment>,
     /// The autoscaler.
     pub autoscalers: Vec<HorizontalPodAutoscaler>,
 }
 
-/// What runs for a gateway.
+/// A workload of the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Envoy.
     Gateway,
-    /// The service that gateways ask whether a client may go on.
+    /// The service that decides whether a request is within its limit.
     RateLimit,
-    /// Where that service counts.
+    /// The store for that service's counters.
     Redis,
 }
 
@@ -49,7 +49,7 @@ impl Role {
     /// Every role.
     pub const ALL: [Self; 3] = [Self::Gateway, Self::RateLimit, Self::Redis];
 
-    /// Name of its Deployment, and of what belongs to that.
+    /// Name of its Deployment and related objects.
     pub fn name(self, network: &str) -> String {
         match self {
             Self::Gateway => names::gateway(network),
@@ -58,7 +58,7 @@ impl Role {
         }
     }
 
-    /// Labels that select its pods. None of them is a node's: those are looked after one by one.
+    /// Labels that select its pods. They exclude the node labels, because pods with those are managed individually.
     pub fn selector(self, network: &str) -> BTreeMap<String, String> {
         let name = match self {
             Self::Gateway => "bizra-gateway",
@@ -71,7 +71,8 @@ impl Role {
     }
 }
 
-/// The objects that a Network with a gateway needs; none without one. `running` is the number of gateways that an autoscaler has chosen.
+/// Builds the gateway objects of a Network; none if it has no gateway. `running` is the replica count that an
+/// autoscaler has chosen.
 pub fn parts(
     network: &Network,
     name: &str,

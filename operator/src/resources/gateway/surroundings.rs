@@ -1,4 +1,4 @@
-//! What is around the pods of a gateway: configuration, Services, disruption budget, network policies.
+//! The supporting objects of a gateway: configuration, Services, disruption budget and network policies.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ pub(super) fn config(owner: &Owner<'_>, gateway: &GatewaySpec) -> Result<ConfigM
     Ok(ConfigMap { metadata: owner.metadata(names::gateway(owner.name)), data: Some(data), ..ConfigMap::default() })
 }
 
-/// Headless ones, by which Envoy and the rate-limit service find every pod that is ready; nodes among them.
+/// Headless Services through which Envoy and the rate-limit service find all ready pods, including the nodes.
 pub(super) fn services(owner: &Owner<'_>, roles: &[Role]) -> Vec<Service> {
     let headless = |name: String, selector: BTreeMap<String, String>, ports: Vec<ServicePort>| Service {
         metadata: owner.metadata(name),
@@ -73,7 +73,7 @@ pub(super) fn services(owner: &Owner<'_>, roles: &[Role]) -> Vec<Service> {
     std::iter::once(nodes).chain(roles.iter().filter_map(of_role)).collect()
 }
 
-/// One gateway may go at a time.
+/// Allows the eviction of one gateway pod at a time.
 pub(super) fn budget(owner: &Owner<'_>) -> PodDisruptionBudget {
     let selector = Role::Gateway.selector(owner.name);
     PodDisruptionBudget {
@@ -88,8 +88,8 @@ pub(super) fn budget(owner: &Owner<'_>) -> PodDisruptionBudget {
     }
 }
 
-/// Each is reached by whom it is there for. Gateways ask the issuer for its keys, wherever that is, and the rate-limit service a Redis of
-/// somebody else's.
+/// Each component admits only its own clients. Gateways may also fetch the issuer's keys from any address, and the
+/// rate-limit service may reach an external Redis.
 pub(super) fn policies(owner: &Owner<'_>, gateway: &GatewaySpec, roles: &[Role]) -> Vec<NetworkPolicy> {
     let name = owner.name;
     let of = |role: Role| vec![rules::pods(role.selector(name))];

@@ -1,4 +1,4 @@
-//! What runs: Deployments with pods that any namespace admits, and the autoscaler.
+//! The gateway's Deployments, whose pods any namespace admits, and its autoscaler.
 
 use std::collections::BTreeMap;
 
@@ -35,19 +35,19 @@ use crate::{
     },
 };
 
-// What runs if nothing else is said. Tests run the same Envoy. Its rate-limit service has no releases: this is the one that Envoy
-// Gateway 1.9 comes with.
+// Default images. The tests run the same Envoy. The rate-limit service has no releases, so this is the build that ships
+// with Envoy Gateway 1.9.
 const ENVOY: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.2";
 const RATE_LIMIT: &str = "docker.io/envoyproxy/ratelimit:17b1956c";
 const REDIS: &str = "docker.io/library/redis:7.4";
 
 /// Where the rate-limit service looks for its file.
 const LIMITS_DIR: &str = "/etc/limits/bizra/config";
-/// Where it says that it is well.
+/// Port of its health check.
 const LIMITS_HEALTH_PORT: u16 = 8080;
-/// A pod that ends is still sent requests until everybody has heard of it.
+/// A terminating pod keeps receiving requests until its removal has propagated.
 const FAREWELL_SECONDS: i64 = 5;
-/// Percent of their processor time at which there are more gateways.
+/// CPU utilization, in percent, above which the gateway scales up.
 const BUSY_PERCENT: i32 = 70;
 
 pub(super) fn deployments(
@@ -74,14 +74,14 @@ pub(super) fn deployments(
             Role::RateLimit => (2, rate_limit(owner, gateway), vec![file()]),
             Role::Redis => (1, redis(gateway), Vec::new()),
         };
-        // Without nodes there is nothing to be reached.
+        // A hibernated network has no nodes to route to.
         let replicas = if owner.network.spec.activity == Activity::Hibernated { 0 } else { replicas };
         deploy(owner, *role, replicas, config, container, volumes)
     };
     roles.iter().map(deployment).collect()
 }
 
-/// A Deployment whose pods are made anew, one after the other, when the configuration that they read is another.
+/// Builds a Deployment whose pods are replaced one at a time when their configuration changes.
 fn deploy(
     owner: &Owner<'_>,
     role: Role,
@@ -136,7 +136,7 @@ fn deploy(
     }
 }
 
-/// What containers have in common.
+/// The settings that all containers share.
 fn container(name: &str, image: &ImageSpec, default: &str, command: &[&str]) -> Container {
     let image = complete_image(image, &parse_image(default));
     Container {
@@ -195,7 +195,7 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
     let settings = [
         ("GRPC_PORT", RATE_LIMIT_PORT.to_string()),
         ("PORT", LIMITS_HEALTH_PORT.to_string()),
-        // Its interface for debugging is for nobody.
+        // Do not expose the debug interface.
         ("DEBUG_HOST", "127.0.0.1".to_owned()),
         ("LOG_LEVEL", "warn".to_owned()),
         ("REDIS_SOCKET_TYPE", "tcp".to_owned()),
@@ -207,7 +207,7 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
         ("RUNTIME_WATCH_ROOT", "false".to_owned()),
         ("RUNTIME_IGNOREDOTFILES", "true".to_owned()),
         ("USE_STATSD", "false".to_owned()),
-        // Redis is not asked again about whoever is over his limit.
+        // Cache clients that are over their limit, to avoid querying Redis again.
         ("LOCAL_CACHE_SIZE_IN_BYTES", "1048576".to_owned()),
     ];
     Container {
@@ -223,7 +223,7 @@ fn rate_limit(owner: &Owner<'_>, gateway: &GatewaySpec) -> Container {
     }
 }
 
-/// It holds the present minute and nothing else, so nothing is kept when it ends.
+/// Redis holds only the counters of the current minute, so it needs no persistence.
 fn redis(gateway: &GatewaySpec) -> Container {
     let arguments = [
         "--save",
