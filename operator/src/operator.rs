@@ -17,7 +17,7 @@ use crate::{
 pub const LEASE: &str = "bizra-operator";
 
 /// Number of polling rounds for which a node's response stays valid.
-const ROUNDS_AN_ANSWER_COUNTS: u32 = 4;
+const FRESHNESS_ROUNDS: u32 = 4;
 /// Capacity of the change queue from the poller to the controllers.
 const CHANGES_MAX: usize = 1024;
 
@@ -45,7 +45,7 @@ fn run<'a>(
 ) -> BoxFuture<'a, Result<(), RunError>> {
     async move {
         let client = counted(client, metrics.api_calls.clone());
-        let freshness = (polling.interval + polling.timeout).saturating_mul(ROUNDS_AN_ANSWER_COUNTS);
+        let freshness = (polling.interval + polling.timeout).saturating_mul(FRESHNESS_ROUNDS);
         let probes = Arc::new(Probes::new(freshness.max(Duration::from_secs(1))));
         let (sender, receiver) = mpsc::channel(CHANGES_MAX);
         let poller = poll_forever(Arc::clone(&probes), polling, metrics.probes.clone(), sender);

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bizra_operator::plugin::{
-    AskError, Picture, Verdict, ask,
+    Picture, QueryError, Verdict, ask,
     complete::complete,
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
@@ -78,7 +78,7 @@ enum Command {
     ///
     /// Exits with 0 if all networks are healthy, 1 if there is a problem, and 2 if the health cannot be determined.
     #[command(after_help = STATUS_EXAMPLES)]
-    Status(Which),
+    Status(NetworkSelection),
     /// Show block rate, transaction rate and resource usage until interrupted.
     Top {
         /// Name of a Network; defaults to all networks.
@@ -90,7 +90,7 @@ enum Command {
     /// Check for misconfigurations that can cause an outage later.
     ///
     /// Exits with 0 if there are no findings, 1 if there are findings, and 2 if the networks cannot be read.
-    Doctor(Which),
+    Doctor(NetworkSelection),
     /// Stop a node from signing, and wait until the node confirms it.
     ///
     /// Fails if fencing the node would halt the chain.
@@ -157,7 +157,7 @@ enum Command {
 }
 
 #[derive(Args)]
-struct Which {
+struct NetworkSelection {
     /// Name of a Network; defaults to all networks.
     network: Option<String>,
     /// Include networks in all namespaces.
@@ -165,7 +165,7 @@ struct Which {
     all_namespaces: bool,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
-    output: Form,
+    output: OutputFormat,
 }
 
 #[derive(Args)]
@@ -192,11 +192,11 @@ struct LogsArguments {
     tail: Option<u32>,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t)]
-    output: Form,
+    output: OutputFormat,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// Human-readable text.
     #[default]
     Text,
@@ -212,7 +212,7 @@ enum Failure {
     #[error("cannot create a Kubernetes client: {0}")]
     Client(#[from] kube::Error),
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Ask(#[from] QueryError),
     #[error(transparent)]
     Order(#[from] OrderError),
     #[error(transparent)]
@@ -252,10 +252,10 @@ fn print(text: &str) -> bool {
     std::io::stdout().write_all(text.as_bytes()).is_ok()
 }
 
-fn print_all<T: Serialize>(items: &[T], form: Form, show: impl Fn(&T) -> String) {
+fn print_all<T: Serialize>(items: &[T], form: OutputFormat, show: impl Fn(&T) -> String) {
     print(&match form {
-        Form::Text => items.iter().map(show).collect::<Vec<_>>().join("\n"),
-        Form::Json => serde_json::to_string_pretty(items).unwrap_or_default() + "\n",
+        OutputFormat::Text => items.iter().map(show).collect::<Vec<_>>().join("\n"),
+        OutputFormat::Json => serde_json::to_string_pretty(items).unwrap_or_default() + "\n",
     });
 }
 
@@ -270,8 +270,8 @@ async fn names() -> Vec<String> {
 }
 
 /// Prints the throughput of networks, once or repeatedly.
-async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool) -> Result<(), AskError> {
-    let look = async || Ok::<_, AskError>((ask(client, Some(namespace), network).await?, Instant::now()));
+async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool) -> Result<(), QueryError> {
+    let look = async || Ok::<_, QueryError>((ask(client, Some(namespace), network).await?, Instant::now()));
     let (mut before, mut at) = look().await?;
     loop {
         let (now, then) = look().await?;
@@ -295,7 +295,7 @@ impl Cli {
         let config = Config::from_kubeconfig(&options).await?;
         let namespace = self.namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config)?;
-        let at = |which: &Which| (!which.all_namespaces).then_some(namespace.as_str());
+        let at = |which: &NetworkSelection| (!which.all_namespaces).then_some(namespace.as_str());
         let seconds = Duration::from_secs;
         match self.command {
             Command::Status(which) => {
@@ -332,8 +332,9 @@ impl Cli {
             Command::Logs(LogsArguments { network, follow, since, tail, output }) => {
                 let selection =
                     Selection { since_seconds: since.map(i64::from), tail_lines: tail.map(i64::from), follow };
-                let take =
-                    |line: &Line| print(&((if output == Form::Json { line.json() } else { line.text() }) + "\n"));
+                let take = |line: &Line| {
+                    print(&((if output == OutputFormat::Json { line.json() } else { line.text() }) + "\n"))
+                };
                 logs(&client, (&namespace, &network), selection, take).await?;
             }
             Command::Recover { network, out, timeout } => {

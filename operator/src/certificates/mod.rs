@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_life_is_not_over_when_it_begins_and_a_long_one_can_be_shortened() {
+    fn a_short_validity_is_not_due_at_once_and_a_long_one_can_be_shortened() {
         let (authority, request, life) = (authority(), request(), Duration::from_secs(90));
         let facts = inspect(&authority.sign(&request, &NAMES, life, NOW).unwrap()).unwrap();
         assert_eq!(facts.not_after, NOW + 90);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_tells_which_authority_signed_it() {
+    fn a_certificate_identifies_its_issuer() {
         let (first, second) = (authority(), authority());
         let leaf = inspect(&second.sign(&request(), &NAMES, DAYS_90, NOW).unwrap()).unwrap();
         assert!(!leaf.authority_key_identifier.is_empty());

@@ -22,7 +22,7 @@ use bizra_simplex::{
 
 /// How long nodes have to supply the previously known set, counted from the first failure. Verification then restarts
 /// at the genesis.
-const PATIENCE: Duration = Duration::from_mins(5);
+const MARK_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A checkpoint from which the next operator resumes: a validator set, identified by the hash that the previous epoch
 /// signed.
@@ -221,7 +221,7 @@ impl Chain {
     pub fn refuse(&self, now: Instant) {
         let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
         if let Place::Sought { refused_at, .. } = &mut *place
-            && now.duration_since(*refused_at.get_or_insert(now)) > PATIENCE
+            && now.duration_since(*refused_at.get_or_insert(now)) > MARK_TIMEOUT
         {
             *place = Place::At(Arc::clone(&self.genesis));
         }

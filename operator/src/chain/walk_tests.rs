@@ -82,7 +82,7 @@ fn any_node_leads_to_the_present_epoch_and_none_to_a_set_of_its_own() {
 }
 
 #[test]
-fn the_next_operator_goes_on_where_the_last_one_was() {
+fn the_next_operator_resumes_from_the_mark() {
     let before = chain(None);
     assert!(before.follow(link(0, 3, members(1))) && before.follow(link(1, 3, members(2))));
     let after = chain(Some(before.mark()));
@@ -98,13 +98,13 @@ fn the_next_operator_goes_on_where_the_last_one_was() {
 }
 
 #[test]
-fn a_set_that_no_node_has_is_given_up_for_the_genesis() {
+fn verification_restarts_at_the_genesis_if_no_node_has_the_marked_set() {
     let chain = chain(Some(Mark { epoch: 9, hash: Digest([1; 32]), block: None }));
     let now = Instant::now();
     chain.refuse(now);
-    chain.refuse(now + PATIENCE);
+    chain.refuse(now + MARK_TIMEOUT);
     assert_eq!(epoch(&chain), None);
-    chain.refuse(now + PATIENCE + Duration::from_secs(1));
+    chain.refuse(now + MARK_TIMEOUT + Duration::from_secs(1));
     assert_eq!(epoch(&chain), Some(0));
 }
 

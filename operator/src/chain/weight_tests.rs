@@ -16,7 +16,7 @@ fn weighed(key: u8, power: u64, epoch: u64, holder: Holder) -> (u64, u64) {
 }
 
 #[test]
-fn power_is_the_chains_word_and_never_the_nodes() {
+fn power_comes_from_the_chain_and_never_from_the_node() {
     assert_eq!(weighed(1, 1 << 62, 0, Holder::Itself), (2, 8));
     assert_eq!(weighed(1, 0, 0, Holder::Itself), (2, 8));
     assert_eq!(weighed(9, 1 << 62, 0, Holder::Itself), (0, 8), "a key outside the set");
@@ -24,7 +24,7 @@ fn power_is_the_chains_word_and_never_the_nodes() {
 }
 
 #[test]
-fn what_is_not_known_is_told_as_such() {
+fn unknown_power_is_reported_as_zero() {
     assert_eq!(weighed(1, 2, 0, Holder::Nobody), (0, 0), "the key holder is unknown");
     assert_eq!(weighed(9, 2, 1, Holder::Nobody), (0, 0), "an epoch that is not proven yet");
     let mut said = NodeStatus { public_key: "01".repeat(32), power: 2, total_power: 8, ..NodeStatus::default() };

@@ -152,7 +152,7 @@ pub fn is_true(conditions: &[Condition], type_: &str) -> bool {
 }
 
 /// Conditions that exist only in an abnormal state, each with the reason of the event for its removal.
-const EXTRAORDINARY: [(&str, &str); 7] = [
+const ABNORMAL: [(&str, &str); 7] = [
     (condition::DEGRADED, "Recovered"),
     (condition::PAUSED, "Resumed"),
     (condition::FENCED, "FenceLifted"),
@@ -189,7 +189,7 @@ pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> 
         before.map(told) != now.map(told)
     };
     let extraordinary =
-        EXTRAORDINARY.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, word)| match find(new, type_) {
+        ABNORMAL.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, word)| match find(new, type_) {
             Some(now) => {
                 let is_trouble =
                     matches!(type_, condition::DEGRADED | condition::POWER_CONCENTRATED | condition::JAILED_VALIDATOR);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_ready_and_not_yet_as_the_spec_asks_is_reconciling() {
+    fn a_ready_but_outdated_object_is_reconciling() {
         let (ready, rolling) = (Reason::new("AllValidatorsReady", "m"), Reason::new("RollingUpdate", "m"));
         let told = |behind, order| {
             let mut conditions = Conditions::new(&[], 1, Timestamp::default());
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_on_the_way_up_are_no_news_but_trouble_and_a_fall_are() {
+    fn startup_steps_emit_no_events_but_faults_and_regressions_do() {
         let told = |conditions: &[Condition], truth, word: &str| {
             let mut next = Conditions::new(conditions, 1, Timestamp::default());
             next.set(condition::READY, truth, &Reason::new(word, ""));

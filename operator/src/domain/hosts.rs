@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_kubelet_is_told_from_a_closed_gate() {
+    fn a_silent_kubelet_is_distinguished_from_a_closed_readiness_gate() {
         let ready = |reason: Option<&str>| json!([{"type": "ContainersReady", "status": "True"}, {"type": "Ready", "status": "False", "reason": reason}]);
         let lost = loss(&pod(&ready(None))).unwrap();
         assert_eq!(lost.what, "host h1 has been unreachable since 2026-01-01T00:00:00Z");
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_that_no_host_can_use_is_told_from_hosts_that_are_closed_or_full() {
+    fn a_stranded_volume_is_distinguished_from_cordoned_or_full_hosts() {
         let waiting = |said: &str| {
             loss(&pod(
                 &json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": said}]),

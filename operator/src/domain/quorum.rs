@@ -285,7 +285,7 @@ pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&Word>) -> Sta
     let Some(pod) = pod.filter(|pod| container_runs(pod)) else { return Standing::NotVoting };
     match word {
         Some(Word::Status(said)) if never_votes(said) => Standing::NotVoting,
-        Some(Word::Status(said)) if said.signing_state() == SigningState::Fenced && is_told_to_be_fenced(node) => {
+        Some(Word::Status(said)) if said.signing_state() == SigningState::Fenced && is_fence_requested(node) => {
             Standing::NotVoting
         }
         Some(Word::Status(said)) if pod.metadata.deletion_timestamp.is_none() && votes_in_sync(said) => {
@@ -297,7 +297,7 @@ pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&Word>) -> Sta
 
 /// True if the spec fences the node or its key is jailed. The fence for a jailed key is never lifted, so the status is
 /// a reliable source for it.
-fn is_told_to_be_fenced(node: &BizraNode) -> bool {
+fn is_fence_requested(node: &BizraNode) -> bool {
     let told = node.status.as_ref().and_then(|status| find(&status.conditions, condition::FENCED));
     node.spec.signing == Signing::Fenced || told.is_some_and(|told| told.status == "True" && told.reason == "Jailed")
 }

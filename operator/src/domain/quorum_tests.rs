@@ -52,7 +52,7 @@ fn one_of_four_may_go_if_the_other_three_are_in_sync() {
 }
 
 #[test]
-fn a_node_in_whose_place_another_validates_has_no_power_left_to_count() {
+fn a_replaced_node_has_no_power() {
     let mut said: Vec<Word> = (0..5).map(|_| says(1, 4, 9)).collect();
     said[4] = Word::Unknown("its host is lost".to_owned());
     let mut nodes: Vec<BizraNode> = (0..5).map(node).collect();
@@ -69,7 +69,7 @@ fn a_node_in_whose_place_another_validates_has_no_power_left_to_count() {
 }
 
 #[test]
-fn exactly_two_thirds_are_not_enough_and_a_third_in_one_hand_never_goes() {
+fn exactly_two_thirds_is_no_quorum_and_a_node_with_a_third_is_never_safe_to_stop() {
     assert_eq!(verdict(&census((0..3).map(|_| says(1, 3, 9)).collect(), Freshness::Polled)), "Never");
     let powers = [2, 1, 1, 1].map(|power| says(power, 5, 9)).to_vec();
     assert_eq!(verdict(&census(powers, Freshness::Polled)), "Never");
@@ -78,7 +78,7 @@ fn exactly_two_thirds_are_not_enough_and_a_third_in_one_hand_never_goes() {
 }
 
 #[test]
-fn a_lie_about_power_stops_a_change_and_allows_none() {
+fn a_false_power_report_can_only_block_a_change() {
     // Nodes that do not respond have their genesis power.
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let map = genesis_map(&reports);
@@ -90,7 +90,7 @@ fn a_lie_about_power_stops_a_change_and_allows_none() {
 }
 
 #[test]
-fn who_is_far_behind_by_live_heights_is_not_in_sync_and_one_node_alone_cannot_make_others_late() {
+fn a_lagging_node_is_not_in_sync_and_one_node_cannot_make_others_appear_to_lag() {
     let late = [says(1, 4, 1000), says(1, 4, 1000), says(1, 4, 1000), says(1, 4, 5)].to_vec();
     assert_eq!(verdict(&census(late.clone(), Freshness::Live)), "NotNow");
     assert_eq!(verdict(&census(late, Freshness::Polled)), "Safe");
@@ -99,7 +99,7 @@ fn who_is_far_behind_by_live_heights_is_not_in_sync_and_one_node_alone_cannot_ma
 }
 
 #[test]
-fn a_node_that_does_not_run_by_its_kubelets_word_needs_nobody() {
+fn a_stopped_node_may_go_regardless_of_the_others() {
     let silent = || Word::Unknown("no answer".to_owned());
     let nodes: Vec<BizraNode> = (0..4).map(node).collect();
     let pods = [pod_of(0, None), running(1), running(2), running(3)];
@@ -110,7 +110,7 @@ fn a_node_that_does_not_run_by_its_kubelets_word_needs_nobody() {
 }
 
 #[test]
-fn what_is_accepted_is_the_loss_by_this_node_alone() {
+fn an_accepted_quorum_loss_covers_only_this_node() {
     let reason = || Reason::new("", "");
     for (verdict, forbidden, accepted) in [
         (Verdict::Safe, true, true),
@@ -123,7 +123,7 @@ fn what_is_accepted_is_the_loss_by_this_node_alone() {
 }
 
 #[test]
-fn a_fenced_node_counts_as_one_that_does_not_vote_once_it_is_told_and_says_so() {
+fn a_node_stops_voting_once_its_fence_is_requested_and_reported() {
     let mut said = says(1, 4, 9);
     if let Word::Status(said) = &mut said {
         said.set_signing_state(SigningState::Fenced);
@@ -137,7 +137,7 @@ fn a_fenced_node_counts_as_one_that_does_not_vote_once_it_is_told_and_says_so() 
 }
 
 #[test]
-fn nobody_else_may_go_while_one_of_four_is_fenced() {
+fn no_other_node_may_go_while_one_of_four_is_fenced() {
     let mut said: Vec<Word> = (0..4).map(|_| says(1, 4, 9)).collect();
     if let Word::Status(said) = &mut said[3] {
         said.set_signing_state(SigningState::Fenced);

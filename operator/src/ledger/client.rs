@@ -15,7 +15,7 @@ use super::OwnerView;
 use crate::chain::reached;
 
 /// Timeout of a request to a node.
-const PATIENCE: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why a query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,7 +96,8 @@ impl Ledger {
         let mut asked: FuturesUnordered<_> = voters
             .into_iter()
             .map(|voter| async move {
-                let answer = tokio::time::timeout(PATIENCE, ask(voter.channel, owner, transaction, height)).await;
+                let answer =
+                    tokio::time::timeout(REQUEST_TIMEOUT, ask(voter.channel, owner, transaction, height)).await;
                 answer.ok()?.ok().map(|answer| (voter.power, answer))
             })
             .collect();
@@ -115,7 +116,7 @@ impl Ledger {
             .map(|voter| async move {
                 let request = SubmitRequest { transactions: vec![transaction.to_vec().into()] };
                 let mut client = LedgerClient::new(voter.channel.clone());
-                let answer = tokio::time::timeout(PATIENCE, client.submit(request)).await;
+                let answer = tokio::time::timeout(REQUEST_TIMEOUT, client.submit(request)).await;
                 (voter.name.as_str(), answer)
             })
             .collect();
@@ -167,7 +168,7 @@ pub async fn prove_key(node: &str, channel: Channel, owner: Address) -> Result<K
     let refused = |why: String| LedgerError::NoProof { node: node.to_owned(), why };
     let mut client = AdminClient::new(channel);
     let asked = client.prove_key(ProveKeyRequest { owner: owner.0.to_vec() });
-    let answer = tokio::time::timeout(PATIENCE, asked).await.map_err(|_| refused("no response".to_owned()))?;
+    let answer = tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| refused("no response".to_owned()))?;
     let answer = answer.map_err(|status| refused(status.message().to_owned()))?.into_inner();
     read_proof(answer).filter(|proof| proof.is_valid(owner)).ok_or_else(|| refused("the proof is invalid".to_owned()))
 }
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_height_is_one_that_more_than_a_third_has_finalised() {
+    async fn the_height_is_one_that_more_than_a_third_has_finalized() {
         let chosen = |voters: &[(u64, u64)]| {
             let voters = voters.iter().map(|&(power, height)| voter(power, height)).collect();
             witnesses(voters).map(|(height, who)| (height, who.len()))

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn every_validator_has_an_owner_of_its_own_and_always_the_same() {
+    fn every_validator_has_a_distinct_and_stable_owner() {
         let seed = OwnerSeed::parse(&"07".repeat(32)).unwrap();
         let address = |seed: &OwnerSeed, name: &str| seed.owner(name).address().to_string();
         // These accounts hold funds, so the derivation must never change.

@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::DuplexStream;
 
 use super::{
-    Figures,
+    NodeMetrics,
     judge::{Node, Operator, Picture, judge},
 };
 use crate::{
@@ -31,14 +31,14 @@ use crate::{
 };
 
 /// Interval between the two samples of a node. It is long enough for the node to count one second of a stalled chain.
-const BETWEEN: Duration = Duration::from_millis(1_200);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(1_200);
 
 /// Timeout of a metrics request to a node.
-const PATIENCE: Duration = Duration::from_millis(800);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Why the status cannot be shown.
 #[derive(Debug, thiserror::Error)]
-pub enum AskError {
+pub enum QueryError {
     /// The API server rejected the request or is unreachable.
     #[error("cannot read networks: {}", message(.0))]
     Api(#[from] kube::Error),
@@ -48,15 +48,15 @@ pub enum AskError {
 }
 
 /// Returns the status of one network, of all networks in a namespace, or of the networks in all namespaces.
-pub async fn ask(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Picture>, AskError> {
+pub async fn ask(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Picture>, QueryError> {
     let (networks, nodes) = networks(client, namespace, name).await?;
-    Ok(join_all(networks.iter().map(|network| look_at(client, network, &nodes))).await)
+    Ok(join_all(networks.iter().map(|network| network_status(client, network, &nodes))).await)
 }
 
 /// Returns the status of one network.
-pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<Picture, AskError> {
+pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<Picture, QueryError> {
     let pictures = ask(client, Some(namespace), Some(name)).await?;
-    pictures.into_iter().next().ok_or_else(|| AskError::None(name.to_owned()))
+    pictures.into_iter().next().ok_or_else(|| QueryError::None(name.to_owned()))
 }
 
 /// Returns the selected networks (at least one) and all nodes in the same namespaces.
@@ -64,20 +64,20 @@ pub(super) async fn networks(
     client: &Client,
     namespace: Option<&str>,
     name: Option<&str>,
-) -> Result<(Vec<Network>, Vec<BizraNode>), AskError> {
+) -> Result<(Vec<Network>, Vec<BizraNode>), QueryError> {
     let (mut networks, nodes) =
         futures::try_join!(list::<Network>(client, namespace), list::<BizraNode>(client, namespace))?;
     networks.retain(|network| name.is_none_or(|name| network.name_any() == name));
     if networks.is_empty() {
         let place =
             namespace.map_or_else(|| "in any namespace".to_owned(), |namespace| format!("in namespace {namespace}"));
-        return Err(AskError::None(name.map_or_else(|| place.clone(), |name| format!("{name} {place}"))));
+        return Err(QueryError::None(name.map_or_else(|| place.clone(), |name| format!("{name} {place}"))));
     }
     Ok((networks, nodes))
 }
 
 /// Names of all networks and nodes of a namespace.
-pub async fn names(client: &Client, namespace: &str) -> Result<Vec<String>, AskError> {
+pub async fn names(client: &Client, namespace: &str) -> Result<Vec<String>, QueryError> {
     let (networks, nodes) = networks(client, Some(namespace), None).await?;
     Ok(networks.iter().map(ResourceExt::name_any).chain(nodes.iter().map(ResourceExt::name_any)).collect())
 }
@@ -100,10 +100,10 @@ pub(super) fn nodes_of<'a>(network: &'a Network, nodes: &'a [BizraNode]) -> impl
     nodes.iter().filter(is_its)
 }
 
-async fn look_at(client: &Client, network: &Network, nodes: &[BizraNode]) -> Picture {
+async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode]) -> Picture {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &network.namespace().unwrap_or_default());
     let asked = nodes_of(network, nodes)
-        .map(async |object| Node { object: object.clone(), words: words(&pods, &object.name_any()).await });
+        .map(async |object| Node { object: object.clone(), samples: samples(&pods, &object.name_any()).await });
     let (nodes, operator) = futures::join!(join_all(asked), operator(client, network));
     judge(network, &nodes, &operator)
 }
@@ -117,33 +117,34 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     let lease = match leases.get_opt(LEASE).await {
         Ok(lease) => lease.and_then(|lease| lease.spec),
         Err(error) => {
-            return Operator::Untold(brief(&error, &format!("read leases in namespace {namespace}")));
+            return Operator::Unknown(brief(&error, &format!("read leases in namespace {namespace}")));
         }
     };
     // A single replica may run without leader election.
-    let Some(lease) = lease else { return Operator::Untold(format!("there is no lease in namespace {namespace}")) };
+    let Some(lease) = lease else { return Operator::Unknown(format!("there is no lease in namespace {namespace}")) };
     let silent = lease.renew_time.map_or(i64::MAX, |at| Timestamp::now().as_second() - at.0.as_second());
     if silent > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
         || lease.holder_identity.is_none_or(|holder| holder.is_empty())
     {
         return Operator::Absent(format!("nobody has led in namespace {namespace} for {silent} s"));
     }
-    Operator::Leads
+    Operator::Leading
 }
 
 /// Takes two samples of a node's metrics.
-async fn words(pods: &Api<Pod>, name: &str) -> Result<[Figures; 2], String> {
-    let before = word(pods, name).await?;
-    tokio::time::sleep(BETWEEN).await;
-    Ok([before, word(pods, name).await?])
+async fn samples(pods: &Api<Pod>, name: &str) -> Result<[NodeMetrics; 2], String> {
+    let before = sample(pods, name).await?;
+    tokio::time::sleep(SAMPLE_INTERVAL).await;
+    Ok([before, sample(pods, name).await?])
 }
 
-pub(super) async fn word(pods: &Api<Pod>, name: &str) -> Result<Figures, String> {
-    Figures::parse(&said(pods, name).await?).ok_or_else(|| "its metrics are not those of a node".to_owned())
+pub(super) async fn sample(pods: &Api<Pod>, name: &str) -> Result<NodeMetrics, String> {
+    NodeMetrics::parse(&fetch_metrics(pods, name).await?)
+        .ok_or_else(|| "its metrics are not those of a node".to_owned())
 }
 
 /// Fetches the metrics of a node as text.
-pub(super) async fn said(pods: &Api<Pod>, name: &str) -> Result<String, String> {
+pub(super) async fn fetch_metrics(pods: &Api<Pod>, name: &str) -> Result<String, String> {
     let asking = async {
         let port = bizra_proto::port::MONITORING;
         let mut forwarder = pods.portforward(name, &[port]).await.map_err(|error| match code(&error) {
@@ -153,7 +154,7 @@ pub(super) async fn said(pods: &Api<Pod>, name: &str) -> Result<String, String> 
         let stream = forwarder.take_stream(port).ok_or("its port cannot be forwarded")?;
         metrics(stream).await.map_err(|error| format!("its metrics cannot be read: {error}"))
     };
-    tokio::time::timeout(PATIENCE, asking).await.unwrap_or_else(|_| Err("it does not answer".to_owned()))
+    tokio::time::timeout(REQUEST_TIMEOUT, asking).await.unwrap_or_else(|_| Err("it does not answer".to_owned()))
 }
 
 /// Requests `/metrics` over the stream.

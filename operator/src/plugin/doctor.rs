@@ -18,7 +18,7 @@ use kube::{Api, Client, Resource, ResourceExt, api::ListParams};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    AskError, Operator,
+    Operator, QueryError,
     ask::{brief, list, networks, nodes_of, operator},
 };
 use crate::{
@@ -36,7 +36,7 @@ const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// The objects to check, or the reason why they could not be read.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct Observed {
     /// The network.
     pub network: Network,
     /// All its nodes.
@@ -68,7 +68,7 @@ pub struct Findings {
 }
 
 /// Checks one network, all networks in a namespace, or the networks in all namespaces.
-pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Findings>, AskError> {
+pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Findings>, QueryError> {
     let (networks, nodes) = networks(client, namespace, name).await?;
     let ours = definitions().map_err(kube::Error::SerdeError)?;
     let (classes, hosts, fields) =
@@ -85,7 +85,7 @@ pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>
         if let Ok(pods) = &mut pods {
             pods.retain(|pod| pod::label(&pod.metadata, labels::NETWORK) == network.metadata.name.as_deref());
         }
-        findings.push(examine(&Seen {
+        findings.push(examine(&Observed {
             nodes: nodes_of(&network, &nodes).cloned().collect(),
             pods,
             budgets,
@@ -116,13 +116,13 @@ where
 }
 
 /// Runs all checks on the observed objects.
-pub fn examine(seen: &Seen) -> Findings {
-    let mut mistakes = orders(seen);
+pub fn examine(seen: &Observed) -> Findings {
+    let mut mistakes = spec_findings(seen);
     let mut not_seen = Vec::new();
     match &seen.operator {
-        Operator::Leads => {}
+        Operator::Leading => {}
         Operator::Absent(why) => mistakes.push(format!("no operator is at work: {why}; install or repair it")),
-        Operator::Untold(why) => not_seen.push(format!("whether an operator is at work: {why}")),
+        Operator::Unknown(why) => not_seen.push(format!("whether an operator is at work: {why}")),
     }
     let mut look = |what: &str, found: Result<Vec<String>, String>| match found {
         Ok(found) => mistakes.extend(found),
@@ -141,7 +141,7 @@ pub fn examine(seen: &Seen) -> Findings {
 }
 
 /// Checks the specs of the network and its nodes.
-fn orders(seen: &Seen) -> Vec<String> {
+fn spec_findings(seen: &Observed) -> Vec<String> {
     let (spec, mut found) = (&seen.network.spec, Vec::new());
     let status = seen.network.status.clone().unwrap_or_default();
     if spec.reconciliation == Reconciliation::Paused {
@@ -223,7 +223,7 @@ fn floating_images(pods: &[Pod]) -> Vec<String> {
 }
 
 /// Checks that volumes can be provisioned and expanded.
-fn volumes(seen: &Seen, classes: &[StorageClass]) -> Vec<String> {
+fn volumes(seen: &Observed, classes: &[StorageClass]) -> Vec<String> {
     let storage = &seen.network.spec.template.storage;
     let is_default = |class: &StorageClass| class.annotations().get(DEFAULT_CLASS).is_some_and(|value| value == "true");
     let class = classes.iter().find(|class| match &storage.class_name {
@@ -247,7 +247,7 @@ fn volumes(seen: &Seen, classes: &[StorageClass]) -> Vec<String> {
 }
 
 /// Finds cordoned hosts, on which the pod of a node could not be recreated.
-fn cordoned_hosts(seen: &Seen) -> Result<Vec<String>, String> {
+fn cordoned_hosts(seen: &Observed) -> Result<Vec<String>, String> {
     let (pods, hosts) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.hosts.as_ref().map_err(Clone::clone)?);
     let is_cordoned = |host: &&Host| host.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
     let tell = |host: &Host| {
@@ -265,7 +265,7 @@ fn cordoned_hosts(seen: &Seen) -> Result<Vec<String>, String> {
 
 /// Finds pods that a second disruption budget covers. Kubernetes does not evict such pods, which blocks drains and
 /// rolling updates.
-fn second_budgets(seen: &Seen) -> Result<Vec<String>, String> {
+fn second_budgets(seen: &Observed) -> Result<Vec<String>, String> {
     let (pods, budgets) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.budgets.as_ref().map_err(Clone::clone)?);
     let is_ours = |budget: &PodDisruptionBudget| {
         budget.metadata.owner_references.iter().flatten().any(|owner| owner.api_version.starts_with(GROUP))

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{controllers::fixtures, resources::budget};
 
-type Plant = fn(&mut Seen);
+type Plant = fn(&mut Observed);
 
 fn class(name: &str, can_grow: bool) -> StorageClass {
     let metadata = json!({"name": name, "annotations": {DEFAULT_CLASS: "true"}});
@@ -23,7 +23,7 @@ fn conditions(conditions: &[(&str, &str)]) -> Vec<Condition> {
 }
 
 /// Four validators on separate hosts, in a healthy cluster.
-fn healthy() -> Seen {
+fn healthy() -> Observed {
     let mut network = fixtures::network("demo-1");
     network.status = Some(serde_json::from_value(json!({"conditions": conditions(&[("UpToDate", "")])})).unwrap());
     let mut nodes: Vec<BizraNode> = (0..4).map(fixtures::node).collect();
@@ -33,20 +33,20 @@ fn healthy() -> Seen {
             Some(serde_json::from_value(json!({"version": "1.0.0", "volumeId": format!("volume-{index}")})).unwrap());
         pod.spec.as_mut().unwrap().node_name = Some(format!("host-{index}"));
     }
-    Seen {
+    Observed {
         nodes,
         pods: Ok(pods),
         budgets: Ok(vec![budget::disruption_budget(&network, "demo", "default", &[1; 4])]),
         classes: Ok(vec![class("fast", true)]),
         hosts: Ok((0..4).map(|index| host(&format!("host-{index}"))).collect()),
         unknown_fields: Ok(Vec::new()),
-        operator: Operator::Leads,
+        operator: Operator::Leading,
         network,
     }
 }
 
 #[test]
-fn each_planted_mistake_is_found_alone_and_a_healthy_network_has_none() {
+fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
     assert_eq!(examine(&healthy()), Findings { network: "default/demo".to_owned(), ..Findings::default() });
     let planted: [(&str, Plant); 15] = [
         ("no operator", |seen| seen.operator = Operator::Absent("it is gone".to_owned())),
@@ -93,9 +93,9 @@ fn each_planted_mistake_is_found_alone_and_a_healthy_network_has_none() {
 }
 
 #[test]
-fn what_could_not_be_read_is_told_and_is_no_mistake() {
+fn a_skipped_check_is_reported_but_is_not_a_finding() {
     let refused = || "your account has no right to list it".to_owned();
-    let blind = Seen { hosts: Err(refused()), pods: Err(refused()), ..healthy() };
+    let blind = Observed { hosts: Err(refused()), pods: Err(refused()), ..healthy() };
     let findings = examine(&blind);
     assert_eq!(findings.mistakes, Vec::<String>::new());
     assert_eq!(findings.not_seen.len(), 3, "images, hosts, budgets: {findings:?}");

@@ -5,7 +5,7 @@ use serde::Serialize;
 /// One sample of a node's metrics. Metrics that an older node does not export are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Figures {
+pub struct NodeMetrics {
     /// Height of the node's latest finalized block.
     pub height: u64,
     /// Highest finalized height in the network that the node knows of.
@@ -43,7 +43,7 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split_once(&format!("{name}=\""))?.1.split_once('"').map(|(value, _)| value)
 }
 
-impl Figures {
+impl NodeMetrics {
     /// Parses the Prometheus text format. Returns `None` if the metrics are not from a node.
     pub fn parse(text: &str) -> Option<Self> {
         let figure =
@@ -83,21 +83,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_read_and_those_of_older_nodes_left_out() {
+    fn metrics_are_parsed_and_missing_ones_are_none() {
         let old = "# HELP bizra_ready ...\nbizra_finalized_height 7\nbizra_network_height 9\nbizra_ready 0\n";
-        let word = Figures::parse(old).unwrap();
-        assert_eq!(word, Figures { height: 7, network_height: 9, ..Figures::default() });
+        let sample = NodeMetrics::parse(old).unwrap();
+        assert_eq!(sample, NodeMetrics { height: 7, network_height: 9, ..NodeMetrics::default() });
         let new = format!(
             "{old}bizra_power 100\nbizra_total_power 400\nbizra_signing_state{{state=\"Allowed\"}} 0\n\
              bizra_signing_state{{state=\"Fenced\"}} 1\nbizra_volume_total_bytes 200\nbizra_volume_free_bytes 50\n\
              bizra_build_info{{version=\"0.2.0\"}} 1\nbizra_certificate_not_after_seconds 0\n\
              bizra_ledger_receipts_total{{outcome=\"Applied\"}} 12\n"
         );
-        let word = Figures::parse(&new).unwrap();
-        assert_eq!((word.power, word.total_power, word.volume_used), (Some(100), Some(400), Some(0.75)));
-        assert_eq!(word.applied, Some(12));
-        assert_eq!((word.signing.as_deref(), word.version.as_deref()), (Some("Fenced"), Some("0.2.0")));
-        assert_eq!(word.certificate_not_after_seconds, None, "not known yet");
-        assert_eq!(Figures::parse("go_goroutines 5\n"), None);
+        let sample = NodeMetrics::parse(&new).unwrap();
+        assert_eq!((sample.power, sample.total_power, sample.volume_used), (Some(100), Some(400), Some(0.75)));
+        assert_eq!(sample.applied, Some(12));
+        assert_eq!((sample.signing.as_deref(), sample.version.as_deref()), (Some("Fenced"), Some("0.2.0")));
+        assert_eq!(sample.certificate_not_after_seconds, None, "not known yet");
+        assert_eq!(NodeMetrics::parse("go_goroutines 5\n"), None);
     }
 }

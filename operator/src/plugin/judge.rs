@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::Figures;
+use super::NodeMetrics;
 use crate::{
     api::{BizraNode, Network, QuorumStatus, condition},
     domain::conditions::{find, is_true},
@@ -16,18 +16,18 @@ pub struct Node {
     /// The object from the API server.
     pub object: BizraNode,
     /// Two samples taken about a second apart, or the reason why the node could not be queried.
-    pub words: Result<[Figures; 2], String>,
+    pub samples: Result<[NodeMetrics; 2], String>,
 }
 
 /// State of the operator that manages the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// An operator holds the lease.
-    Leads,
+    Leading,
     /// No operator is active; the text says since when, or why.
     Absent(String),
     /// The state cannot be determined, for this reason.
-    Untold(String),
+    Unknown(String),
 }
 
 /// Overall health of a network.
@@ -58,7 +58,7 @@ pub struct Picture {
     /// Voting power.
     pub power: Option<Power>,
     /// All nodes.
-    pub nodes: Vec<Heard>,
+    pub nodes: Vec<NodeSample>,
 }
 
 /// Voting power of a network.
@@ -86,12 +86,12 @@ impl fmt::Display for Power {
 
 /// The result of querying a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Heard {
+pub struct NodeSample {
     /// Name of the node.
     pub name: String,
     /// The latest sample.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub says: Option<Figures>,
+    pub says: Option<NodeMetrics>,
     /// Why there is no sample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -101,19 +101,19 @@ pub struct Heard {
 pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture {
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
-    let words: Vec<&[Figures; 2]> = nodes.iter().filter_map(|node| node.words.as_ref().ok()).collect();
+    let samples: Vec<&[NodeMetrics; 2]> = nodes.iter().filter_map(|node| node.samples.as_ref().ok()).collect();
     let mut troubles = Vec::new();
     let mut verdict = Verdict::Well;
 
-    let ready = words.iter().filter(|word| word[1].ready).filter_map(|word| word[1].power);
+    let ready = samples.iter().filter(|sample| sample[1].ready).filter_map(|sample| sample[1].power);
     let ready = ready.fold(0, u64::saturating_add);
-    let total = words.iter().filter_map(|word| word[1].total_power).max();
+    let total = samples.iter().filter_map(|sample| sample[1].total_power).max();
     let power = total.filter(|total| *total > 0).map(|total| Power { ready, total });
-    let power = power.or_else(|| operators_word(&status.quorum));
+    let power = power.or_else(|| reported_power(&status.quorum));
     let hibernated = is_true(&status.conditions, condition::HIBERNATED);
     // An isolated node also counts stalled seconds, so the chain has halted only if every node reports a stall.
-    let stands = !words.is_empty()
-        && words.iter().all(|[before, now]| {
+    let stands = !samples.is_empty()
+        && samples.iter().all(|[before, now]| {
             now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
         });
     if hibernated {
@@ -122,9 +122,9 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
         let who = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
         troubles.push(format!("THE CHAIN STANDS STILL{who}"));
         verdict = Verdict::Trouble;
-    } else if words.is_empty() {
+    } else if samples.is_empty() {
         let mut why: Vec<&str> =
-            nodes.iter().filter_map(|node| node.words.as_ref().err()).map(String::as_str).collect();
+            nodes.iter().filter_map(|node| node.samples.as_ref().err()).map(String::as_str).collect();
         why.dedup();
         let why = if why.is_empty() { "there is none".to_owned() } else { why.join(", ") };
         troubles.push(format!(
@@ -132,7 +132,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
         ));
         verdict = Verdict::Unknown;
     } else if let Some(power) = power {
-        let largest = words.iter().filter_map(|word| word[1].power).max().unwrap_or(0);
+        let largest = samples.iter().filter_map(|sample| sample[1].power).max().unwrap_or(0);
         if !power.is_quorum_without(0) {
             troubles.push(format!("TOO FEW VALIDATORS CAN VOTE: {power}, more than two thirds are needed"));
             verdict = Verdict::Trouble;
@@ -144,7 +144,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
 
     if !hibernated {
         for node in nodes {
-            if let Some(trouble) = of_node(node, !words.is_empty()) {
+            if let Some(trouble) = of_node(node, !samples.is_empty()) {
                 troubles.push(trouble);
                 verdict = verdict.max(Verdict::Trouble);
             }
@@ -158,20 +158,23 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
     }
 
     match operator {
-        Operator::Leads => {}
+        Operator::Leading => {}
         Operator::Absent(why) => {
             troubles.push(format!("no operator is at work: {why}. Nothing is healed, changed or renewed"));
             verdict = verdict.max(Verdict::Trouble);
         }
-        Operator::Untold(why) => troubles.push(format!("whether an operator is at work is not known: {why}")),
+        Operator::Unknown(why) => troubles.push(format!("whether an operator is at work is not known: {why}")),
     }
 
-    let height =
-        words.iter().map(|word| word[1].height).max().or(status.height.and_then(|height| u64::try_from(height).ok()));
-    let heard = |node: &Node| Heard {
+    let height = samples
+        .iter()
+        .map(|sample| sample[1].height)
+        .max()
+        .or(status.height.and_then(|height| u64::try_from(height).ok()));
+    let heard = |node: &Node| NodeSample {
         name: node.object.metadata.name.clone().unwrap_or_default(),
-        says: node.words.as_ref().ok().map(|[_, now]| now.clone()),
-        error: node.words.as_ref().err().cloned(),
+        says: node.samples.as_ref().ok().map(|[_, now]| now.clone()),
+        error: node.samples.as_ref().err().cloned(),
     };
     let name =
         [metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default()].join("/");
@@ -180,7 +183,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
 }
 
 /// The power that the operator last reported.
-fn operators_word(quorum: &QuorumStatus) -> Option<Power> {
+fn reported_power(quorum: &QuorumStatus) -> Option<Power> {
     let (ready, total) = (quorum.ready_power.parse().ok()?, quorum.total_power.parse().ok()?);
     (total > 0).then_some(Power { ready, total })
 }
@@ -193,7 +196,7 @@ fn of_node(node: &Node, others_answer: bool) -> Option<String> {
         .or_else(|| find(conditions, condition::READY).filter(|ready| ready.status != "True"))
         .map(|condition| format!("; the operator says: {}", condition.message))
         .unwrap_or_default();
-    match &node.words {
+    match &node.samples {
         Err(_) if !others_answer && said.is_empty() => None,
         Err(error) => Some(format!("{name} cannot be asked: {error}{said}")),
         Ok([_, now]) if now.signing.as_deref() == Some("Fenced") && now.power != Some(0) => {
@@ -216,8 +219,8 @@ mod tests {
     use super::{super::show, *};
     use crate::controllers::fixtures;
 
-    fn word(height: u64) -> Figures {
-        Figures {
+    fn sample(height: u64) -> NodeMetrics {
+        NodeMetrics {
             height,
             network_height: height,
             ready: true,
@@ -228,16 +231,16 @@ mod tests {
             certificate_not_after_seconds: Some(60 * 86_400),
             volume_used: Some(0.31),
             version: Some("0.1.0".to_owned()),
-            ..Figures::default()
+            ..NodeMetrics::default()
         }
     }
 
     /// Four validators that finalize a block between their two samples, with `change` applied to each.
     fn picture(change: impl Fn(usize, &mut Node)) -> Picture {
         let mut nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), words: Ok([word(41), word(42)]) }).collect();
+            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
         nodes.iter_mut().enumerate().for_each(|(index, node)| change(index, node));
-        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leads)
+        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
     fn of(index: usize, change: impl Fn(&mut Node)) -> Picture {
@@ -249,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_that_is_well_has_nothing_to_tell() {
+    fn a_healthy_network_reports_no_problems() {
         let picture = picture(|_, _| {});
         assert_eq!((picture.verdict, picture.power), (Verdict::Well, Some(Power { ready: 400, total: 400 })));
         let text = "default/demo: healthy\n\
@@ -261,16 +264,16 @@ mod tests {
     }
 
     #[test]
-    fn one_node_less_is_told_with_what_it_means() {
-        let gone = of(1, |node| node.words = Err("there is no pod".to_owned()));
+    fn one_unavailable_node_is_reported_with_its_effect_on_the_quorum() {
+        let gone = of(1, |node| node.samples = Err("there is no pod".to_owned()));
         let fenced = of(1, |node| {
-            for word in node.words.as_mut().unwrap() {
-                (word.ready, word.signing) = (false, Some("Fenced".to_owned()));
+            for sample in node.samples.as_mut().unwrap() {
+                (sample.ready, sample.signing) = (false, Some("Fenced".to_owned()));
             }
         });
         let behind = of(1, |node| {
-            for word in node.words.as_mut().unwrap() {
-                (word.ready, word.height) = (false, 7);
+            for sample in node.samples.as_mut().unwrap() {
+                (sample.ready, sample.height) = (false, 7);
             }
         });
         for (picture, why) in [
@@ -285,14 +288,14 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_stands_still_when_every_node_says_so() {
+    fn the_chain_is_halted_only_if_every_node_reports_a_stall() {
         let stall = |node: &mut Node| {
-            let [before, now] = node.words.as_mut().unwrap();
+            let [before, now] = node.samples.as_mut().unwrap();
             (now.height, now.network_height, before.stalled_seconds, now.stalled_seconds) =
                 (41, 41, Some(9.0), Some(10.0));
         };
         let halted = picture(
-            |index, node| if index < 2 { stall(node) } else { node.words = Err("it does not answer".to_owned()) },
+            |index, node| if index < 2 { stall(node) } else { node.samples = Err("it does not answer".to_owned()) },
         );
         assert!(
             halted.troubles[0].starts_with("THE CHAIN STANDS STILL; validators with power 200 of 400"),
@@ -304,8 +307,8 @@ mod tests {
     }
 
     #[test]
-    fn without_a_word_of_the_nodes_nothing_is_guessed() {
-        let picture = picture(|_, node| node.words = Err("you have no right to".to_owned()));
+    fn health_is_unknown_if_no_node_responds() {
+        let picture = picture(|_, node| node.samples = Err("you have no right to".to_owned()));
         assert_eq!((picture.verdict, picture.power, picture.height), (Verdict::Unknown, None, None));
         assert_eq!(picture.troubles.len(), 1, "once for all nodes: {picture:?}");
         let text = show(&picture, Timestamp::UNIX_EPOCH);
@@ -316,11 +319,11 @@ mod tests {
     }
 
     #[test]
-    fn that_no_operator_is_at_work_is_a_trouble_and_that_nobody_knows_is_none() {
+    fn an_absent_operator_is_a_problem_but_an_unknown_one_is_not() {
         let nodes: Vec<Node> =
-            (0..4).map(|index| Node { object: fixtures::node(index), words: Ok([word(41), word(42)]) }).collect();
+            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
         let judged = |operator| judge(&fixtures::network("demo-1"), &nodes, &operator).verdict;
         assert_eq!(judged(Operator::Absent("it is gone".to_owned())), Verdict::Trouble);
-        assert_eq!(judged(Operator::Untold("no right".to_owned())), Verdict::Well);
+        assert_eq!(judged(Operator::Unknown("no right".to_owned())), Verdict::Well);
     }
 }

@@ -12,7 +12,7 @@ use kube::{
 };
 use serde_json::{Map, Value};
 
-use super::{AskError, order::OrderError};
+use super::{QueryError, order::OrderError};
 use crate::resources::labels;
 
 /// Container of a node's pod that runs the node.
@@ -52,7 +52,7 @@ pub async fn logs(
     let of_network = ListParams::default().labels(&format!("{}={network}", labels::NETWORK));
     let names: Vec<String> = pods.list(&of_network).await?.iter().map(ResourceExt::name_any).collect();
     if names.is_empty() {
-        return Err(AskError::None(format!("{network} with pods in namespace {namespace}")).into());
+        return Err(QueryError::None(format!("{network} with pods in namespace {namespace}")).into());
     }
     let Selection { since_seconds, tail_lines, follow } = selection;
     let wanted = LogParams {
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_short_for_people_and_whole_for_programs() {
+    fn text_output_is_short_and_json_output_is_complete() {
         let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::p2p","seconds":3}"#;
         let line = read("demo-v0", &format!("2026-12-24T10:00:01.50012Z {said}")).unwrap();
         assert_eq!(line.text(), "10:00:01.500 demo-v0  WARN a peer is away peer=demo-v2 seconds=3");

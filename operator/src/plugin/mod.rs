@@ -15,7 +15,7 @@ mod show;
 pub mod top;
 pub mod wait;
 
-pub use ask::{AskError, ask, names};
-pub use figures::Figures;
-pub use judge::{Heard, Node, Operator, Picture, Power, Verdict, judge};
+pub use ask::{QueryError, ask, names};
+pub use figures::NodeMetrics;
+pub use judge::{Node, NodeSample, Operator, Picture, Power, Verdict, judge};
 pub use show::show;

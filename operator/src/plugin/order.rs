@@ -10,9 +10,9 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    AskError, Operator, Picture, Verdict,
-    ask::{list, message, operator, picture, word},
-    folder::FolderError,
+    Operator, Picture, QueryError, Verdict,
+    ask::{list, message, operator, picture, sample},
+    folder::OutputDirError,
     wait::until,
 };
 use crate::api::{Activity, BizraNode, Network, Reconciliation};
@@ -28,17 +28,17 @@ pub enum OrderError {
     Api(#[from] kube::Error),
     /// The network's status cannot be read.
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Ask(#[from] QueryError),
 }
 
-impl From<FolderError> for OrderError {
-    fn from(error: FolderError) -> Self {
+impl From<OutputDirError> for OrderError {
+    fn from(error: OutputDirError) -> Self {
         Self::Refused(error.to_string())
     }
 }
 
 /// Checks that the chain keeps its quorum without this node.
-pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
+pub fn check_quorum_without(picture: &Picture, name: &str) -> Result<(), String> {
     if picture.verdict == Verdict::Unknown {
         return Err(format!(
             "no node could be queried, so it is unknown whether the chain keeps its quorum without {name}"
@@ -46,7 +46,7 @@ pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
     }
     let says = picture.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
     // A node that cannot vote is already missing from the quorum.
-    let own = says.filter(|word| word.ready).and_then(|word| word.power).unwrap_or(0);
+    let own = says.filter(|sample| sample.ready).and_then(|sample| sample.power).unwrap_or(0);
     match picture.power {
         _ if own == 0 => Ok(()),
         Some(power) if power.is_quorum_without(own) => Ok(()),
@@ -62,38 +62,38 @@ pub async fn fence(
     client: &Client,
     (namespace, name): (&str, &str),
     force: bool,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), OrderError> {
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     if !force {
         let picture = picture(client, (namespace, &node.spec.network_ref.name)).await?;
-        may_be_away(&picture, name)
+        check_quorum_without(&picture, name)
             .map_err(|why| OrderError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
-    sign(client, (namespace, name), &json!("Fenced"), patience, |state| state == "Fenced").await
+    sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
 }
 
 /// Unfences a node and waits until the node reports that it is no longer fenced.
-pub async fn unfence(client: &Client, at: (&str, &str), patience: Duration) -> Result<(), OrderError> {
-    sign(client, at, &Value::Null, patience, |state| state != "Fenced").await
+pub async fn unfence(client: &Client, at: (&str, &str), timeout: Duration) -> Result<(), OrderError> {
+    sign(client, at, &Value::Null, timeout, |state| state != "Fenced").await
 }
 
 async fn sign(
     client: &Client,
     (namespace, name): (&str, &str),
     signing: &Value,
-    patience: Duration,
+    timeout: Duration,
     is_done: impl Fn(&str) -> bool,
 ) -> Result<(), OrderError> {
     let nodes = Api::<BizraNode>::namespaced(client.clone(), namespace);
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let seconds = patience.as_secs();
+    let seconds = timeout.as_secs();
     let late = |why: &str| {
         format!("spec.signing was updated, but {name} did not confirm the change within {seconds} s: {why}")
     };
-    until((Instant::now(), patience), late, async || {
-        Ok(match word(&pods, name).await.map(|figures| figures.signing) {
+    until((Instant::now(), timeout), late, async || {
+        Ok(match sample(&pods, name).await.map(|figures| figures.signing) {
             Ok(Some(state)) if is_done(&state) => None,
             Ok(Some(state)) => Some(format!("its signing state is {state}")),
             Ok(None) => Some("its version does not report a signing state".to_owned()),
@@ -108,7 +108,7 @@ async fn sign(
 pub async fn restart(
     client: &Client,
     (namespace, name): (&str, &str),
-    patience: Duration,
+    timeout: Duration,
     mut tell: impl FnMut(String),
 ) -> Result<(), OrderError> {
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
@@ -118,18 +118,18 @@ pub async fn restart(
         nodes.retain(|node| node.spec.network_ref.name == name);
     }
     let Some(first) = nodes.first() else {
-        return Err(AskError::None(format!("or node named {name} in namespace {namespace}")).into());
+        return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
     };
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
-    will_come_back(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
+    check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
     for node in &nodes {
-        restart_one(client, node, patience, &mut tell).await?;
+        restart_one(client, node, timeout, &mut tell).await?;
     }
     Ok(())
 }
 
 /// Checks that the operator will recreate the pods.
-fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
+fn check_pods_are_recreated(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
     if let Operator::Absent(why) = operator {
         return Err(format!("no operator is active, so the pods would not be recreated: {why}"));
     }
@@ -151,7 +151,7 @@ fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -
 async fn restart_one(
     client: &Client,
     node: &BizraNode,
-    patience: Duration,
+    timeout: Duration,
     tell: &mut impl FnMut(String),
 ) -> Result<(), OrderError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
@@ -160,11 +160,11 @@ async fn restart_one(
         tell(format!("{name} has no pod"));
         return Ok(());
     };
-    let (begun, seconds) = (Instant::now(), patience.as_secs());
+    let (begun, seconds) = (Instant::now(), timeout.as_secs());
     let late = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
-    until((begun, patience), late, async || {
+    until((begun, timeout), late, async || {
         let picture = picture(client, (&namespace, &node.spec.network_ref.name)).await?;
-        if let Err(why) = may_be_away(&picture, &name) {
+        if let Err(why) = check_quorum_without(&picture, &name) {
             return Ok(Some(why));
         }
         match pods.evict(&name, &EvictParams::default()).await {
@@ -177,11 +177,11 @@ async fn restart_one(
     .await?;
     tell(format!("{name} is restarting"));
     let late = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
-    until((begun, patience), late, async || {
+    until((begun, timeout), late, async || {
         if pods.get_opt(&name).await?.is_none_or(|pod| pod.uid() == before.uid()) {
             return Ok(Some("its pod is being recreated".to_owned()));
         }
-        Ok(match word(&pods, &name).await {
+        Ok(match sample(&pods, &name).await {
             Ok(figures) if figures.ready => None,
             Ok(figures) => Some(format!("it is at height {} of {}", figures.height, figures.network_height)),
             Err(why) => Some(why),
@@ -198,50 +198,50 @@ mod tests {
     use super::*;
     use crate::{
         controllers::fixtures,
-        plugin::{Figures, Node, judge},
+        plugin::{Node, NodeMetrics, judge},
     };
 
     /// Four validators of which the first `silent` do not vote.
     fn seen(silent: usize) -> Picture {
-        let word = |ready| Figures {
+        let sample = |ready| NodeMetrics {
             height: 7,
             network_height: 7,
             ready,
             power: Some(100),
             total_power: Some(400),
-            ..Figures::default()
+            ..NodeMetrics::default()
         };
         let nodes: Vec<Node> = (0..4)
             .map(|index: i32| {
                 let ready = usize::try_from(index).unwrap() >= silent;
-                Node { object: fixtures::node(index), words: Ok([word(ready), word(ready)]) }
+                Node { object: fixtures::node(index), samples: Ok([sample(ready), sample(ready)]) }
             })
             .collect();
-        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leads)
+        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
     #[test]
-    fn no_node_is_sent_away_that_the_chain_needs() {
-        assert_eq!(may_be_away(&seen(0), "demo-v1"), Ok(()));
-        let needed = may_be_away(&seen(1), "demo-v1").unwrap_err();
+    fn a_node_that_the_quorum_needs_is_not_taken_down() {
+        assert_eq!(check_quorum_without(&seen(0), "demo-v1"), Ok(()));
+        let needed = check_quorum_without(&seen(1), "demo-v1").unwrap_err();
         assert!(needed.starts_with("without demo-v1 the chain stops: validators with power 300 of 400"), "{needed}");
-        assert_eq!(may_be_away(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
+        assert_eq!(check_quorum_without(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
         let silent = Picture { verdict: Verdict::Unknown, ..seen(0) };
-        assert!(may_be_away(&silent, "demo-v1").unwrap_err().contains("is unknown"));
+        assert!(check_quorum_without(&silent, "demo-v1").unwrap_err().contains("is unknown"));
     }
 
     #[test]
-    fn nothing_is_restarted_that_nobody_would_make_anew() {
+    fn a_pod_that_would_not_be_recreated_is_not_restarted() {
         let (mut network, mut node) = (fixtures::network("demo-1"), fixtures::node(1));
         let judged = |network: &Network, node: &BizraNode, operator| {
-            will_come_back(network, std::slice::from_ref(node), &operator)
+            check_pods_are_recreated(network, std::slice::from_ref(node), &operator)
         };
-        assert_eq!(judged(&network, &node, Operator::Leads), Ok(()));
+        assert_eq!(judged(&network, &node, Operator::Leading), Ok(()));
         assert!(judged(&network, &node, Operator::Absent("it is gone".to_owned())).is_err());
         node.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leads).unwrap_err().contains("demo-v1"));
+        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("demo-v1"));
         node.spec.reconciliation = Reconciliation::Active;
         network.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leads).unwrap_err().contains("of the Network"));
+        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("of the Network"));
     }
 }

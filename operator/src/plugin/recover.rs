@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     ask::{networks, nodes_of},
-    folder::Folder,
+    folder::OutputDir,
     order::OrderError,
     wait::until,
 };
@@ -51,7 +51,7 @@ pub struct Surveyed {
 }
 
 /// The output of a survey pod.
-struct Said {
+struct SurveyOutput {
     key: Option<Box<KeyReport>>,
     report: Result<String, String>,
 }
@@ -62,7 +62,7 @@ pub async fn survey(
     client: &Client,
     (namespace, network): (&str, &str),
     folder: &Path,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<Surveyed>, OrderError> {
     let (networks, nodes) = networks(client, Some(namespace), Some(network)).await?;
     let Some(network) = networks.first() else { return Ok(Vec::new()) };
@@ -73,18 +73,18 @@ pub async fn survey(
         )));
     }
     let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get(&names::genesis(&network.name_any())).await?;
-    let folder = Folder::create(folder)?;
+    let folder = OutputDir::create(folder)?;
     folder.write(genesis::FILE, map.data.unwrap_or_default().get(genesis::FILE).map_or("", String::as_str))?;
 
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
     // Start all pods at once, so that volumes that are provisioned now land on different hosts.
-    let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, patience))).await;
+    let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, timeout))).await;
     let mut surveyed = Vec::new();
     for (node, said) in nodes.iter().zip(said) {
         let name = node.name_any();
         let said = match said {
-            Err(OrderError::Refused(why)) => Said { key: None, report: Err(why) },
+            Err(OrderError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
             said => said?,
         };
         if let Some(key) = &said.key {
@@ -110,15 +110,15 @@ async fn read(
     network: &Network,
     node: &BizraNode,
     image: &ImageSpec,
-    patience: Duration,
-) -> Result<Said, OrderError> {
+    timeout: Duration,
+) -> Result<SurveyOutput, OrderError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
     let begun = Instant::now();
     let mut volume_id = String::new();
     let late = |why: &str| format!("{name}: {why}");
-    until((begun, patience), late, async || {
+    until((begun, timeout), late, async || {
         if pods.get_opt(&name).await?.is_some() {
             return Ok(Some("its pod has not terminated".to_owned()));
         }
@@ -161,7 +161,7 @@ async fn read(
         made => drop(made?),
     }
     let name = survey::name(&name);
-    let said = listen(&pods, &name, (&volume_id, &network.spec.chain_id), (begun, patience)).await;
+    let said = listen(&pods, &name, (&volume_id, &network.spec.chain_id), (begun, timeout)).await;
     pods.delete(&name, &DeleteParams::default()).await?;
     said
 }
@@ -172,7 +172,7 @@ async fn listen(
     name: &str,
     (volume_id, chain_id): (&str, &str),
     time: (Instant, Duration),
-) -> Result<Said, OrderError> {
+) -> Result<SurveyOutput, OrderError> {
     let mut pod = Pod::default();
     let late = |why: &str| format!("its volume cannot be read: {why}");
     until(time, late, async || {
@@ -189,10 +189,10 @@ async fn listen(
         KeyReading::Absent | KeyReading::Invalid(_) => None,
     };
     if let Some(why) = refusal(&pod) {
-        return Ok(Said { key, report: Err(why) });
+        return Ok(SurveyOutput { key, report: Err(why) });
     }
     let node = LogParams { container: Some(NODE_CONTAINER.to_owned()), ..LogParams::default() };
-    Ok(Said { key, report: Ok(pods.logs(name, &node).await?) })
+    Ok(SurveyOutput { key, report: Ok(pods.logs(name, &node).await?) })
 }
 
 /// The error message of the first failed container.

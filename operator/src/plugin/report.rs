@@ -11,10 +11,10 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    AskError, ask,
-    ask::{brief, said},
+    QueryError, ask,
+    ask::{brief, fetch_metrics},
     doctor::doctor,
-    folder::{Folder, FolderError},
+    folder::{OutputDir, OutputDirError},
     logs::{Selection, logs},
 };
 use crate::api::{GROUP, VERSION};
@@ -43,10 +43,10 @@ const LOG_LINES: i64 = 5_000;
 pub enum ReportError {
     /// There is no such network.
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Ask(#[from] QueryError),
     /// The directory cannot be written.
     #[error(transparent)]
-    Write(#[from] FolderError),
+    Write(#[from] OutputDirError),
 }
 
 /// Writes a report on a network into a new directory. `not-read.txt` lists anything that could not be read.
@@ -57,7 +57,7 @@ pub async fn report(
     with_logs: bool,
 ) -> Result<(), ReportError> {
     let pictures = ask(client, Some(namespace), Some(network)).await?;
-    let folder = Folder::create(folder)?;
+    let folder = OutputDir::create(folder)?;
     let pretty = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default() + "\n";
     folder.write("status.json", &pretty(&json!(pictures)))?;
     let mut not_read = Vec::new();
@@ -79,7 +79,7 @@ pub async fn report(
     }
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     for node in pictures.iter().flat_map(|picture| &picture.nodes) {
-        match said(&pods, &node.name).await {
+        match fetch_metrics(&pods, &node.name).await {
             Ok(metrics) => folder.write(&format!("{}.metrics.txt", node.name), &metrics)?,
             Err(why) => not_read.push(format!("metrics of {}: {why}", node.name)),
         }
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_variables_are_left_out_wherever_they_are() {
+    fn environment_values_are_redacted_at_any_depth() {
         let mut pods = json!([{
             "metadata": {"name": "a", "managedFields": [{}], "annotations": {"kubectl.kubernetes.io/last-applied-configuration": "secret"}},
             "spec": {"containers": [{"env": [{"name": "KEY", "value": "secret"}, {"name": "URL", "valueFrom": {"secretKeyRef": {"key": "url"}}}]}]},

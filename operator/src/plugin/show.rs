@@ -2,17 +2,17 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Figures, Heard, Picture, Power, Verdict};
+use super::{NodeMetrics, NodeSample, Picture, Power, Verdict};
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
 
-/// Placeholder for an unknown value.
+/// Placeholder for an unknown sample.
 const UNKNOWN: &str = "?";
 
 /// Formats a two-line summary, the problems, and a table with one row per node.
 pub fn show(picture: &Picture, now: Timestamp) -> String {
     let Picture { network, chain_id, verdict, troubles, height, power, nodes } = picture;
-    let word = match verdict {
+    let health = match verdict {
         Verdict::Well => "healthy",
         Verdict::Trouble => "UNHEALTHY",
         Verdict::Unknown => "UNKNOWN",
@@ -21,11 +21,11 @@ pub fn show(picture: &Picture, now: Timestamp) -> String {
     let power = or_unknown(power.map(|Power { ready, total }| format!("{ready} of {total}")));
     let when = if *verdict == Verdict::Unknown { "last known " } else { "" };
     let mut lines =
-        vec![format!("{network}: {word}"), format!("chain {chain_id}, {when}height {height}, power in sync {power}")];
+        vec![format!("{network}: {health}"), format!("chain {chain_id}, {when}height {height}, power in sync {power}")];
     lines.extend(troubles.iter().map(|trouble| format!("! {trouble}")));
     lines.push(String::new());
 
-    lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, word| figures(word, now).into())
+    lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, sample| figures(sample, now).into())
 }
 
 pub(super) fn or_unknown(value: Option<String>) -> String {
@@ -33,10 +33,10 @@ pub(super) fn or_unknown(value: Option<String>) -> String {
 }
 
 /// Formats a table with one row per node. `cells` returns the cells that follow the name of a node that responded.
-pub(super) fn table(head: &[&str], nodes: &[Heard], cells: impl Fn(&str, &Figures) -> Vec<String>) -> String {
-    let row = |Heard { name, says, .. }: &Heard| {
+pub(super) fn table(head: &[&str], nodes: &[NodeSample], cells: impl Fn(&str, &NodeMetrics) -> Vec<String>) -> String {
+    let row = |NodeSample { name, says, .. }: &NodeSample| {
         let unknown = || head[1..].iter().map(|_| UNKNOWN.to_owned()).collect();
-        let cells = says.as_ref().map_or_else(unknown, |word| cells(name, word));
+        let cells = says.as_ref().map_or_else(unknown, |sample| cells(name, sample));
         [vec![name.clone()], cells].concat()
     };
     let mut rows = vec![head.iter().map(ToString::to_string).collect()];
@@ -51,15 +51,15 @@ pub(super) fn table(head: &[&str], nodes: &[Heard], cells: impl Fn(&str, &Figure
 }
 
 /// The cells that follow a node's name.
-fn figures(word: &Figures, now: Timestamp) -> [String; 7] {
+fn figures(sample: &NodeMetrics, now: Timestamp) -> [String; 7] {
     let days = |end: i64| format!("{} d", (end - now.as_second()).max(0) / 86_400);
     [
-        or_unknown(word.power.map(|power| power.to_string())),
-        if word.ready { "yes" } else { "no" }.to_owned(),
-        word.height.to_string(),
-        word.network_height.saturating_sub(word.height).to_string(),
-        or_unknown(word.signing.clone()),
-        or_unknown(word.volume_used.map(|used| format!("{:.0} %", used * 100.0))),
-        or_unknown(word.certificate_not_after_seconds.map(days)),
+        or_unknown(sample.power.map(|power| power.to_string())),
+        if sample.ready { "yes" } else { "no" }.to_owned(),
+        sample.height.to_string(),
+        sample.network_height.saturating_sub(sample.height).to_string(),
+        or_unknown(sample.signing.clone()),
+        or_unknown(sample.volume_used.map(|used| format!("{:.0} %", used * 100.0))),
+        or_unknown(sample.certificate_not_after_seconds.map(days)),
     ]
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    Figures, Picture,
+    NodeMetrics, Picture,
     show::{or_unknown, table},
 };
 
@@ -11,7 +11,7 @@ const HEAD: [&str; 8] = ["NODE", "HEIGHT", "BLOCKS/S", "TRANSACTIONS/S", "NULLIF
 
 /// Formats a summary line and one row per node from two samples.
 pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
-    let cells = |name: &str, now: &Figures| {
+    let cells = |name: &str, now: &NodeMetrics| {
         let earlier = before.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
         figures(earlier, now, apart.as_secs_f64()).into()
     };
@@ -20,11 +20,11 @@ pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
 }
 
 /// The cells that follow a node's name.
-fn figures(before: Option<&Figures>, now: &Figures, seconds: f64) -> [String; 7] {
+fn figures(before: Option<&NodeMetrics>, now: &NodeMetrics, seconds: f64) -> [String; 7] {
     // A counter that decreased means that the process restarted.
-    let risen = |of: fn(&Figures) -> Option<f64>| Some(of(now)? - of(before?)?).filter(|risen| *risen >= 0.0);
+    let risen = |of: fn(&NodeMetrics) -> Option<f64>| Some(of(now)? - of(before?)?).filter(|risen| *risen >= 0.0);
     let rate = |of| risen(of).map(|risen| risen / seconds);
-    let height = |figures: &Figures| Some(figures.height as f64);
+    let height = |figures: &NodeMetrics| Some(figures.height as f64);
     let given_up = risen(|figures| figures.view.map(|view| view as f64)).zip(risen(height));
     [
         now.height.to_string(),
@@ -40,10 +40,10 @@ fn figures(before: Option<&Figures>, now: &Figures, seconds: f64) -> [String; 7]
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plugin::{Heard, Verdict};
+    use crate::plugin::{NodeSample, Verdict};
 
     #[test]
-    fn a_pace_is_what_came_between_two_looks() {
+    fn rates_are_computed_from_two_samples() {
         let picture = |figures| Picture {
             network: "default/demo".to_owned(),
             chain_id: "demo-1".to_owned(),
@@ -51,16 +51,16 @@ mod tests {
             troubles: Vec::new(),
             height: None,
             power: None,
-            nodes: vec![Heard { name: "demo-v0".to_owned(), says: figures, error: None }],
+            nodes: vec![NodeSample { name: "demo-v0".to_owned(), says: figures, error: None }],
         };
-        let said = |height: u64, applied, cpu_seconds| Figures {
+        let said = |height: u64, applied, cpu_seconds| NodeMetrics {
             height,
             view: Some(height + applied / 100),
             applied: Some(applied),
             cpu_seconds: Some(cpu_seconds),
             resident_bytes: Some(64 << 20),
             connected_peers: Some(3),
-            ..Figures::default()
+            ..NodeMetrics::default()
         };
         let apart = Duration::from_secs(2);
         let text = pace(&picture(Some(said(10, 100, 1.0))), &picture(Some(said(13, 300, 1.5))), apart);

@@ -48,12 +48,12 @@ impl FromStr for Goal {
 /// Polls until the callback reports nothing missing. Once `timeout` has passed since `begun`, fails with the message
 /// that `late` builds from the last result.
 pub(super) async fn until(
-    (begun, patience): (Instant, Duration),
+    (begun, timeout): (Instant, Duration),
     late: impl Fn(&str) -> String,
     mut look: impl AsyncFnMut() -> Result<Option<String>, OrderError>,
 ) -> Result<(), OrderError> {
     while let Some(missing) = look().await? {
-        if begun.elapsed() >= patience {
+        if begun.elapsed() >= timeout {
             return Err(OrderError::Refused(late(&missing)));
         }
         tokio::time::sleep(PAUSE).await;
@@ -66,12 +66,12 @@ pub async fn wait(
     client: &Client,
     (namespace, name): (&str, &str),
     goal: Goal,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), OrderError> {
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
-    let late = |missing: &str| format!("timed out after {} s: {missing}", patience.as_secs());
-    until((Instant::now(), patience), late, async || {
+    let late = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
+    until((Instant::now(), timeout), late, async || {
         Ok(match goal {
             Goal::Ready => unmet(&networks.get(name).await?, condition::READY),
             Goal::Current => unmet(&networks.get(name).await?, condition::UP_TO_DATE),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_of_an_earlier_spec_does_not_count() {
+    fn the_status_of_an_earlier_generation_is_ignored() {
         let mut network = fixtures::network("demo-1");
         let ready = json!({"type": "Ready", "status": "True", "reason": "AllWell", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         network.status = Some(serde_json::from_value(json!({"observedGeneration": 1, "conditions": [ready]})).unwrap());

@@ -28,7 +28,7 @@ use super::{Connection, ProbeTarget};
 use crate::certificates::{CertificateError, Trust};
 
 /// Maximum number of queued requests per connection. Only one is in flight at a time.
-const QUESTIONS_MAX: usize = 4;
+const REQUESTS_MAX: usize = 4;
 
 /// Why a request to a node failed.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +106,7 @@ pub(super) fn connect(
     let address = SocketAddr::new(target.address, bizra_proto::port::ADMIN);
     let connector = Connector { address, name: ServerName::try_from(node.to_owned())?, config };
     // Not `https`, because the connector already returns an encrypted stream.
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))?.buffer_size(QUESTIONS_MAX);
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))?.buffer_size(REQUESTS_MAX);
     Ok(Connection { channel: endpoint.connect_with_connector_lazy(connector), renew_at })
 }
 

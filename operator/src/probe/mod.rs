@@ -31,21 +31,21 @@ use crate::{
 
 /// Maximum requests per second across all nodes. If there are more nodes than this rate covers in one interval, each is
 /// polled less often and its response stays valid longer. The pod status covers what the node has not reported.
-const QUESTIONS_PER_SECOND: usize = 250;
+const REQUESTS_PER_SECOND: usize = 250;
 
 /// The same limit for nodes that are polled [rarely](Pace::Rare). Each of those requests costs a handshake, and more
 /// responses could not be written to statuses anyway.
-const RARE_QUESTIONS_PER_SECOND: usize = 5;
+const RARE_REQUESTS_PER_SECOND: usize = 5;
 
 /// Maximum number of persistent connections. With more nodes, only validators keep one, and the others are dialed for
 /// each request.
 const CONNECTIONS_MAX: usize = 256;
 
 /// Number of polling rounds for which a response stays valid if not all nodes can be polled within the interval.
-const ROUNDS_AN_ANSWER_COUNTS: u32 = 4;
+const FRESHNESS_ROUNDS: u32 = 4;
 
 /// Timeout of the live request that is sent just before another node is taken down.
-const ASK_NOW_PATIENCE: Duration = Duration::from_secs(2);
+const LIVE_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Namespace and name of a `BizraNode`.
 pub type NodeKey = (String, String);
@@ -87,8 +87,8 @@ impl Pace {
     /// Minimum time needed to poll this many nodes.
     fn round(self, nodes: usize) -> Duration {
         let per_second = match self {
-            Self::Usual => QUESTIONS_PER_SECOND,
-            Self::Rare => RARE_QUESTIONS_PER_SECOND,
+            Self::Usual => REQUESTS_PER_SECOND,
+            Self::Rare => RARE_REQUESTS_PER_SECOND,
         };
         Duration::from_secs((nodes / per_second) as u64)
     }
@@ -223,7 +223,7 @@ impl Probes {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         match entries.get(key) {
             Some(entry) if entry.target.pod_uid == pod_uid => {
-                let freshness = self.freshness.max(entry.pace.round(entries.len()) * ROUNDS_AN_ANSWER_COUNTS);
+                let freshness = self.freshness.max(entry.pace.round(entries.len()) * FRESHNESS_ROUNDS);
                 if entry.asked_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
                     Word::Unknown("there is no recent response".to_owned())
                 } else {
@@ -258,11 +258,11 @@ impl Probes {
 
     /// Queries the node in this pod now. Returns `Unasked` for an unknown pod.
     pub async fn ask_now(&self, key: &NodeKey, pod_uid: &str) -> Word {
-        match self.question(key).filter(|question| question.target.pod_uid == pod_uid) {
-            Some(question) => {
-                let answer = poller::put(&question, ASK_NOW_PATIENCE).await;
+        match self.probe(key).filter(|probe| probe.target.pod_uid == pod_uid) {
+            Some(probe) => {
+                let answer = poller::put(&probe, LIVE_REQUEST_TIMEOUT).await;
                 let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-                self.weighed(&entries, &question.key, &question.target, answer.proof, answer.word)
+                self.weighed(&entries, &probe.key, &probe.target, answer.proof, answer.word)
             }
             None => Word::Unasked,
         }
@@ -271,8 +271,8 @@ impl Probes {
     /// An authenticated connection to the node in this pod, for requests other than its status. Returns `None` if the
     /// operator does not know how to reach it.
     pub fn channel(&self, key: &NodeKey, pod_uid: &str) -> Option<Channel> {
-        let question = self.question(key).filter(|question| question.target.pod_uid == pod_uid)?;
-        poller::connection(&question).ok().map(|connection| connection.channel)
+        let probe = self.probe(key).filter(|probe| probe.target.pod_uid == pod_uid)?;
+        poller::connection(&probe).ok().map(|connection| connection.channel)
     }
 
     /// Registers a network's CAs, so that its nodes can be polled. Until then they stay `Unasked`: after a restart, the
@@ -356,16 +356,16 @@ impl Probes {
         self.newcomer.notified().await;
     }
 
-    fn question(&self, key: &NodeKey) -> Option<Question> {
+    fn probe(&self, key: &NodeKey) -> Option<ProbeRequest> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        self.question_to(key, entries.get(key)?, Keep::No)
+        self.probe_for(key, entries.get(key)?, Keep::No)
     }
 
-    fn question_to(&self, key: &NodeKey, entry: &Entry, keep: Keep) -> Option<Question> {
+    fn probe_for(&self, key: &NodeKey, entry: &Entry, keep: Keep) -> Option<ProbeRequest> {
         let trusted = self.trusted(&entry.target.network_uid)?;
         let (target, connection) = (entry.target.clone(), entry.connection.clone());
         let chain = self.chain(&target.network_uid);
-        Some(Question { key: key.clone(), target, trusted, chain, proof: entry.proof, connection, keep })
+        Some(ProbeRequest { key: key.clone(), target, trusted, chain, proof: entry.proof, connection, keep })
     }
 
     /// Returns nodes that a new validator set affects to the usual pace, because a node can become a voter without the
@@ -390,7 +390,7 @@ impl Probes {
 
     /// Selects the nodes that have never been polled, and up to `others_max` nodes last polled more than `interval`
     /// ago, oldest first. Rarely polled nodes come last and get their share of that limit.
-    fn questions(&self, interval: Duration, others_max: usize) -> Vec<Question> {
+    fn due_probes(&self, interval: Duration, others_max: usize) -> Vec<ProbeRequest> {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut newcomers, mut usual, mut rare) = (Vec::new(), Vec::new(), Vec::new());
         let (now, mut validators) = (Instant::now(), 0);
@@ -406,7 +406,7 @@ impl Probes {
             list.push((entry.asked_at, key, entry, if has_room { Keep::Yes } else { Keep::No }));
         }
         usual.sort_unstable_by_key(|(at, ..)| *at);
-        let share = (others_max * RARE_QUESTIONS_PER_SECOND).div_ceil(QUESTIONS_PER_SECOND);
+        let share = (others_max * RARE_REQUESTS_PER_SECOND).div_ceil(REQUESTS_PER_SECOND);
         if rare.len() > share {
             rare.select_nth_unstable_by_key(share, |(at, ..)| *at);
             rare.truncate(share);
@@ -414,12 +414,12 @@ impl Probes {
         rare.sort_unstable_by_key(|(at, ..)| *at);
         usual.truncate(others_max - rare.len());
         let chosen = newcomers.into_iter().chain(usual).chain(rare);
-        chosen.filter_map(|(_, key, entry, keep)| self.question_to(key, entry, keep)).collect()
+        chosen.filter_map(|(_, key, entry, keep)| self.probe_for(key, entry, keep)).collect()
     }
 
     /// Stores a response. Returns true if it changed in a way that needs a reconcile.
-    fn record(&self, key: &NodeKey, target: &ProbeTarget, answer: Answer) -> bool {
-        let Answer { word, proof, connection } = answer;
+    fn record(&self, key: &NodeKey, target: &ProbeTarget, answer: ProbeResult) -> bool {
+        let ProbeResult { word, proof, connection } = answer;
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         let word = self.weighed(&entries, key, target, proof, word);
         let Some(entry) = entries.get_mut(key).filter(|entry| entry.target == *target) else { return false };
@@ -441,7 +441,7 @@ impl Probes {
 }
 
 /// A request to a node, with everything needed to send it.
-struct Question {
+struct ProbeRequest {
     key: NodeKey,
     target: ProbeTarget,
     trusted: Arc<Trusted>,
@@ -453,7 +453,7 @@ struct Question {
 }
 
 /// The result of a request.
-struct Answer {
+struct ProbeResult {
     /// The reported status, not yet weighed.
     word: Word,
     proof: Option<Proof>,

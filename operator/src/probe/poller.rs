@@ -11,13 +11,13 @@ use prometheus::IntCounterVec;
 use tokio::sync::mpsc;
 
 use super::{
-    Answer, Connection, Keep, NodeKey, Probes, QUESTIONS_PER_SECOND, Question, Trusted, Word,
+    Connection, Keep, NodeKey, ProbeRequest, ProbeResult, Probes, REQUESTS_PER_SECOND, Trusted, Word,
     client::{self, ProbeError},
     witness,
 };
 
 /// Maximum interval between two checks for nodes that are due.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polling settings.
 #[derive(Clone, Copy, Debug)]
@@ -37,8 +37,8 @@ pub async fn poll_forever(
     answers: IntCounterVec,
     changed: mpsc::Sender<NodeKey>,
 ) {
-    let look = LOOK_INTERVAL.min(settings.interval);
-    let others_max = QUESTIONS_PER_SECOND * look.as_millis().max(1) as usize / 1000;
+    let look = TICK_INTERVAL.min(settings.interval);
+    let others_max = REQUESTS_PER_SECOND * look.as_millis().max(1) as usize / 1000;
     let mut looks = tokio::time::interval(look);
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut reviewed = BTreeMap::new();
@@ -52,17 +52,17 @@ pub async fn poll_forever(
         };
         // Treat nodes that become due before the next tick as due now.
         let interval = settings.interval.saturating_sub(look / 2);
-        stream::iter(probes.questions(interval, others_max))
-            .for_each_concurrent(settings.concurrency, |question| {
+        stream::iter(probes.due_probes(interval, others_max))
+            .for_each_concurrent(settings.concurrency, |probe| {
                 let (probes, answers, changed) = (&probes, &answers, &changed);
                 async move {
-                    let mut answer = put(&question, settings.timeout).await;
+                    let mut answer = put(&probe, settings.timeout).await;
                     let result = if matches!(answer.word, Word::Status(_)) { "answered" } else { "silent" };
                     answers.with_label_values(&[result]).inc();
-                    answer.connection = answer.connection.filter(|_| question.keep == Keep::Yes);
-                    if probes.record(&question.key, &question.target, answer) {
+                    answer.connection = answer.connection.filter(|_| probe.keep == Keep::Yes);
+                    if probes.record(&probe.key, &probe.target, answer) {
                         // A full queue means that the controllers are behind. They will reconcile the node anyway.
-                        let _ = changed.try_send(question.key);
+                        let _ = changed.try_send(probe.key);
                     }
                 }
             })
@@ -71,24 +71,24 @@ pub async fn poll_forever(
 }
 
 /// Returns the existing connection, or creates a new one.
-pub(super) fn connection(question: &Question) -> Result<Connection, ProbeError> {
+pub(super) fn connection(probe: &ProbeRequest) -> Result<Connection, ProbeError> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let known = question.connection.clone().filter(|connection| now < connection.renew_at);
-    let Trusted { trust, tls } = question.trusted.as_ref();
-    known.map_or_else(|| client::connect(&question.key.1, &question.target, trust, tls, now), Ok)
+    let known = probe.connection.clone().filter(|connection| now < connection.renew_at);
+    let Trusted { trust, tls } = probe.trusted.as_ref();
+    known.map_or_else(|| client::connect(&probe.key.1, &probe.target, trust, tls, now), Ok)
 }
 
 /// Requests the node's status, and then its proofs. Each of the two may take up to `timeout`.
-pub(super) async fn put(question: &Question, timeout: Duration) -> Answer {
-    let silent = |why| Answer { word: Word::Unknown(why), proof: question.proof, connection: None };
-    let connection = match connection(question) {
+pub(super) async fn put(probe: &ProbeRequest, timeout: Duration) -> ProbeResult {
+    let silent = |why| ProbeResult { word: Word::Unknown(why), proof: probe.proof, connection: None };
+    let connection = match connection(probe) {
         Ok(connection) => connection,
         Err(error) => return silent(error.to_string()),
     };
     match tokio::time::timeout(timeout, client::ask(connection.channel.clone())).await {
         Ok(Ok(status)) => {
-            let proof = witness::examine(question, &connection.channel, &status, timeout).await;
-            Answer { word: Word::Status(Box::new(status)), proof, connection: Some(connection) }
+            let proof = witness::examine(probe, &connection.channel, &status, timeout).await;
+            ProbeResult { word: Word::Status(Box::new(status)), proof, connection: Some(connection) }
         }
         // The next round reconnects, in case the certificates have changed.
         Ok(Err(error)) => silent(error.to_string()),

@@ -12,12 +12,12 @@ fn status(height: u64) -> Word {
     Word::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
 }
 
-fn answer(word: Word) -> Answer {
-    Answer { word, proof: None, connection: None }
+fn answer(word: Word) -> ProbeResult {
+    ProbeResult { word, proof: None, connection: None }
 }
 
 #[test]
-fn an_answer_counts_for_its_pod_only_and_heights_wake_nobody() {
+fn a_response_is_valid_only_for_its_pod_and_heights_trigger_no_reconcile() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
@@ -35,10 +35,10 @@ fn a_node_met_before_its_network_stays_unasked() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
-    assert!(probes.questions(Duration::ZERO, 10).is_empty());
+    assert!(probes.due_probes(Duration::ZERO, 10).is_empty());
     assert_eq!(probes.latest(&key, "pod-1"), Word::Unasked);
     probes.trust("n", trust());
-    assert_eq!(probes.questions(Duration::ZERO, 0).len(), 1);
+    assert_eq!(probes.due_probes(Duration::ZERO, 0).len(), 1);
 }
 
 fn trust() -> Trust {
@@ -47,7 +47,7 @@ fn trust() -> Trust {
 }
 
 #[test]
-fn who_was_asked_longest_ago_is_asked_first_and_newcomers_do_not_wait() {
+fn new_nodes_are_polled_first_and_then_the_least_recently_polled() {
     let probes = Probes::new(Duration::from_mins(1));
     probes.trust("n", trust());
     let key = |name: &str| ("default".to_owned(), name.to_owned());
@@ -58,8 +58,8 @@ fn who_was_asked_longest_ago_is_asked_first_and_newcomers_do_not_wait() {
         probes.record(&key(name), &target("pod-1"), answer(status(1)));
     }
     let asked = |interval, others_max| {
-        let questions = probes.questions(interval, others_max);
-        questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
+        let due_probes = probes.due_probes(interval, others_max);
+        due_probes.into_iter().map(|probe| probe.key.1).collect::<Vec<_>>()
     };
     assert_eq!(asked(Duration::ZERO, 1), ["b", "c"]);
     assert_eq!(asked(Duration::ZERO, 9), ["b", "c", "a"]);
@@ -85,7 +85,7 @@ fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
         probes.ask(node(name), target("pod-1"));
         let proof = proven.map(|key| Proof { at: Instant::now(), key: [key; 32] });
         let word = claims(key, 1 << 62, u64::MAX);
-        probes.record(&node(name), &target("pod-1"), Answer { word, proof, connection: None });
+        probes.record(&node(name), &target("pod-1"), ProbeResult { word, proof, connection: None });
     };
     let power = |name: &str| {
         let word = probes.latest(&node(name), "pod-1");
@@ -110,7 +110,7 @@ fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
 }
 
 #[test]
-fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
+fn followers_are_polled_rarely_until_they_gain_power() {
     let probes = Probes::new(Duration::from_mins(1));
     probes.trust("n", trust());
     let begin = |keys: [u8; 4]| {
@@ -127,17 +127,17 @@ fn many_that_follow_are_asked_rarely_until_the_chain_gives_one_of_them_power() {
     let mut reviewed = BTreeMap::new();
     let mut asked = || {
         probes.review_paces(&mut reviewed);
-        let questions = probes.questions(Duration::ZERO, QUESTIONS_PER_SECOND);
-        questions.into_iter().map(|question| question.key.1).collect::<Vec<_>>()
+        let due_probes = probes.due_probes(Duration::ZERO, REQUESTS_PER_SECOND);
+        due_probes.into_iter().map(|probe| probe.key.1).collect::<Vec<_>>()
     };
     assert_eq!(asked()[..5], ["4", "3", "2", "1", "100"]);
-    assert_eq!(asked().len(), 4 + RARE_QUESTIONS_PER_SECOND);
+    assert_eq!(asked().len(), 4 + RARE_REQUESTS_PER_SECOND);
     begin([1, 2, 3, 9]);
     assert_eq!(asked()[0], "9");
 }
 
 #[tokio::test]
-async fn nothing_is_taken_down_by_the_word_of_a_node_that_was_asked_rarely() {
+async fn an_irreversible_action_never_uses_a_rarely_polled_status() {
     // Without a CA, no node can be queried.
     let probes = Probes::new(Duration::from_mins(1));
     probes.begin("n", &genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default()), Digest::default(), None);
@@ -155,7 +155,7 @@ async fn nothing_is_taken_down_by_the_word_of_a_node_that_was_asked_rarely() {
 }
 
 #[test]
-fn a_node_that_falls_silent_has_come_no_further_and_its_height_is_remembered() {
+fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
@@ -171,7 +171,7 @@ fn a_node_that_falls_silent_has_come_no_further_and_its_height_is_remembered() {
 }
 
 #[test]
-fn an_old_answer_is_no_answer() {
+fn a_stale_response_is_unknown() {
     let probes = Probes::new(Duration::ZERO);
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));

@@ -13,12 +13,12 @@ use bizra_proto::{
 use bizra_transaction::Address;
 use tonic::{Status, transport::Channel};
 
-use super::{Proof, Question};
+use super::{ProbeRequest, Proof};
 use crate::{chain::Chain, ledger};
 
 /// The result of following a node's epoch links.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum LinkOutcome {
     /// The node's epoch is verified, or it is not newer than the known epoch.
     Known,
     /// The links do not reach the epoch that the node reports.
@@ -28,27 +28,27 @@ enum Way {
 /// Returns the node's current or earlier key proof. All requests share one timeout, and unfinished work continues in
 /// the next round.
 pub(super) async fn examine(
-    question: &Question,
+    probe: &ProbeRequest,
     channel: &Channel,
     said: &NodeStatus,
-    patience: Duration,
+    timeout: Duration,
 ) -> Option<Proof> {
-    let Some(chain) = &question.chain else { return question.proof };
-    let end = tokio::time::Instant::now() + patience;
+    let Some(chain) = &probe.chain else { return probe.proof };
+    let end = tokio::time::Instant::now() + timeout;
     let way = tokio::time::timeout_at(end, follow(chain, channel, said.epoch)).await;
-    let proof = prove(question, channel, said, chain);
-    let proof = tokio::time::timeout_at(end, proof).await.unwrap_or(question.proof);
-    if matches!(way, Ok(Ok(Way::Missing))) {
+    let proof = prove(probe, channel, said, chain);
+    let proof = tokio::time::timeout_at(end, proof).await.unwrap_or(probe.proof);
+    if matches!(way, Ok(Ok(LinkOutcome::Missing))) {
         let told = tokio::time::timeout_at(end, tell(chain, channel, said.epoch, proof)).await;
         if !matches!(told, Ok(Ok(()))) {
-            tracing::debug!(node = question.key.1, epoch = said.epoch, "the node did not return its validator set");
+            tracing::debug!(node = probe.key.1, epoch = said.epoch, "the node did not return its validator set");
         }
     }
     proof
 }
 
 /// Follows the node's epoch links up to the epoch that it reports.
-async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Status> {
+async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<LinkOutcome, Status> {
     let mut ledger = LedgerClient::new(channel.clone());
     while let Some(from) = chain.next_link(said) {
         let request = GetEpochLinksRequest { from, limit: 0 };
@@ -62,17 +62,17 @@ async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Stat
             tokio::task::yield_now().await;
         }
         if !is_further {
-            return Ok(Way::Missing);
+            return Ok(LinkOutcome::Missing);
         }
     }
-    Ok(Way::Known)
+    Ok(LinkOutcome::Known)
 }
 
 /// Requests a proof of the node's key if that key belongs to a validator. The challenge is a fresh random address, so
 /// the node cannot replay another node's response.
-async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
+async fn prove(probe: &ProbeRequest, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
     let key: [u8; 32] = decode_hex(&said.public_key)?;
-    if let Some(proof) = question.proof.filter(|proof| proof.key == key) {
+    if let Some(proof) = probe.proof.filter(|proof| proof.key == key) {
         return Some(proof);
     }
     let signs = !matches!(said.signing_state(), SigningState::Fenced | SigningState::Refused);
@@ -81,7 +81,7 @@ async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain:
     }
     let mut address = [0; 32];
     getrandom::fill(&mut address).ok()?;
-    match ledger::prove_key(&question.key.1, channel.clone(), Address(address)).await {
+    match ledger::prove_key(&probe.key.1, channel.clone(), Address(address)).await {
         Ok(proof) if proof.public_key == key => Some(Proof { at: Instant::now(), key }),
         Ok(_) => None,
         Err(error) => {

@@ -87,7 +87,7 @@ mod tests {
     use super::least_available;
 
     #[test]
-    fn what_may_go_holds_less_than_a_third() {
+    fn evictable_validators_hold_less_than_a_third() {
         assert_eq!(least_available(&[1; 4]), 3);
         assert_eq!(least_available(&[1; 6]), 5);
         assert_eq!(least_available(&[1; 7]), 5);

@@ -189,7 +189,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     }
 
     #[test]
-    fn a_node_that_keeps_less_is_told_how_much() {
+    fn retention_is_written_to_the_node_file() {
         let retention = RetentionSpec { blocks: 50_000 };
         let wishes = Wishes { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
         let file = file_with(&["reader-0"], wishes);
@@ -198,7 +198,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     }
 
     #[test]
-    fn a_fence_and_the_nodes_that_follow_are_no_other_revision() {
+    fn fencing_and_followers_do_not_change_the_revision() {
         let file = file_of(&[], Signing::Allowed);
         let fenced = file_of(&["reader-0"], Signing::Fenced);
         assert!(is_fenced(&fenced) && !is_fenced(&file));

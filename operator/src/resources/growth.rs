@@ -13,7 +13,7 @@ use crate::{
 
 const MEBIBYTE: u128 = 1 << 20;
 /// Usage, in percent, at which a volume is reported even if it cannot be expanded automatically.
-const TOLD_PERCENT: u128 = 90;
+const WARNING_PERCENT: u128 = 90;
 
 /// How full a volume is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill
         return Growth::BackTo(size);
     }
     let Some(auto) = storage.auto_grow.as_ref().filter(|auto| fill.percent() >= threshold(auto)) else {
-        return if fill.percent() >= TOLD_PERCENT { Growth::NotAllowed } else { Growth::Enough };
+        return if fill.percent() >= WARNING_PERCENT { Growth::NotAllowed } else { Growth::Enough };
     };
     if capacity.is_some_and(|capacity| capacity < requested) {
         return Growth::UnderWay;
@@ -123,7 +123,7 @@ fn taken_back(
 
 /// True if the usage is high enough to report.
 pub fn is_trouble(fill: Fill) -> bool {
-    fill.percent() >= TOLD_PERCENT
+    fill.percent() >= WARNING_PERCENT
 }
 
 fn threshold(auto: &AutoGrowSpec) -> u128 {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_in_the_spec_is_an_order_and_nothing_shrinks() {
+    fn the_size_in_the_spec_is_applied_and_nothing_shrinks() {
         let plain = |size: &str| StorageSpec { size: size.to_owned(), ..StorageSpec::default() };
         assert_eq!(judge(&bound("1Gi", "1Gi"), &plain("2Gi"), Fill::Unknown, now()), Growth::To("2Gi".to_owned()));
         assert_eq!(judge(&bound("2Gi", "2Gi"), &plain("1Gi"), Fill::Percent(1), now()), Growth::Enough);

@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replacement_is_told_by_its_name() {
+    fn a_replacement_is_recognized_by_its_name() {
         assert!(is_replacement("demo-v0", &replacement("demo-v0", 12)));
         for other in ["demo-v0", "demo-v0-r", "demo-v0-r01", "demo-v0-r+1", "demo-v0-r1-r1", "demo-v01-r1", "demo-r1"] {
             assert!(!is_replacement("demo-v0", other), "{other}");

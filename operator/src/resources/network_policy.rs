@@ -87,17 +87,17 @@ fn callers(network: &Network, name: &str, entrance: Entrance) -> Vec<NetworkPoli
 pub(super) fn clients(network: &Network) -> Option<NetworkPolicyIngressRule> {
     let published = network.spec.service.type_ != ServiceType::ClusterIP;
     let clients = match &network.spec.network_policy.clients {
-        Some(clients) => Some(sound(clients)),
+        Some(clients) => Some(valid_peers(clients)),
         None if published => None,
         None => Some(vec![pods(BTreeMap::new())]),
     };
-    unless_nobody(clients, &CLIENT_PORTS)
+    rule_unless_empty(clients, &CLIENT_PORTS)
 }
 
 /// Admits metrics scrapers. Returns `None` if no scraper is allowed.
 pub(super) fn monitoring(network: &Network) -> Option<NetworkPolicyIngressRule> {
-    let peers = network.spec.network_policy.monitoring.as_deref().map_or_else(|| vec![prometheus()], sound);
-    unless_nobody(Some(peers), &[bizra_proto::port::MONITORING])
+    let peers = network.spec.network_policy.monitoring.as_deref().map_or_else(|| vec![prometheus()], valid_peers);
+    rule_unless_empty(Some(peers), &[bizra_proto::port::MONITORING])
 }
 
 /// Allows DNS to any destination, because some clusters run their resolver on a host address instead of in pods.
@@ -164,12 +164,12 @@ pub(super) fn to(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Networ
 }
 
 /// A rule with an empty peer list would admit all traffic, so an empty list produces no rule.
-fn unless_nobody(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Option<NetworkPolicyIngressRule> {
+fn rule_unless_empty(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Option<NetworkPolicyIngressRule> {
     (peers != Some(Vec::new())).then(|| from(peers, ports))
 }
 
 /// The peers that the API server would accept. The others admit no traffic, and [`unsound`] reports them.
-fn sound(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
+fn valid_peers(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
     peers.iter().filter(|peer| check(peer).is_ok()).cloned().collect()
 }
 

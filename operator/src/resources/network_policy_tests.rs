@@ -45,7 +45,7 @@ fn nodes_reach_the_collector_of_their_traces() {
 }
 
 #[test]
-fn what_a_network_lets_through_by_default() {
+fn the_default_policy_allows_only_the_expected_traffic() {
     let policy = network_policy(&network(&json!({})), "demo", "default", "bizra-system", Entrance::Nodes);
     let nodes =
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/name": "bizra-node", "bizra.io/network": "demo"}}});
@@ -93,7 +93,7 @@ fn a_published_service_is_open_and_a_list_of_clients_is_the_whole_list() {
 }
 
 #[test]
-fn a_peer_that_no_api_server_takes_lets_nobody_in_and_is_told_of() {
+fn an_invalid_peer_admits_no_traffic_and_is_reported() {
     let good = json!({"podSelector": {"matchLabels": {"example.org/role": "wallet"}}});
     for (bad, sentence) in [
         (json!({}), "it is empty"),

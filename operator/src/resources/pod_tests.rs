@@ -95,7 +95,7 @@ fn users_and_groups_are_left_to_a_cluster_that_gives_them() {
 }
 
 #[test]
-fn a_node_keeps_out_of_meshes_and_of_hosts_that_do_not_run_linux_unless_somebody_says_otherwise() {
+fn a_node_avoids_meshes_and_non_linux_hosts_unless_overridden() {
     let pod = built(NodeTemplate::default());
     let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
     assert_eq!(labels["sidecar.istio.io/inject"], json!("false"));
@@ -195,7 +195,7 @@ fn custom_metadata_never_overrides_ours() {
 }
 
 #[test]
-fn an_order_for_new_keys_is_for_the_container_that_makes_them_and_is_no_other_revision() {
+fn key_replacement_changes_only_the_key_container_and_not_the_revision() {
     let plain = built(NodeTemplate::default());
     let order = RepairOrder { replaces: "pod-1", database: DatabaseOrder::Keep, replaces_keys: true };
     let mut pod = built_to_repair(NodeTemplate::default(), Some(order));
@@ -207,7 +207,7 @@ fn an_order_for_new_keys_is_for_the_container_that_makes_them_and_is_no_other_re
 }
 
 #[test]
-fn a_repair_sets_the_database_aside_after_the_keys_and_is_no_other_revision() {
+fn a_database_reset_follows_the_key_container_and_keeps_the_revision() {
     let plain = built(NodeTemplate::default());
     let revision = |pod: &Value| pod["metadata"]["annotations"]["bizra.io/revision"].clone();
     for (database, condition) in [

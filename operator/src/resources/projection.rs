@@ -84,18 +84,18 @@ fn full_nodes(owner: &Owner<'_>) -> Service {
 }
 
 /// The projection that serves account history: the first one that writes to PostgreSQL.
-fn historian(network: &Network) -> Option<&ProjectionSpec> {
+fn history_projection(network: &Network) -> Option<&ProjectionSpec> {
     network.spec.projections.iter().find(|projection| projection.sink == ProjectionSink::PostgreSQL)
 }
 
 /// The address at which a network's full nodes query account history, if a projection serves it.
 pub fn history_address(network: &Network, name: &str) -> Option<String> {
-    historian(network).map(|_| format!("http://{}:{}", names::history(name), bizra_proto::port::GRPC))
+    history_projection(network).map(|_| format!("http://{}:{}", names::history(name), bizra_proto::port::GRPC))
 }
 
 fn history(owner: &Owner<'_>) -> Option<Service> {
     let mut selector = selector(owner.name);
-    selector.insert(labels::COMPONENT.to_owned(), historian(owner.network)?.name.clone());
+    selector.insert(labels::COMPONENT.to_owned(), history_projection(owner.network)?.name.clone());
     Some(Service {
         metadata: owner.metadata(names::history(owner.name)),
         spec: Some(ServiceSpec {

@@ -43,7 +43,7 @@ fn a_projection_reads_from_full_nodes_and_knows_its_store_from_the_secret_alone(
 }
 
 #[test]
-fn kafka_is_told_of_by_a_file() {
+fn kafka_is_configured_by_a_file() {
     let projections = json!([{"name": "events", "sink": "Kafka", "secret": {"name": "brokers"}}]);
     let deployment = serde_json::to_value(&parts_of(&json!({"projections": projections})).deployments[0]).unwrap();
     let pod = &deployment["spec"]["template"]["spec"];

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_larger_volume_is_no_other_revision_but_another_image_or_label_is() {
+    fn the_revision_changes_with_the_image_or_labels_but_not_the_volume_size() {
         let template = NodeTemplate { image: node::parse_image("localhost/bizra:dev"), ..NodeTemplate::default() };
         let before = of_template(&template).unwrap();
         let mut larger = template.clone();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_does_not_count() {
+    fn empty_fields_are_ignored() {
         assert_eq!(normalised(json!({"a": {"b": []}, "c": null, "d": 0})), json!({"d": 0}));
     }
 }

@@ -31,7 +31,7 @@ use crate::planted::{self, Bug};
 pub type ObjectKey = (String, String);
 
 /// How long a not-found response from the API server stays valid.
-const ABSENCE_COUNTS: Duration = Duration::from_secs(1);
+const ABSENCE_TTL: Duration = Duration::from_secs(1);
 /// Maximum number of cached not-found responses.
 const ABSENCES_MAX: usize = 4096;
 
@@ -123,7 +123,7 @@ struct Inner<K: Cached> {
     objects: BTreeMap<ObjectKey, Stored<K>>,
     /// Names by namespace and network.
     by_network: BTreeMap<ObjectKey, BTreeSet<String>>,
-    debts: HashMap<ObjectKey, Owed>,
+    pending_writes: HashMap<ObjectKey, PendingEntry>,
     /// Number of writes by this process so far, across all objects.
     writes: u64,
     absences: HashMap<ObjectKey, Instant>,
@@ -158,14 +158,14 @@ impl<K: Cached> Body<K> {
     }
 }
 
-struct Owed {
+struct PendingEntry {
     debt: Debt,
     /// Sequence number of the write.
     write: u64,
     since: Instant,
 }
 
-impl Owed {
+impl PendingEntry {
     fn new(debt: Debt, write: u64) -> Self {
         Self { debt, write, since: Instant::now() }
     }
@@ -189,7 +189,7 @@ impl<K: Cached> Default for Cache<K> {
         let inner = Inner {
             objects: BTreeMap::new(),
             by_network: BTreeMap::new(),
-            debts: HashMap::new(),
+            pending_writes: HashMap::new(),
             writes: 0,
             absences: HashMap::new(),
         };
@@ -205,7 +205,7 @@ impl<K: Cached> Cache<K> {
     /// Looks an object up.
     pub fn look(&self, key: &ObjectKey) -> Answer<K> {
         let inner = self.inner();
-        if inner.debts.contains_key(key) && !planted::is(Bug::OwnWritesUnread) {
+        if inner.pending_writes.contains_key(key) && !planted::is(Bug::OwnWritesUnread) {
             return Answer::Behind;
         }
         let stored = inner.objects.get(key).map(|stored| stored.body.clone());
@@ -214,22 +214,22 @@ impl<K: Cached> Cache<K> {
                 drop(inner);
                 body.open().map_or(Answer::Behind, Answer::Known)
             }
-            None if inner.absences.get(key).is_some_and(|at| at.elapsed() < ABSENCE_COUNTS) => Answer::Gone,
+            None if inner.absences.get(key).is_some_and(|at| at.elapsed() < ABSENCE_TTL) => Answer::Gone,
             None => Answer::Absent,
         }
     }
 
     /// Waits until the watch has delivered this process's pending write to the object. Returns false if the write's
     /// outcome is unknown, if the watch is silent for `timeouts.silence`, or if the write is older than `timeouts.lag`.
-    pub async fn catch_up(&self, key: &ObjectKey, patience: Patience) -> bool {
+    pub async fn catch_up(&self, key: &ObjectKey, timeouts: Patience) -> bool {
         loop {
             let progress = self.progress.notified();
-            let left = match self.inner().debts.get(key) {
+            let left = match self.inner().pending_writes.get(key) {
                 None => return true,
-                Some(Owed { debt: Debt::Unknown, .. }) => return false,
-                Some(owed) => patience.lag.saturating_sub(owed.since.elapsed()),
+                Some(PendingEntry { debt: Debt::Unknown, .. }) => return false,
+                Some(pending) => timeouts.lag.saturating_sub(pending.since.elapsed()),
             };
-            if left.is_zero() || tokio::time::timeout(left.min(patience.silence), progress).await.is_err() {
+            if left.is_zero() || tokio::time::timeout(left.min(timeouts.silence), progress).await.is_err() {
                 return false;
             }
         }
@@ -265,7 +265,8 @@ impl<K: Cached> Cache<K> {
     pub fn behind(&self, namespace: &str) -> Vec<ObjectKey> {
         let inner = self.inner();
         let is_report = |debt: &Debt| matches!(debt, Debt::Version { is_report: true, .. });
-        let behind = inner.debts.iter().filter(|(key, owed)| key.0 == namespace && !is_report(&owed.debt));
+        let behind =
+            inner.pending_writes.iter().filter(|(key, pending)| key.0 == namespace && !is_report(&pending.debt));
         behind.map(|(key, _)| key.clone()).collect()
     }
 
@@ -285,31 +286,34 @@ impl<K: Cached> Cache<K> {
         inner.absences.remove(&key);
         inner.writes += 1;
         let write = inner.writes;
-        let is_paid = is_paid(inner.open(&key).as_deref(), &debt);
-        match (inner.debts.get_mut(&key), &mut debt) {
+        let is_observed = is_observed(inner.open(&key).as_deref(), &debt);
+        match (inner.pending_writes.get_mut(&key), &mut debt) {
             // A version that may not be the latest must not mask an unknown outcome.
-            (Some(owed), _) if owed.debt == Debt::Unknown => {
-                owed.write = write;
+            (Some(pending), _) if pending.debt == Debt::Unknown => {
+                pending.write = write;
                 return;
             }
-            (Some(Owed { debt: Debt::Version { version: old, .. }, .. }), Debt::Version { version, .. })
+            (Some(PendingEntry { debt: Debt::Version { version: old, .. }, .. }), Debt::Version { version, .. })
                 if is_at_least(old, version) =>
             {
                 return;
             }
             // The entry now represents both writes.
-            (Some(Owed { debt: Debt::Version { is_report: was_report, .. }, .. }), Debt::Version { is_report, .. }) => {
+            (
+                Some(PendingEntry { debt: Debt::Version { is_report: was_report, .. }, .. }),
+                Debt::Version { is_report, .. },
+            ) => {
                 *is_report = *is_report && *was_report;
             }
             // The watch has not delivered the earlier write yet, so a cache miss does not prove the deletion.
             (Some(_), Debt::End { .. }) => {
-                inner.debts.insert(key, Owed::new(debt, write));
+                inner.pending_writes.insert(key, PendingEntry::new(debt, write));
                 return;
             }
             _ => {}
         }
-        if !is_paid {
-            inner.debts.insert(key, Owed::new(debt, write));
+        if !is_observed {
+            inner.pending_writes.insert(key, PendingEntry::new(debt, write));
         }
     }
 
@@ -322,11 +326,11 @@ impl<K: Cached> Cache<K> {
     /// began, because it may predate that write.
     pub fn learn(&self, key: &ObjectKey, live: Option<&K>, before: Before) {
         let mut inner = self.inner();
-        if inner.debts.get(key).is_some_and(|owed| Before(owed.write) > before) {
+        if inner.pending_writes.get(key).is_some_and(|pending| Before(pending.write) > before) {
             return;
         }
         let write = inner.writes;
-        inner.debts.remove(key);
+        inner.pending_writes.remove(key);
         let cached = inner.open(key);
         let cached = cached.as_deref();
         let debt = match live {
@@ -344,8 +348,8 @@ impl<K: Cached> Cache<K> {
                 Debt::End { uid }
             }
         };
-        if !is_paid(cached, &debt) {
-            inner.debts.insert(key.clone(), Owed::new(debt, write));
+        if !is_observed(cached, &debt) {
+            inner.pending_writes.insert(key.clone(), PendingEntry::new(debt, write));
         }
     }
 
@@ -406,10 +410,10 @@ impl<K: Cached> Inner<K> {
         }
         self.absences.remove(&key);
         let mut is_own_report = false;
-        if let Some(Owed { debt, .. }) = self.debts.get(&key) {
+        if let Some(PendingEntry { debt, .. }) = self.pending_writes.get(&key) {
             is_own_report = matches!(debt, Debt::Version { version: own, is_report: true } if *own == version);
-            if is_paid(Some(&object), debt) {
-                self.debts.remove(&key);
+            if is_observed(Some(&object), debt) {
+                self.pending_writes.remove(&key);
             }
         }
         let object = Arc::new(object);
@@ -430,13 +434,13 @@ impl<K: Cached> Inner<K> {
         if let Some(old) = &old {
             self.leave_network(key, old);
         }
-        let is_paid = match (self.debts.get(key).map(|owed| &owed.debt), version) {
+        let is_observed = match (self.pending_writes.get(key).map(|pending| &pending.debt), version) {
             (Some(Debt::End { .. }), _) => true,
             (Some(Debt::Version { version: own, .. }), Some(version)) => is_at_least(&version, own),
             _ => false,
         };
-        if is_paid {
-            self.debts.remove(key);
+        if is_observed {
+            self.pending_writes.remove(key);
         }
         Change { old, new: None, is_own_report: false }
     }
@@ -463,7 +467,7 @@ pub fn named<'a, K: Resource>(objects: &'a [K], name: &str) -> Option<&'a K> {
     objects.iter().find(|object| object.meta().name.as_deref() == Some(name))
 }
 
-fn is_paid<K: Cached>(object: Option<&K>, debt: &Debt) -> bool {
+fn is_observed<K: Cached>(object: Option<&K>, debt: &Debt) -> bool {
     match debt {
         Debt::Version { version, .. } => {
             object.is_some_and(|object| is_at_least(&object.resource_version().unwrap_or_default(), version))

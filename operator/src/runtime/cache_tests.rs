@@ -57,7 +57,7 @@ fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
 }
 
 #[test]
-fn a_created_object_is_behind_until_it_is_told_and_a_deleted_one_until_its_end_begins() {
+fn an_object_is_behind_until_its_creation_or_termination_is_observed() {
     let cache = Cache::default();
     cache.owe(key("new"), version(5));
     assert_eq!(cache.look(&key("new")), Answer::Behind);
@@ -75,7 +75,7 @@ fn a_created_object_is_behind_until_it_is_told_and_a_deleted_one_until_its_end_b
 }
 
 #[test]
-fn an_object_that_was_written_and_deleted_by_somebody_else_at_once_is_no_debt_for_ever() {
+fn a_write_to_an_externally_deleted_object_does_not_stay_pending() {
     let cache = Cache::default();
     cache.owe(key("a"), version(5));
     cache.remove(&map("a", "u", 6));
@@ -89,7 +89,7 @@ fn an_object_that_was_written_and_deleted_by_somebody_else_at_once_is_no_debt_fo
 }
 
 #[test]
-fn a_lost_answer_has_to_be_asked_for() {
+fn an_unknown_outcome_requires_a_live_read() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
     cache.owe(key("a"), Debt::Unknown);
@@ -103,7 +103,7 @@ fn a_lost_answer_has_to_be_asked_for() {
 }
 
 #[test]
-fn an_answer_that_is_older_than_an_own_write_pays_nothing() {
+fn a_live_read_older_than_a_write_does_not_clear_it() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
     let before = cache.before();
@@ -120,7 +120,7 @@ fn an_answer_that_is_older_than_an_own_write_pays_nothing() {
 }
 
 #[test]
-fn what_is_made_and_ended_before_the_watch_tells_is_not_taken_for_alive() {
+fn an_object_created_and_deleted_before_the_watch_event_is_not_alive() {
     let cache = Cache::default();
     cache.owe(key("a"), version(5));
     cache.owe(key("a"), Debt::End { uid: "u".to_owned() });
@@ -131,7 +131,7 @@ fn what_is_made_and_ended_before_the_watch_tells_is_not_taken_for_alive() {
 }
 
 #[test]
-fn what_no_watch_selects_is_asked_for_each_time() {
+fn an_object_that_no_watch_selects_is_always_read_live() {
     let cache: Cache<ConfigMap> = Cache::default();
     let mut foreign = map("a", "u", 3);
     foreign.metadata.labels = None;
@@ -143,7 +143,7 @@ fn what_no_watch_selects_is_asked_for_each_time() {
 }
 
 #[test]
-fn a_list_of_a_server_that_is_behind_takes_nothing_back() {
+fn a_stale_list_does_not_roll_objects_back() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
     assert_eq!(list(&cache, None, vec![map("a", "u", 8)]), 0);
@@ -170,7 +170,7 @@ fn a_network_finds_its_objects_and_a_list_touches_its_own_namespace_only() {
 }
 
 #[test]
-fn an_own_report_is_told_from_other_changes() {
+fn an_own_status_update_is_distinguished_from_other_changes() {
     let cache = Cache::default();
     cache.put(map("a", "u", 1));
     cache.owe(key("a"), Debt::Version { version: "2".to_owned(), is_report: true });
@@ -185,26 +185,26 @@ fn an_own_report_is_told_from_other_changes() {
 }
 
 #[tokio::test]
-async fn waiting_ends_with_the_watch_or_with_patience() {
+async fn waiting_ends_with_the_watch_event_or_a_timeout() {
     let cache = Arc::new(Cache::default());
     cache.owe(key("a"), version(5));
-    assert!(!cache.catch_up(&key("a"), patience(10, 600_000)).await);
+    assert!(!cache.catch_up(&key("a"), timeouts(10, 600_000)).await);
     let told = Arc::clone(&cache);
     let telling = tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(10)).await;
         told.put(map("a", "u", 5));
     });
-    assert!(cache.catch_up(&key("a"), patience(10_000, 10_000)).await);
+    assert!(cache.catch_up(&key("a"), timeouts(10_000, 10_000)).await);
     telling.await.unwrap();
-    assert!(cache.catch_up(&key("never-written"), patience(0, 0)).await);
+    assert!(cache.catch_up(&key("never-written"), timeouts(0, 0)).await);
 }
 
-fn patience(silence: u64, lag: u64) -> Patience {
+fn timeouts(silence: u64, lag: u64) -> Patience {
     Patience { silence: Duration::from_millis(silence), lag: Duration::from_millis(lag) }
 }
 
 #[tokio::test]
-async fn a_watch_that_tells_of_others_is_waited_for_but_not_for_ever() {
+async fn a_lagging_watch_is_awaited_only_until_the_lag_timeout() {
     for (lag, is_told) in [(600_000, true), (100, false)] {
         let cache = Cache::default();
         cache.owe(key("a"), version(1_000));
@@ -217,6 +217,6 @@ async fn a_watch_that_tells_of_others_is_waited_for_but_not_for_ever() {
             cache.put(map("a", "u", 1_000));
         };
         let key = key("a");
-        assert_eq!(tokio::join!(cache.catch_up(&key, patience(1_000, lag)), telling).0, is_told);
+        assert_eq!(tokio::join!(cache.catch_up(&key, timeouts(1_000, lag)), telling).0, is_told);
     }
 }

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_event_again_is_counted_and_what_is_remembered_is_bounded() {
+    fn repeated_events_form_a_series_and_memory_is_bounded() {
         let (mut recent, now) = (Recent::default(), Instant::now());
         let place = |number: usize| (number.to_string(), "PodCreated".to_owned());
         assert_eq!(recent.count(place(0), "first", now), None);

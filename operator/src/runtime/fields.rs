@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_served_is_named_by_its_outermost_field() {
+    fn an_unknown_field_is_reported_by_its_outermost_path() {
         let ours = json!({"properties": {
             "old": {"type": "string"},
             "new": {"properties": {"inner": {}}},

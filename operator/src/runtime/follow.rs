@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_object_that_cannot_be_read_keeps_no_other_from_being_told() {
+    async fn an_unreadable_object_does_not_block_the_others() {
         let cache = Cache::<ConfigMap>::default();
         let listed = tokio::sync::Notify::new();
         let client = Client::new(OneList::default(), "n");

@@ -41,7 +41,7 @@ impl Default for LeaseSettings {
 }
 
 /// Timeout for releasing the lease.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why leadership ended.
 #[derive(Debug, thiserror::Error)]
@@ -144,7 +144,7 @@ impl Leadership {
 }
 
 /// The last observation of another holder, timed on the local clock. Clocks of different hosts are never compared.
-struct Sighting {
+struct ObservedHolder {
     holder: String,
     version: String,
     at: Instant,
@@ -157,7 +157,7 @@ pub struct Elector {
     identity: String,
     settings: LeaseSettings,
     held: Option<Lease>,
-    sighting: Option<Sighting>,
+    observed_holder: Option<ObservedHolder>,
     /// Until when this process may write.
     until: watch::Sender<Option<Instant>>,
 }
@@ -171,7 +171,7 @@ impl Elector {
             identity: identity.to_owned(),
             settings,
             held: None,
-            sighting: None,
+            observed_holder: None,
             until: watch::Sender::new(None),
         }
     }
@@ -214,7 +214,7 @@ impl Elector {
             match tokio::time::timeout(left, self.attempt()).await {
                 Ok(Ok(true)) => renewed = self.renewed(begun),
                 Ok(Ok(false)) => {
-                    let holder = self.sighting.as_ref().map(|seen| seen.holder.clone()).unwrap_or_default();
+                    let holder = self.observed_holder.as_ref().map(|seen| seen.holder.clone()).unwrap_or_default();
                     return LeaseError::Taken { lease: self.name.clone(), holder };
                 }
                 Ok(Err(error)) => tracing::warn!(%error, lease = %self.name, "failed to renew the lease"),
@@ -249,7 +249,7 @@ impl Elector {
                 }
             }
         };
-        if !matches!(tokio::time::timeout(RELEASE_PATIENCE, releasing).await, Ok(Ok(()))) {
+        if !matches!(tokio::time::timeout(RELEASE_TIMEOUT, releasing).await, Ok(Ok(()))) {
             tracing::debug!(lease = %self.name, "lease not released; it will expire");
         }
     }
@@ -269,7 +269,7 @@ impl Elector {
             return self.settle(self.api.create(&PostParams::default(), &self.lease(None)).await).await;
         };
         let holder = live.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_default();
-        if holder != self.identity && !holder.is_empty() && !self.has_run_out(&live, &holder) {
+        if holder != self.identity && !holder.is_empty() && !self.has_expired(&live, &holder) {
             return Ok(false);
         }
         let wanted = self.lease(Some(&live));
@@ -280,7 +280,7 @@ impl Elector {
         match result {
             Ok(lease) => {
                 self.held = Some(lease);
-                self.sighting = None;
+                self.observed_holder = None;
                 Ok(true)
             }
             Err(kube::Error::Api(status)) if status.code == 409 => {
@@ -293,7 +293,7 @@ impl Elector {
                 }
                 let holder =
                     live.as_ref().and_then(|lease| lease.spec.as_ref()).and_then(|spec| spec.holder_identity.clone());
-                self.sighting = Some(Sighting {
+                self.observed_holder = Some(ObservedHolder {
                     holder: holder.unwrap_or_default(),
                     version: live.and_then(|lease| lease.metadata.resource_version).unwrap_or_default(),
                     at: Instant::now(),
@@ -305,12 +305,12 @@ impl Elector {
     }
 
     /// True once the lease has been unchanged for its whole duration, on the local clock.
-    fn has_run_out(&mut self, live: &Lease, holder: &str) -> bool {
+    fn has_expired(&mut self, live: &Lease, holder: &str) -> bool {
         let version = live.metadata.resource_version.clone().unwrap_or_default();
-        match &self.sighting {
+        match &self.observed_holder {
             Some(seen) if seen.version == version => seen.at.elapsed() >= self.settings.duration,
             _ => {
-                self.sighting = Some(Sighting { holder: holder.to_owned(), version, at: Instant::now() });
+                self.observed_holder = Some(ObservedHolder { holder: holder.to_owned(), version, at: Instant::now() });
                 false
             }
         }

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_worked_on_twice_at_a_time_and_no_call_is_lost() {
+    fn an_object_is_never_reconciled_concurrently_and_no_wake_up_is_lost() {
         let (mut state, now) = (State::default(), Instant::now());
         state.wake(key("one"), now, ms(0));
         assert!(state.take(now).is_some());
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_longest_comes_first_and_what_waits_is_counted() {
+    fn the_longest_due_object_comes_first_and_depth_counts_due_objects() {
         let (mut state, start) = (State::default(), Instant::now());
         state.wake(key("later"), start, ms(10_000));
         state.wake(key("b"), start, ms(2));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_object_rests_and_comes_back_by_itself() {
+    fn a_slow_object_backs_off_and_is_requeued() {
         let (mut state, start) = (State::default(), Instant::now());
         state.wake(key("slow"), start, ms(0));
         assert!(state.take(start).is_some());

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_waits_leaves_the_worker_to_another_and_goes_on_only_with_one() {
+    async fn a_waiting_task_releases_its_slot_and_resumes_only_with_one() {
         let (workers, (tell, told)) = (Workers::new(1), oneshot::channel());
         let first = workers.take().await;
         assert!(workers.take().now_or_never().is_none());
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_need_not_wait_keeps_the_worker() {
+    async fn a_task_that_does_not_wait_keeps_its_slot() {
         let workers = Workers::new(1);
         let first = workers.take().await;
         let mut second = Box::pin(workers.take());

@@ -321,11 +321,11 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
         // 429 may also be an overloaded API server, and 500 is the answer if two budgets cover the pod; either way the eviction
         // is tried again later.
         Err(kube::Error::Api(status)) if matches!(status.code, 429 | 500) && matches!(write, Write::Evict { .. }) => {
-            Ok(Done { outcome: WriteOutcome::Refused(words_of(&status)), debt: Debt::Unknown })
+            Ok(Done { outcome: WriteOutcome::Refused(rejection_message(&status)), debt: Debt::Unknown })
         }
         // No other patch of a PVC can be forbidden, so its storage class does not allow expansion.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) && write.grows_a_volume() => {
-            Ok(Done { outcome: WriteOutcome::Refused(words_of(&status)), debt: Debt::Unknown })
+            Ok(Done { outcome: WriteOutcome::Refused(rejection_message(&status)), debt: Debt::Unknown })
         }
         // 409 is a conflict or `AlreadyExists`. A 404 is what a delete wanted, and a patch must observe again.
         Err(kube::Error::Api(status)) if status.code == 409 => superseded,
@@ -335,7 +335,7 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
 }
 
 /// The API server's reason for a rejection. The causes name the disruption budget.
-fn words_of(status: &Status) -> String {
+fn rejection_message(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes).map(|cause| cause.message.as_str());
     let words: Vec<&str> =
         std::iter::once(status.message.as_str()).chain(causes).filter(|word| !word.is_empty()).collect();

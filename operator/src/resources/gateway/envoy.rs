@@ -167,7 +167,11 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
         filters.push(http_filter("jwt_authn", "JwtAuthentication", tokens(authentication)));
         filters.push(http_filter("rbac", "RBAC", json!({})));
     }
-    filters.push(http_filter("local_ratelimit", "LocalRateLimit", without_counters(gateway, Whose::of(gateway))));
+    filters.push(http_filter(
+        "local_ratelimit",
+        "LocalRateLimit",
+        local_rate_limit(gateway, RateLimitKey::of(gateway)),
+    ));
     filters.push(http_filter(
         "ratelimit",
         "RateLimit",
@@ -193,7 +197,7 @@ fn connections(network: &Network, name: &str, gateway: &GatewaySpec) -> Value {
         "name": "nodes",
         "domains": ["*"],
         "routes": routes(gateway),
-        "rate_limits": [{"actions": [Whose::of(gateway).action()]}],
+        "rate_limits": [{"actions": [RateLimitKey::of(gateway).action()]}],
         "response_headers_to_add": [{
             "header": {"key": "x-trace-id", "value": "%TRACE_ID%"}, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD",
         }],
@@ -289,14 +293,14 @@ fn tokens(authentication: &AuthenticationSpec) -> Value {
 
 /// The identity that a request is counted against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whose {
+pub enum RateLimitKey {
     /// The user that the token names.
     User,
     /// The client IP.
     Address,
 }
 
-impl Whose {
+impl RateLimitKey {
     fn of(gateway: &GatewaySpec) -> Self {
         if gateway.authentication.is_some() { Self::User } else { Self::Address }
     }
@@ -324,18 +328,20 @@ impl Whose {
 }
 
 /// All identities that requests are counted against.
-pub fn counted(gateway: &GatewaySpec) -> Vec<Whose> {
-    std::iter::once(Whose::of(gateway)).chain(shows_pages(gateway).then_some(Whose::Address)).collect()
+pub fn counted(gateway: &GatewaySpec) -> Vec<RateLimitKey> {
+    std::iter::once(RateLimitKey::of(gateway))
+        .chain(has_public_explorer(gateway).then_some(RateLimitKey::Address))
+        .collect()
 }
 
 /// True if clients without a token may use the explorer, and nothing else.
-fn shows_pages(gateway: &GatewaySpec) -> bool {
+fn has_public_explorer(gateway: &GatewaySpec) -> bool {
     gateway.authentication.as_ref().is_some_and(|authentication| authentication.public_explorer)
 }
 
 /// The local fallback limit for when the shared counters are unavailable. It is never stricter than the shared limit,
 /// which can admit two full minutes of requests around a minute boundary.
-fn without_counters(gateway: &GatewaySpec, whose: Whose) -> Value {
+fn local_rate_limit(gateway: &GatewaySpec, limit_key: RateLimitKey) -> Value {
     let requests = gateway.rate_limit.requests_per_minute;
     let bucket = |most: i64, each: i64| json!({"max_tokens": most, "tokens_per_fill": each, "fill_interval": "60s"});
     let all = json!({"default_value": {"numerator": 100, "denominator": "HUNDRED"}});
@@ -347,9 +353,9 @@ fn without_counters(gateway: &GatewaySpec, whose: Whose) -> Value {
         "max_dynamic_descriptors": 10_000,
         "always_consume_default_token_bucket": false,
         "rate_limited_as_resource_exhausted": true,
-        "rate_limits": [{"actions": [whose.action()]}],
+        "rate_limits": [{"actions": [limit_key.action()]}],
         "descriptors": [{
-            "entries": [{"key": whose.descriptor()}], "token_bucket": bucket(i64::from(requests) * 2, requests.into()),
+            "entries": [{"key": limit_key.descriptor()}], "token_bucket": bucket(i64::from(requests) * 2, requests.into()),
         }],
     })
 }
@@ -389,7 +395,7 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
         json!({"prefix": "/v1/transactions", "headers": [{"name": ":method", "string_match": {"exact": "POST"}}]});
     let waits = json!({"prefix": "/", "query_parameters": [{"name": "waitMilliseconds", "present_match": true}]});
     let route = |path, scope, cluster, deadline| Route { path, scope: Some(scope), cluster, deadline };
-    let pages = (!shows_pages(gateway)).then_some(Scope::Read);
+    let pages = (!has_public_explorer(gateway)).then_some(Scope::Read);
     let routes = [
         Route { path: below(EXPLORER), scope: pages, cluster: "read-http", deadline: DEADLINE },
         route(exact("/bizra.node.v1.Ledger/Submit"), Scope::Submit, "submit-grpc", DEADLINE),
@@ -409,8 +415,8 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
 
 impl Route {
     fn configuration(&self, gateway: &GatewaySpec) -> Value {
-        let whose = if self.scope.is_some() { Whose::of(gateway) } else { Whose::Address };
-        let hash = if whose == Whose::User {
+        let limit_key = if self.scope.is_some() { RateLimitKey::of(gateway) } else { RateLimitKey::Address };
+        let hash = if limit_key == RateLimitKey::User {
             json!({"header": {"header_name": USER_HEADER}})
         } else {
             json!({"connection_properties": {"source_ip": true}})
@@ -426,7 +432,7 @@ impl Route {
             route["retry_policy"] = self.retries();
         }
         let mut filters = json!({});
-        if let Some(scope) = self.scope.filter(|_| whose == Whose::User) {
+        if let Some(scope) = self.scope.filter(|_| limit_key == RateLimitKey::User) {
             filters["envoy.filters.http.rbac"] = typed(
                 "extensions.filters.http.rbac.v3.RBACPerRoute",
                 json!({"rbac": {"rules": {"action": "ALLOW", "policies": {scope.name(): {
@@ -434,11 +440,13 @@ impl Route {
                 }}}}}),
             );
         }
-        if whose != Whose::of(gateway) {
-            let limit =
-                typed("extensions.filters.http.local_ratelimit.v3.LocalRateLimit", without_counters(gateway, whose));
+        if limit_key != RateLimitKey::of(gateway) {
+            let limit = typed(
+                "extensions.filters.http.local_ratelimit.v3.LocalRateLimit",
+                local_rate_limit(gateway, limit_key),
+            );
             filters["envoy.filters.http.local_ratelimit"] = limit;
-            route["rate_limits"] = json!([{"actions": [whose.action()]}]);
+            route["rate_limits"] = json!([{"actions": [limit_key.action()]}]);
         }
         if self.cluster == "submit-http" {
             filters["envoy.filters.http.buffer"] = typed(

@@ -38,7 +38,7 @@ fn kinds() -> [(&'static str, Value); 5] {
 }
 
 #[test]
-fn envoy_takes_every_configuration() {
+fn envoy_accepts_every_configuration() {
     let programs = std::env::var_os("BIZRA_EDGE_BIN");
     let programs =
         programs.expect("BIZRA_EDGE_BIN must name the directory that tests/edge/build.sh prints; run `make test`");
@@ -59,7 +59,7 @@ fn envoy_takes_every_configuration() {
 }
 
 #[test]
-fn every_route_asks_for_a_scope_when_tokens_are_asked_for_and_for_none_otherwise() {
+fn routes_require_a_scope_only_with_authentication() {
     let routes = |spec: &Value| {
         let manager = &configured(spec)["static_resources"]["listeners"][0]["filter_chains"][0]["filters"][0];
         manager["typed_config"]["route_config"]["virtual_hosts"][0]["routes"].as_array().unwrap().clone()
@@ -90,7 +90,7 @@ fn every_route_asks_for_a_scope_when_tokens_are_asked_for_and_for_none_otherwise
 }
 
 #[test]
-fn the_keys_of_an_issuer_are_where_its_address_says() {
+fn an_endpoint_is_parsed_from_a_uri_or_an_address() {
     for (uri, host, port, is_tls) in [
         ("https://id.example/a/b:7", "id.example", 443, true),
         ("http://id.example", "id.example", 80, false),

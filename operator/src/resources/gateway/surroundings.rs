@@ -34,7 +34,7 @@ pub(super) fn config(owner: &Owner<'_>, gateway: &GatewaySpec) -> Result<ConfigM
     };
     let limits = json!({
         "domain": RATE_LIMIT_DOMAIN,
-        "descriptors": envoy::counted(gateway).into_iter().map(|whose| limit(whose.descriptor())).collect::<Vec<_>>(),
+        "descriptors": envoy::counted(gateway).into_iter().map(|limit_key| limit(limit_key.descriptor())).collect::<Vec<_>>(),
     });
     let envoy = envoy::configuration(owner.network, owner.name, owner.platform, gateway);
     // JSON is YAML, too.

@@ -66,7 +66,7 @@ fn a_gateway_listens_where_its_cluster_has_addresses() {
 }
 
 #[test]
-fn pods_are_made_anew_when_their_configuration_is_another() {
+fn pods_are_recreated_when_their_configuration_changes() {
     let revision = |limit: i32| {
         let spec = json!({"chainId": "demo-1", "gateway": {"rateLimit": {"requestsPerMinute": limit}}});
         let template = parts_of(&spec, None).deployments[1].spec.template.clone();
@@ -77,7 +77,7 @@ fn pods_are_made_anew_when_their_configuration_is_another() {
 }
 
 #[test]
-fn every_part_is_reached_by_whom_it_is_there_for() {
+fn each_component_admits_only_its_own_clients() {
     let issuer =
         json!({"issuer": "https://id.example", "audiences": ["bizra"], "jwksUri": "https://id.example:8443/keys"});
     let parts = parts_of(&json!({"chainId": "demo-1", "gateway": {"authentication": issuer}}), None);

@@ -46,7 +46,7 @@ const LIMITS_DIR: &str = "/etc/limits/bizra/config";
 /// Port of its health check.
 const LIMITS_HEALTH_PORT: u16 = 8080;
 /// A terminating pod keeps receiving requests until its removal has propagated.
-const FAREWELL_SECONDS: i64 = 5;
+const DRAIN_SECONDS: i64 = 5;
 /// CPU utilization, in percent, above which the gateway scales up.
 const BUSY_PERCENT: i32 = 70;
 
@@ -179,7 +179,7 @@ fn envoy(gateway: &GatewaySpec) -> Container {
         liveness_probe: Some(Probe { period_seconds: Some(10), ..probe("/ready", monitoring) }),
         lifecycle: Some(Lifecycle {
             pre_stop: Some(LifecycleHandler {
-                sleep: Some(SleepAction { seconds: FAREWELL_SECONDS }),
+                sleep: Some(SleepAction { seconds: DRAIN_SECONDS }),
                 ..LifecycleHandler::default()
             }),
             ..Lifecycle::default()
