@@ -305,13 +305,13 @@ impl Findings {
     /// Formats the findings for a terminal.
     pub fn show(&self) -> String {
         let head = match self.mistakes.len() {
-            0 => "nothing found".to_owned(),
-            1 => "1 mistake".to_owned(),
-            count => format!("{count} mistakes"),
+            0 => "no findings".to_owned(),
+            1 => "1 finding".to_owned(),
+            count => format!("{count} findings"),
         };
         let mut lines = vec![format!("{}: {head}", self.network)];
         lines.extend(self.mistakes.iter().map(|mistake| format!("! {mistake}")));
-        lines.extend(self.not_seen.iter().map(|what| format!("? not looked at: {what}")));
+        lines.extend(self.not_seen.iter().map(|what| format!("? not checked: {what}")));
         lines.join("\n") + "\n"
     }
 }

@@ -99,5 +99,5 @@ fn a_skipped_check_is_reported_but_is_not_a_finding() {
     let findings = examine(&blind);
     assert_eq!(findings.mistakes, Vec::<String>::new());
     assert_eq!(findings.not_seen.len(), 3, "images, hosts, budgets: {findings:?}");
-    assert!(findings.show().starts_with("default/demo: nothing found\n? not looked at: images: your account"));
+    assert!(findings.show().starts_with("default/demo: no findings\n? not checked: images: your account"));
 }
