@@ -33,7 +33,7 @@ impl Account {
             let account = Self { balance: fields.u64()?, nonce: fields.u64()? };
             fields.end().map(|()| account)
         };
-        read().ok_or_else(|| StorageError::Corrupt("an account of the ledger does not decode".to_owned()))
+        read().ok_or_else(|| StorageError::Corrupt("a stored account cannot be decoded".to_owned()))
     }
 }
 

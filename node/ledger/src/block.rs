@@ -87,7 +87,7 @@ impl<'a> Ordered<'a> {
 }
 
 fn invalid(what: &dyn std::fmt::Display) -> StorageError {
-    StorageError::Corrupt(format!("a finalised batch holds an invalid payload: {what}"))
+    StorageError::Corrupt(format!("a finalized batch contains an invalid payload: {what}"))
 }
 
 /// What executing a block has come to. Accounts are still to be written.
@@ -115,7 +115,7 @@ fn protocol(registry: &Registry, epoch: Epoch) -> Result<Protocol, StorageError>
     let Some(set) = registry.set(epoch.0) else { return Ok(Protocol::V1) };
     let version = Version(set.version);
     Protocol::known(version).ok_or_else(|| {
-        StorageError::Failed(format!("epoch {epoch} has version {version} of the protocol, which needs a newer node"))
+        StorageError::Failed(format!("epoch {epoch} uses protocol version {version}, which requires a newer node"))
     })
 }
 

@@ -79,7 +79,7 @@ impl LtHash {
     /// Reads the stored form.
     pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
         let fixed: &[u8; LATTICE_BYTES] =
-            bytes.try_into().map_err(|_| StorageError::Corrupt("the state commitment does not decode".to_owned()))?;
+            bytes.try_into().map_err(|_| StorageError::Corrupt("the state commitment cannot be decoded".to_owned()))?;
         let mut sum = Self::default();
         sum.fold(fixed, |_, lane| lane);
         Ok(sum)

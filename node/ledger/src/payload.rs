@@ -25,16 +25,16 @@ pub enum LayoutError {
     #[error("the payload has {0} bytes; at most {BATCH_PAYLOAD_MAX_BYTES} are allowed")]
     TooLarge(usize),
     /// The bytes end inside an entry.
-    #[error("the payload ends early")]
+    #[error("the payload is truncated")]
     Truncated,
     /// Bytes follow the last entry.
-    #[error("bytes follow the last transaction of the payload")]
+    #[error("the payload has trailing bytes after its last transaction")]
     TrailingBytes,
     /// A payload without transactions has no use.
-    #[error("the payload holds no transaction")]
+    #[error("the payload contains no transactions")]
     Empty,
     /// The length of an entry is not the length of any transaction.
-    #[error("entry {0} of the payload does not have the length of a transaction")]
+    #[error("entry {0} of the payload has an invalid transaction length")]
     EntryLength(u32),
 }
 

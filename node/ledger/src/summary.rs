@@ -46,7 +46,7 @@ pub fn decode_checkpoint(height: u64, bytes: &[u8]) -> Result<Checkpoint, Storag
         let (state, receipts) = (Digest(fields.take()?), Digest(fields.take()?));
         fields.end().map(|()| Checkpoint { height: Height(height), state, receipts })
     };
-    read().ok_or_else(|| StorageError::Corrupt("a checkpoint of the ledger does not decode".to_owned()))
+    read().ok_or_else(|| StorageError::Corrupt("a stored checkpoint cannot be decoded".to_owned()))
 }
 
 impl BlockSummary {
@@ -86,6 +86,6 @@ impl BlockSummary {
             };
             fields.end().map(|()| summary)
         };
-        read().ok_or_else(|| StorageError::Corrupt("a block's summary of the ledger does not decode".to_owned()))
+        read().ok_or_else(|| StorageError::Corrupt("a stored block summary cannot be decoded".to_owned()))
     }
 }

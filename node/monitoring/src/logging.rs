@@ -16,9 +16,9 @@ const DEFAULT_FILTER: &str = "info";
 /// How log lines look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For machines.
+    /// One JSON object per line.
     #[default]
     Json,
 }
@@ -55,7 +55,7 @@ pub fn start(format: LogFormat) {
         log_panics();
     }
     if let Some(error) = refused {
-        tracing::warn!(variable = FILTER_VARIABLE, value = wanted, %error, "the log filter is not valid; using `info`");
+        tracing::warn!(variable = FILTER_VARIABLE, value = wanted, %error, "invalid log filter; using `info`");
     }
 }
 
@@ -73,7 +73,7 @@ fn log_panics() {
             location = panic.location().map(tracing::field::display),
             backtrace = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string()),
             "panicked, which is a bug: {}",
-            panic.payload_as_str().unwrap_or("it gives no reason")
+            panic.payload_as_str().unwrap_or("no panic message")
         );
     }));
 }

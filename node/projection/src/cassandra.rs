@@ -49,7 +49,7 @@ pub struct Cassandra {
 }
 
 fn unavailable(error: &dyn std::fmt::Display) -> SinkError {
-    SinkError::Unavailable(format!("Cassandra says: {error}"))
+    SinkError::Unavailable(format!("Cassandra error: {error}"))
 }
 
 /// An answer that no later attempt changes.
@@ -68,7 +68,7 @@ impl From<ExecutionError> for SinkError {
     fn from(error: ExecutionError) -> Self {
         match &error {
             ExecutionError::LastAttemptError(RequestAttemptError::DbError(kind, what)) if is_final(kind) => {
-                Self::Refused(format!("Cassandra says: {what}"))
+                Self::Refused(format!("Cassandra error: {what}"))
             }
             _ => unavailable(&error),
         }
@@ -87,7 +87,7 @@ impl From<NewSessionError> for SinkError {
         // The cause is several errors deep, and each way there has its own.
         let is_final = matches!(error, NewSessionError::UseKeyspaceError(_))
             || ["Authentication failed", "Authentication is required"].iter().any(|part| what.contains(part));
-        if is_final { Self::Refused(format!("Cassandra says: {what}")) } else { unavailable(&what) }
+        if is_final { Self::Refused(format!("Cassandra error: {what}")) } else { unavailable(&what) }
     }
 }
 
@@ -134,7 +134,7 @@ impl Cassandra {
 
     fn builder(&self) -> Result<SessionBuilder, String> {
         let address = Address::parse(&self.url)
-            .ok_or("the database's URL is not valid; write cassandra://user:password@host,host/keyspace, perhaps with ?tls=true, and %XX for odd characters")?;
+            .ok_or("invalid database URL; use cassandra://user:password@host,host/keyspace, optionally with ?tls=true, and percent-encode special characters")?;
         let mut builder = SessionBuilder::new()
             .known_nodes(&address.hosts)
             .use_keyspace(address.keyspace, false)
@@ -168,8 +168,7 @@ impl Cassandra {
         let (genesis, height, hash): (Vec<u8>, i64, Option<Vec<u8>>) =
             found.single_row().map_err(|error| unavailable(&error))?;
         if genesis != self.genesis_hash.0 {
-            let what =
-                "the keyspace holds another chain: name another keyspace, or drop the tables blocks and watermark";
+            let what = "the keyspace contains another chain; use a different keyspace, or drop the tables blocks and watermark";
             return Err(SinkError::Refused(what.to_owned()));
         }
         let hash = hash.and_then(|hash| hash.try_into().ok()).map(Digest);

@@ -20,9 +20,16 @@ use crate::source::Source;
 #[cfg(feature = "all-stores")]
 use crate::{cassandra::Cassandra, mongodb::MongoDb, redis::Redis};
 
-/// Keep databases at the end of a BIZRA chain.
+const EXAMPLES: &str = "\
+Examples:
+  export BIZRA_DATABASE=postgres://user:password@host/database
+  bizra-projection postgres --node http://full-node:7200 --genesis genesis.json
+  bizra-projection rebuild --node http://full-node:7200 --genesis genesis.json --monitoring 127.0.0.1:7501
+  bizra-projection kafka --node http://full-node:7200 --genesis genesis.json --properties client.properties";
+
+/// Write the finalized blocks of a BIZRA chain to a database, and keep it up to date.
 #[derive(Parser, Clone, Debug)]
-#[command(version)]
+#[command(version, after_help = EXAMPLES)]
 pub struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -30,32 +37,32 @@ pub struct CommandLine {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// Write blocks, transactions, accounts and validators into PostgreSQL, and go on as the chain does.
+    /// Continuously write blocks, transactions, accounts and validators to PostgreSQL.
     Postgres(PostgresArgs),
-    /// Fill PostgreSQL anew beside what it holds, and let readers see it once it has caught up.
+    /// Rebuild the PostgreSQL tables in a new schema, and switch readers to it once it has caught up.
     Rebuild(PostgresArgs),
-    /// Write all events to topics of Kafka, and go on as the chain does.
+    /// Continuously write all events to Kafka topics.
     Kafka(KafkaArgs),
-    /// Write what there is to say of blocks into Cassandra, and go on as the chain does.
+    /// Continuously write block statistics to Cassandra.
     Cassandra(StoreArgs),
-    /// Keep a document for each validator in MongoDB, and go on as the chain does.
+    /// Continuously update one document per validator in MongoDB.
     #[command(name = "mongodb")]
     MongoDb(StoreArgs),
-    /// Keep the last hour's blocks and receipts in Redis, and go on as the chain does.
+    /// Continuously cache the last hour of blocks and receipts in Redis.
     Redis(StoreArgs),
-    /// List the metrics of a projection, as a table in Markdown.
+    /// Print the projection's metrics as a Markdown table.
     Metrics,
 }
 
 #[derive(Args, Clone, Debug)]
 struct ChainArgs {
-    /// gRPC address of a full node that keeps everything; may be repeated.
+    /// gRPC address of an archive full node. May be repeated.
     #[arg(long = "node", value_name = "URL", required = true, env = "BIZRA_NODES", value_delimiter = ',')]
     nodes: Vec<String>,
-    /// The chain's genesis file.
+    /// Path to the chain's genesis file.
     #[arg(long, value_name = "FILE", env = "BIZRA_GENESIS")]
     genesis: PathBuf,
-    /// Where `/livez`, `/readyz` and `/metrics` are served.
+    /// Address on which to serve `/livez`, `/readyz` and `/metrics`.
     #[arg(long, value_name = "ADDRESS", env = "BIZRA_MONITORING", default_value = "127.0.0.1:7500")]
     monitoring: SocketAddr,
 }
@@ -64,12 +71,13 @@ struct ChainArgs {
 struct StoreArgs {
     #[command(flatten)]
     chain: ChainArgs,
-    /// Where the store is: `postgres://user:password@host/database?sslmode=require`, `cassandra://user:password@host,host/keyspace`,
-    /// `mongodb://user:password@host/database?tls=true` or `rediss://user:password@host`.
+    /// Connection URL: `postgres://user:password@host/database?sslmode=require`,
+    /// `cassandra://user:password@host,host/keyspace`, `mongodb://user:password@host/database?tls=true` or
+    /// `rediss://user:password@host`.
     #[arg(long, value_name = "URL", env = "BIZRA_DATABASE", hide_env_values = true)]
     database: String,
-    /// Certificates of authorities, PEM, that are trusted besides those of the system, if the file is there. With one Cassandra is spoken to
-    /// over TLS.
+    /// PEM file of CA certificates to trust in addition to the system's. Ignored if the file does not exist. For
+    /// Cassandra, an existing file also enables TLS.
     #[arg(long, value_name = "FILE", env = "BIZRA_CA")]
     ca: Option<PathBuf>,
 }
@@ -78,10 +86,10 @@ struct StoreArgs {
 struct PostgresArgs {
     #[command(flatten)]
     store: StoreArgs,
-    /// Answer nodes that are asked for the history of accounts, over gRPC. They need this address as `--history`.
+    /// Serve account history to nodes over gRPC on this address. Pass the address to the nodes as `--history`.
     #[arg(long, value_name = "ADDRESS", env = "BIZRA_LISTEN")]
     listen: Option<SocketAddr>,
-    /// Drop the oldest transactions when all take more than this on the database's disk; 0 keeps them for ever.
+    /// Drop the oldest transactions when transactions use more than this much database disk space. 0 keeps them all.
     #[arg(long, value_name = "GIB", env = "BIZRA_KEEP_GIB", default_value_t = 50)]
     keep_gib: u32,
 }
@@ -90,7 +98,7 @@ struct PostgresArgs {
 struct KafkaArgs {
     #[command(flatten)]
     chain: ChainArgs,
-    /// Settings of the client, as librdkafka names them: `bootstrap.servers=kafka-0:9092`, and what TLS and SASL need.
+    /// File of librdkafka client properties: `bootstrap.servers=kafka-0:9092`, and any TLS and SASL settings.
     #[arg(long, value_name = "FILE", env = "BIZRA_PROPERTIES")]
     properties: PathBuf,
 }
@@ -147,7 +155,7 @@ impl ChainArgs {
     /// The genesis, and where its blocks are.
     fn source(&self) -> Result<(Genesis, Source), String> {
         let path = self.genesis.display();
-        let file = std::fs::read(&self.genesis).map_err(|error| format!("{path} cannot be read: {error}"))?;
+        let file = std::fs::read(&self.genesis).map_err(|error| format!("cannot read {path}: {error}"))?;
         let genesis = Genesis::parse(&file).map_err(|error| format!("{path}: {error}"))?;
         let (nodes, chain_id) = (self.nodes.clone(), genesis.chain_id.clone());
         Ok((genesis, Source { nodes, chain_id, genesis_hash: Digest(genesis_hash(&file)) }))

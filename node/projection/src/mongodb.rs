@@ -31,7 +31,7 @@ const REFUSALS: [i32; 2] = [13, 18];
 
 impl From<Error> for SinkError {
     fn from(error: Error) -> Self {
-        let what = format!("MongoDB says: {error}");
+        let what = format!("MongoDB error: {error}");
         match &*error.kind {
             ErrorKind::Authentication { .. }
             | ErrorKind::InvalidTlsConfig { .. }
@@ -98,7 +98,7 @@ impl MongoDb {
         // What is wrong may be half of a password.
         let wrong = || {
             SinkError::Refused(
-                "the database's URL is not valid; write mongodb://user:password@host/database, and %XX for odd characters".to_owned(),
+                "invalid database URL; use mongodb://user:password@host/database, and percent-encode special characters".to_owned(),
             )
         };
         let mut options = ClientOptions::parse(&self.url).await.map_err(|_| wrong())?;
@@ -121,7 +121,7 @@ impl MongoDb {
         }
         let watermark = found.unwrap_or_default();
         if watermark.get_str("genesisHash").ok() != Some(self.genesis_hash.to_string().as_str()) {
-            let what = "the database holds another chain: name another database, or drop the collections validators, epochs and watermark";
+            let what = "the database contains another chain; use a different database, or drop the collections validators, epochs and watermark";
             return Err(SinkError::Refused(what.to_owned()));
         }
         let height = watermark.get_i64("height").unwrap_or_default().cast_unsigned();

@@ -47,16 +47,23 @@ impl Metrics {
     /// Registers them.
     pub fn new() -> Result<Self, prometheus::Error> {
         let buckets = vec![0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
-        let write = HistogramOpts::new("bizra_projection_write_seconds", "How long writes into the store took.");
+        let write =
+            HistogramOpts::new("bizra_projection_write_seconds", "Duration of writes to the store, in seconds.");
         let metrics = Self {
             registry: Registry::of_process()?,
             height: IntGauge::new("bizra_projection_height", "Height of the last block in the store.")?,
-            lag_blocks: IntGauge::new("bizra_projection_lag_blocks", "Finalised blocks that the store lacks.")?,
+            lag_blocks: IntGauge::new("bizra_projection_lag_blocks", "Finalized blocks not yet in the store.")?,
             lag_seconds: Gauge::new("bizra_projection_lag_seconds", "Age of the last block when it was written.")?,
             write_seconds: Histogram::with_opts(write.buckets(buckets))?,
-            rows: IntCounter::new("bizra_projection_rows_total", "Rows written into the store.")?,
-            compared: IntCounter::new("bizra_projection_compared_total", "Accounts compared with a node's.")?,
-            differing: IntCounter::new("bizra_projection_differing_total", "Compared accounts that differed.")?,
+            rows: IntCounter::new("bizra_projection_rows_total", "Rows written to the store.")?,
+            compared: IntCounter::new(
+                "bizra_projection_compared_total",
+                "Accounts in the store that were compared with a node's state.",
+            )?,
+            differing: IntCounter::new(
+                "bizra_projection_differing_total",
+                "Compared accounts that differed from the node's state.",
+            )?,
             written: Arc::default(),
         };
         metrics.registry.register(Box::new(metrics.height.clone()))?;

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 impl From<RedisError> for SinkError {
     fn from(error: RedisError) -> Self {
-        let what = format!("Redis says: {error}");
+        let what = format!("Redis error: {error}");
         match error.kind() {
             ErrorKind::Io => Self::Unavailable(what),
             ErrorKind::AuthenticationFailed => Self::Refused(what),
@@ -56,7 +56,7 @@ impl Redis {
         } else {
             Client::open(url)
         };
-        client.map_err(|error| format!("the server's URL is not valid: {}", error.category()))
+        client.map_err(|error| format!("invalid Redis URL: {}", error.category()))
     }
 
     /// Finds out how far it is.
@@ -72,7 +72,7 @@ impl Redis {
             None => source
                 .end()
                 .await
-                .ok_or_else(|| SinkError::Unavailable("no node says where the chain ends".to_owned()))?,
+                .ok_or_else(|| SinkError::Unavailable("no node reported its finalized height".to_owned()))?,
         };
         Ok(RedisSink { connection, key: place, head, genesis_hash: self.genesis_hash, position })
     }
@@ -84,11 +84,13 @@ impl Redis {
             Some(Digest(bytes.try_into().ok()?))
         };
         let (Some(height), Some(hash)) = (head["height"].as_u64(), digest("hash")) else {
-            return Err(SinkError::Refused(format!("{place} was not written by this program: delete it")));
+            return Err(SinkError::Refused(format!("{place} was not written by bizra-projection; delete the key")));
         };
         if digest("genesisHash") != Some(self.genesis_hash) {
             let keys = key(&self.chain_id, "*");
-            return Err(SinkError::Refused(format!("another chain of that name is there: delete the keys {keys}")));
+            return Err(SinkError::Refused(format!(
+                "Redis contains another chain with the same ID; delete the keys {keys}"
+            )));
         }
         Ok(Position { height, hash: Some(hash) })
     }

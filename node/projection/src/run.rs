@@ -35,7 +35,7 @@ pub enum ProjectionError {
     #[error(transparent)]
     Sink(#[from] SinkError),
     /// A part of this program failed.
-    #[error("a part of the projection failed: {0}")]
+    #[error("a projection task failed: {0}")]
     Panicked(#[from] JoinError),
 }
 
@@ -54,7 +54,7 @@ pub async fn run<S: Sink, F: Future<Output = Result<S, SinkError>>>(
         };
         match ended {
             Err(ProjectionError::Sink(error @ (SinkError::Unavailable(_) | SinkError::Overtaken))) => {
-                tracing::warn!("the store is not written: {error}");
+                tracing::warn!("cannot write to the store, retrying: {error}");
                 tokio::time::sleep(PAUSE).await;
             }
             ended => return ended,
@@ -97,7 +97,7 @@ async fn session<S: Sink>(
     is_done: &impl Fn(&S, u64) -> bool,
 ) -> Result<S, ProjectionError> {
     let position = sink.position();
-    tracing::info!(height = position.height, "the store is open");
+    tracing::info!(height = position.height, "opened the store");
     let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
     let (prepared_sender, mut prepared) = mpsc::channel::<Prepared<S>>(1);
     let following = source.clone();

@@ -27,7 +27,7 @@ pub enum SinkError {
     #[error("{0}")]
     Unavailable(String),
     /// Another projection wrote into the store, or took its place.
-    #[error("another projection writes into the same store; going on behind it")]
+    #[error("another projection is writing to the same store; resuming from its position")]
     Overtaken,
     /// It will not do it until a person changes something.
     #[error("{0}")]
@@ -36,7 +36,9 @@ pub enum SinkError {
 
 /// The events of a block. One that contradicts its record no store will ever take.
 pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
-    let refused = |error| SinkError::Refused(format!("block {} contradicts its record: {error:?}", whole.block.height));
+    let refused = |error| {
+        SinkError::Refused(format!("block {} is inconsistent with its event record: {error:?}", whole.block.height))
+    };
     whole.events().map_err(refused)
 }
 

@@ -36,7 +36,7 @@ pub struct Source {
 pub enum SourceError {
     /// The node belongs to another chain.
     #[error(
-        "{node} is of the chain with genesis {found}, and the genesis file says {wanted}: name nodes of one chain, or its genesis file"
+        "{node} is on the chain with genesis hash {found}, but the genesis file has hash {wanted}; use nodes and a genesis file of the same chain"
     )]
     AnotherGenesis {
         /// Its address.
@@ -47,11 +47,11 @@ pub enum SourceError {
         wanted: Digest,
     },
     /// The chain went another way than the store says.
-    #[error("the chain was restarted by its validators' owners below what the store holds: rebuild it")]
+    #[error("the validators' owners restarted the chain below the store's height; rebuild the store")]
     Restarted,
     /// No node keeps the blocks that are needed.
     #[error(
-        "no node keeps block {wanted}, the oldest one begins at {oldest}: name a node that keeps everything (`retention.archive = true`)"
+        "no node retains block {wanted} (the oldest available is {oldest}); use an archive node (`retention.archive = true`)"
     )]
     Pruned {
         /// The next block.
@@ -81,7 +81,7 @@ impl Source {
                 Ended::Unread => return Ok(()),
                 Ended::Fatal(error) => return Err(error),
                 Ended::Failed(why) => {
-                    tracing::warn!(node, height = last.height, "blocks cannot be read: {why}");
+                    tracing::warn!(node, height = last.height, "cannot read blocks: {why}");
                     pruned.clear();
                 }
                 Ended::Pruned(oldest) => pruned.push(oldest),
@@ -125,7 +125,7 @@ impl Source {
                 Ok(Ok(Some(part))) => part,
                 Ok(Ok(None)) => return Ended::Failed("the node ended the stream".to_owned()),
                 Ok(Err(status)) => return Ended::Failed(status.to_string()),
-                Err(_) => return Ended::Failed("the node is silent".to_owned()),
+                Err(_) => return Ended::Failed("timed out waiting for the node".to_owned()),
             };
             match assembler.take(part) {
                 Ok(None) => {}
@@ -173,7 +173,7 @@ impl Source {
                         address,
                         stored = sample.balance,
                         balance = account.balance,
-                        "an account has other figures than at the node: rebuild the store, and report this"
+                        "a stored account differs from the node's state; rebuild the store and report this as a bug"
                     );
                 }
             }

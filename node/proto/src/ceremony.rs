@@ -205,14 +205,14 @@ impl Genesis {
             let fail = |what: &str| CeremonyError::Validator { name: validator.name.clone(), what: what.to_owned() };
             let key = verify_possession(&validator.public_key, &validator.proof_of_possession, &self.chain_id)?;
             if !names.insert(&validator.name) {
-                return Err(fail("its name is given twice"));
+                return Err(fail("its name is listed twice"));
             }
             if !keys.insert(key) {
-                return Err(fail("its key belongs to another validator too"));
+                return Err(fail("its key is also used by another validator"));
             }
             let owner = validator.owner(key).ok_or_else(|| fail("its owner is not 64 lower-case hex digits"))?;
             if !owners.insert(owner) {
-                return Err(fail("its owner owns another validator too; an account owns one at most"));
+                return Err(fail("its owner already owns another validator; an account can own at most one"));
             }
             let power = validator.power().ok_or_else(|| fail("its power must be a positive decimal number"))?;
             total_power = add_within_63_bits(total_power, power).ok_or_else(|| fail("the total power is too large"))?;
@@ -227,7 +227,7 @@ impl Genesis {
             let fail = |what: &str| CeremonyError::Account { address: account.address.clone(), what: what.to_owned() };
             let address = decode_hex::<32>(&account.address).ok_or_else(|| fail("not 64 lower-case hex digits"))?;
             if !addresses.insert(address) {
-                return Err(fail("it is given twice"));
+                return Err(fail("it is listed twice"));
             }
             let balance = parse_decimal(&account.balance).ok_or_else(|| fail("its balance is not a decimal number"))?;
             supply = add_within_63_bits(supply, balance).ok_or_else(|| fail("the total supply is too large"))?;

@@ -33,7 +33,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
 }
 
 fn no_text() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "it is not text; save it as UTF-8")
+    io::Error::new(ErrorKind::InvalidData, "the file is not valid text; save it as UTF-8")
 }
 
 #[cfg(test)]

@@ -49,22 +49,22 @@ const TRANSFER: u8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Fewer bytes than the layout needs.
-    #[error("the transaction ends early; the shortest has {TRANSACTION_MIN_BYTES} bytes")]
+    #[error("the transaction is truncated; the minimum size is {TRANSACTION_MIN_BYTES} bytes")]
     Truncated,
     /// More bytes than any transaction may have.
     #[error("the transaction has {0} bytes; at most {TRANSACTION_MAX_BYTES} are allowed")]
     TooLarge(usize),
     /// Bytes follow the signature.
-    #[error("bytes follow the signature; a transaction has one form only")]
+    #[error("the transaction has trailing bytes after the signature")]
     TrailingBytes,
     /// A version this build does not know.
     #[error("transaction version {0} is unknown; this node reads version {VERSION}")]
     UnknownVersion(u8),
     /// A kind this build does not know.
-    #[error("transaction kind {0} is unknown; this node knows 1 to 10")]
+    #[error("transaction kind {0} is unknown; this node supports kinds 1 to 10")]
     UnknownKind(u8),
     /// The chain id is not a zero-padded chain name.
-    #[error("the chain id is not 1 to 32 of a-z, 0-9 and '-', padded with zeros")]
+    #[error("the chain ID must be 1 to 32 characters of a-z, 0-9 and '-', padded with zeros")]
     MalformedChainId,
     /// Height 0 is the genesis: nothing can be ordered there.
     #[error("the expiry height must be above 0")]
@@ -73,7 +73,7 @@ pub enum DecodeError {
     #[error("the memo has {0} bytes; at most {MEMO_MAX_BYTES} are allowed")]
     MemoTooLong(usize),
     /// The body has the width of its kind, but a value no such body has.
-    #[error("the body of the transaction holds a value that is not allowed")]
+    #[error("the transaction body contains an invalid value")]
     MalformedBody,
 }
 

@@ -29,7 +29,7 @@ impl fmt::Display for Position {
 
 /// Text is not a position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a position in the event log: it has the form HEIGHT:INDEX, for example 1200:0")]
+#[error("{0:?} is not a valid event log position; use the form HEIGHT:INDEX, for example 1200:0")]
 pub struct PositionError(String);
 
 impl FromStr for Position {
@@ -149,7 +149,7 @@ impl EventFilter {
             let kind = EventKind::from_name(name).filter(|_| kinds.len() < NAMES_MAX);
             kinds.push(kind.ok_or_else(|| {
                 let name: String = name.chars().take(40).collect();
-                format!("{name:?} is no type of event, or one too many; there are: {}", known())
+                format!("{name:?} is not an event type, or the list is too long; valid types are: {}", known())
             })?);
         }
         Ok(Self::only(&kinds))

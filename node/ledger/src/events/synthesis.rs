@@ -126,7 +126,7 @@ impl BlockEvents {
     }
 
     fn contradiction(&self, what: &str) -> StorageError {
-        StorageError::Corrupt(format!("the record of events of block {} {what}", self.block.height))
+        StorageError::Corrupt(format!("the event record of block {} {what}", self.block.height))
     }
 
     /// Calls `each` for every transaction of a body that was executed, with its verdict.
@@ -139,7 +139,7 @@ impl BlockEvents {
         let Some(&digest) = self.block.batches.get(batch) else { return Ok(()) };
         let payload = body(&digest)?.ok_or(SynthesisError::MissingBody(digest))?;
         let invalid = |what: &dyn std::fmt::Display| {
-            StorageError::Corrupt(format!("batch {digest}, which a finalised block orders, is invalid: {what}"))
+            StorageError::Corrupt(format!("batch {digest} of a finalized block is invalid: {what}"))
         };
         for entry in Payload::parse(&payload).map_err(|error| invalid(&error))?.entries() {
             let transaction = Transaction::decode(entry.transaction).map_err(|error| invalid(&error))?;
@@ -277,9 +277,9 @@ impl BlockEvents {
                 ) => EventData::ValidatorSetChosen { epoch, hash, members, power, waiting, named },
                 _ => {
                     return Err(self.contradiction(match moment {
-                        BeforeTransactions => "names an effect that nothing before its transactions can have",
-                        With(_) => "names an effect that the transaction cannot have",
-                        AfterTransactions => "names an effect that a block cannot have",
+                        BeforeTransactions => "contains an effect that cannot precede its transactions",
+                        With(_) => "contains an effect that a transaction cannot have",
+                        AfterTransactions => "contains an effect that cannot follow its transactions",
                     }));
                 }
             };
@@ -308,7 +308,7 @@ impl BlockEvents {
             return Err(self.contradiction("counts more transactions than the block orders"));
         }
         if with_effects && self.cursor.effect < self.record.effects.len() {
-            return Err(self.contradiction("names an effect of a transaction that was not applied"));
+            return Err(self.contradiction("contains an effect of a transaction that was not applied"));
         }
         Ok(())
     }

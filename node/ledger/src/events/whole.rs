@@ -69,16 +69,16 @@ impl WholeBlock {
 #[derive(Debug, thiserror::Error)]
 pub enum PartError {
     /// It does not decode.
-    #[error("what the node sent of block {0} does not decode: {1}")]
+    #[error("the node sent a part of block {0} that cannot be decoded: {1}")]
     Malformed(u64, DecodeError),
     /// The record of events does not decode: of a later version, perhaps.
-    #[error("the record of events of block {0} does not decode; a newer node may have written it")]
+    #[error("the event record of block {0} cannot be decoded; a newer node may have written it")]
     Record(u64),
     /// Another block or batch was due.
-    #[error("the node sent something else than the next part of block {0}")]
+    #[error("the node sent an unexpected message instead of the next part of block {0}")]
     OutOfTurn(u64),
     /// The block's parent is another one: the chain was restarted by the validators' owners, or it is not this chain.
-    #[error("block {height} follows {found}, and not {wanted} as read before")]
+    #[error("block {height} has parent {found}, but the previously read block is {wanted}")]
     OtherChain {
         /// Its height.
         height: u64,

@@ -103,7 +103,7 @@ pub struct ValidatorSetRecord {
 }
 
 fn corrupt(what: &str) -> StorageError {
-    StorageError::Corrupt(format!("{what} of the validator registry does not decode"))
+    StorageError::Corrupt(format!("{what} in the validator registry cannot be decoded"))
 }
 
 fn read_name(fields: &mut Fields<'_>) -> Option<String> {
@@ -236,8 +236,9 @@ impl ValidatorSetRecord {
     pub fn validator_set(&self) -> Result<ValidatorSet, StorageError> {
         let members = self.members.iter().map(|member| (Power(member.power), member.conduct.reputation));
         let epoch = self.epoch;
-        ValidatorSet::with_reputations(members.collect())
-            .map_err(|error| StorageError::Corrupt(format!("the validators of epoch {epoch} are no set: {error}")))
+        ValidatorSet::with_reputations(members.collect()).map_err(|error| {
+            StorageError::Corrupt(format!("the validators of epoch {epoch} do not form a valid set: {error}"))
+        })
     }
 
     /// What a boundary header names (E1).

@@ -113,11 +113,12 @@ pub struct Registry {
 }
 
 fn missing(what: &str) -> StorageError {
-    StorageError::Corrupt(format!("{what} of the validator registry is missing"))
+    StorageError::Corrupt(format!("the validator registry has no {what}"))
 }
 
 fn decode_parameters(bytes: &[u8]) -> Result<Parameters, StorageError> {
-    let fixed = bytes.try_into().map_err(|_| StorageError::Corrupt("stored parameters do not decode".to_owned()))?;
+    let fixed =
+        bytes.try_into().map_err(|_| StorageError::Corrupt("stored parameters cannot be decoded".to_owned()))?;
     Ok(Parameters::decode(fixed))
 }
 
@@ -186,9 +187,9 @@ impl Registry {
                 _ => {}
             }
         }
-        let parameters = parameters.ok_or_else(|| missing("the parameters"))?;
+        let parameters = parameters.ok_or_else(|| missing("parameters"))?;
         if sets.is_empty() {
-            return Err(missing("every set"));
+            return Err(missing("validator set"));
         }
         let unbonding_min = genesis.unbonding_epochs;
         Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_book })
@@ -201,7 +202,7 @@ impl Registry {
 
     /// The set computed last: that of the running epoch, or of the next one if its boundary has not come yet.
     pub fn latest(&self) -> Result<&Arc<ValidatorSetRecord>, StorageError> {
-        self.sets.last_key_value().map(|(_, set)| set).ok_or_else(|| missing("every set"))
+        self.sets.last_key_value().map(|(_, set)| set).ok_or_else(|| missing("validator set"))
     }
 
     /// The retained set of an epoch.
@@ -521,7 +522,7 @@ impl Registry {
             return Err(Failure::InvalidEvidence.into());
         }
         if !self.may_jail(owner)? {
-            tracing::error!(%owner, epoch, "a validator equivocated and is not jailed: a third of the power would be");
+            tracing::error!(%owner, epoch, "equivocating validator not jailed: jailed power would reach a third of the total");
             return Err(Failure::JailingStopped.into());
         }
         let mut stake = read_stake(turn.entries, owner)?;

@@ -60,6 +60,6 @@ pub fn is_reported(entries: &impl Entries, key: [u8; 32], epoch: u64) -> Result<
         return Ok(true);
     }
     let Some(bytes) = entries.get(&EntryKey::new(Domain::Reported, key))? else { return Ok(false) };
-    let last = bytes.try_into().map_err(|_| StorageError::Corrupt("a stored report does not decode".to_owned()))?;
+    let last = bytes.try_into().map_err(|_| StorageError::Corrupt("a stored report cannot be decoded".to_owned()))?;
     Ok(u64::from_be_bytes(last) >= epoch)
 }

@@ -36,7 +36,7 @@ pub(super) struct TurnBook {
 }
 
 fn corrupt(what: &str) -> StorageError {
-    StorageError::Corrupt(format!("{what} of the validator registry does not decode"))
+    StorageError::Corrupt(format!("{what} in the validator registry cannot be decoded"))
 }
 
 /// Two numbers, big-endian.
@@ -52,7 +52,7 @@ fn decode(bytes: &[u8]) -> Option<(u64, u64)> {
 
 /// Reads the turns of an owner since the last cut-off, as stored.
 pub fn decode_turns(bytes: &[u8]) -> Result<Turns, StorageError> {
-    let (led, missed) = decode(bytes).ok_or_else(|| corrupt("a count of turns"))?;
+    let (led, missed) = decode(bytes).ok_or_else(|| corrupt("a turn count"))?;
     Ok(Turns { led, missed })
 }
 

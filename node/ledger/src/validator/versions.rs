@@ -13,7 +13,8 @@ use super::registry::Registry;
 use crate::stored::StorageError;
 
 pub(super) fn decode(bytes: &[u8]) -> Result<u32, StorageError> {
-    let fixed = bytes.try_into().map_err(|_| StorageError::Corrupt("a stored signal does not decode".to_owned()))?;
+    let fixed =
+        bytes.try_into().map_err(|_| StorageError::Corrupt("a stored version signal cannot be decoded".to_owned()))?;
     Ok(u32::from_be_bytes(fixed))
 }
 

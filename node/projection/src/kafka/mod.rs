@@ -98,12 +98,12 @@ impl From<KafkaError> for SinkError {
         ];
         match &error {
             // Its value may be a password that somebody gave another name.
-            KafkaError::ClientConfig(_, what, name, _) => Self::Refused(format!("the setting `{name}`: {what}")),
-            KafkaError::ClientCreation(why) => Self::Refused(format!("the settings are not sound: {why}")),
+            KafkaError::ClientConfig(_, what, name, _) => Self::Refused(format!("invalid setting `{name}`: {what}")),
+            KafkaError::ClientCreation(why) => Self::Refused(format!("invalid Kafka client settings: {why}")),
             _ if error.rdkafka_error_code().is_some_and(|code| refused.contains(&code)) => {
-                Self::Refused(format!("Kafka says: {error}"))
+                Self::Refused(format!("Kafka error: {error}"))
             }
-            _ => Self::Unavailable(format!("Kafka says: {error}")),
+            _ => Self::Unavailable(format!("Kafka error: {error}")),
         }
     }
 }
@@ -135,7 +135,7 @@ impl Kafka {
             config.set(name, value);
         }
         if config.get("bootstrap.servers").is_none() {
-            return Err(wrong(&"it names no `bootstrap.servers`, such as `bootstrap.servers=kafka-0:9092`"));
+            return Err(wrong(&"`bootstrap.servers` is not set; for example, add `bootstrap.servers=kafka-0:9092`"));
         }
         let topic = |name: &str| format!("bizra.{chain_id}.{name}");
         let topics =
@@ -191,7 +191,7 @@ impl Kafka {
                 Ok(_) | Err((_, RDKafkaErrorCode::TopicAlreadyExists)) => {}
                 Err((name, code)) => {
                     let error = SinkError::from(KafkaError::AdminOp(code));
-                    let what = format!("the topic {name} cannot be made: {error}");
+                    let what = format!("cannot create topic {name}: {error}");
                     return Err(match error {
                         SinkError::Refused(_) => SinkError::Refused(what),
                         _ => SinkError::Unavailable(what),
@@ -216,16 +216,16 @@ impl Kafka {
         place.add_partition_offset(topic, 0, Offset::Offset(end - 1))?;
         consumer.assign(&place)?;
         let message = consumer.poll(PATIENCE);
-        let message = message.ok_or_else(|| SinkError::Unavailable(format!("the end of {topic} cannot be read")))??;
+        let message = message.ok_or_else(|| SinkError::Unavailable(format!("cannot read the end of {topic}")))??;
         let unknown = || {
             SinkError::Refused(format!(
-                "the last record of {topic} is not one of this program: name another chain, or delete the topic"
+                "the last record of {topic} was not written by bizra-projection; use a different chain ID, or delete the topic"
             ))
         };
         let progress = TopicProgress::decode(message.payload().unwrap_or_default()).map_err(|_| unknown())?;
         if progress.genesis_hash != self.genesis_hash.0 {
             let what = format!(
-                "the topics of {} hold another chain of that name: delete the three, and they are filled anew",
+                "the topics of {} contain another chain with the same ID; delete all three topics to have them refilled",
                 self.chain_id
             );
             return Err(SinkError::Refused(what));

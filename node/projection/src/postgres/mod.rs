@@ -52,7 +52,7 @@ impl From<tokio_postgres::Error> for SinkError {
         let Some(told) = error.as_db_error() else {
             return Self::Unavailable(format!("the connection to PostgreSQL failed: {}", with_cause(&error)));
         };
-        let message = format!("PostgreSQL says: {} ({})", told.message(), told.code().code());
+        let message = format!("PostgreSQL error: {} ({})", told.message(), told.code().code());
         match told.code() {
             // A rebuild has dropped the tables that it replaced.
             code if [SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME].contains(code) => Self::Overtaken,
@@ -69,7 +69,7 @@ fn read_authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, String>
     let wrong = |what: &dyn std::fmt::Display| format!("{}: {what}", path.display());
     let found = CertificateDer::pem_file_iter(path).map_err(|error| wrong(&error))?;
     let found: Vec<_> = found.collect::<Result<_, _>>().map_err(|error| wrong(&error))?;
-    if found.is_empty() { Err(wrong(&"there is no certificate in it")) } else { Ok(found) }
+    if found.is_empty() { Err(wrong(&"the file contains no certificate")) } else { Ok(found) }
 }
 
 fn with_cause(error: &dyn std::error::Error) -> String {
@@ -88,14 +88,14 @@ impl Postgres {
     ) -> Result<Self, String> {
         // The URL has a password in it: nothing of it is repeated.
         let mut config: Config =
-            url.parse().map_err(|error| format!("the database's URL is not valid: {}", with_cause(&error)))?;
+            url.parse().map_err(|error| format!("invalid database URL: {}", with_cause(&error)))?;
         config.connect_timeout(CONNECT_MAX).application_name("bizra-projection");
         let keep_bytes = (keep_bytes > 0).then_some(keep_bytes.cast_signed());
         Ok(Self { config, genesis: Arc::new(genesis), genesis_hash, keep_bytes, ca: ca.map(Path::to_owned) })
     }
 
     async fn connect(&self) -> Result<Client, SinkError> {
-        let refused = |what: &dyn std::fmt::Display| SinkError::Refused(format!("TLS cannot be used: {what}"));
+        let refused = |what: &dyn std::fmt::Display| SinkError::Refused(format!("cannot configure TLS: {what}"));
         let mut roots = rustls::RootCertStore::empty();
         if self.config.get_ssl_mode() != SslMode::Disable {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

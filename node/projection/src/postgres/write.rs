@@ -59,7 +59,7 @@ impl PostgresSink {
         client.batch_execute("SET synchronous_commit = off").await?;
         let row = client.query_one("SELECT height, block_hash, genesis_hash FROM watermark", &[]).await?;
         if row.get::<_, &[u8]>(2) != genesis_hash.0 {
-            let what = "the database holds another chain: name another database, or drop the schema `bizra` and those that are named after it";
+            let what = "the database contains another chain; use a different database, or drop the schemas `bizra` and `bizra_<number>`";
             return Err(SinkError::Refused(what.to_owned()));
         }
         let hash = row.get::<_, Option<&[u8]>>(1).and_then(|hash| hash.try_into().ok()).map(Digest);
@@ -180,7 +180,7 @@ impl Sink for PostgresSink {
                     dropped => dropped?,
                 }
             }
-            tracing::info!(before = (number + 1) * PARTITION_BLOCKS, "transactions were dropped");
+            tracing::info!(before = (number + 1) * PARTITION_BLOCKS, "dropped old transactions");
         }
         if let Some(oldest) = next {
             self.client.execute("UPDATE watermark SET oldest_height = $1", &[&oldest]).await?;
