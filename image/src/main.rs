@@ -1,13 +1,14 @@
-//! Operator, node and projections in one file, since most of each is the same libraries: it is the program by whose name it is called.
+//! Multi-call binary for the operator, the node and the projections, which share most of their libraries. The name
+//! under which the binary is invoked selects the program.
 
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
 
-const _: () = assert!(!bizra_operator::planted::PLANTABLE, "the feature `planted` is for the crash campaign alone");
+const _: () = assert!(!bizra_operator::planted::PLANTABLE, "only the crash campaign may enable `planted`");
 
-/// As each of them has it.
+/// The allocator that all three standalone binaries use.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

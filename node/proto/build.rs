@@ -4,7 +4,7 @@ fn main() -> std::io::Result<()> {
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR").map_err(std::io::Error::other)?);
     let files = ["admin", "events", "history", "ledger", "peer", "relay", "submissions", "topics"]
         .map(|name| format!("proto/bizra/node/v1/{name}.proto"));
-    // Otherwise it would run again for every date that changes in this package.
+    // Without these lines, Cargo reruns this script whenever any file in the package is modified.
     for file in &files {
         println!("cargo::rerun-if-changed={file}");
     }

@@ -1,21 +1,21 @@
-//! Accounts, and those that one block touches.
+//! Accounts, and the working set of accounts that one block touches.
 
 use ahash::HashMap;
 use bizra_transaction::Address;
 
 use crate::stored::{Fields, StorageError};
 
-/// An account as of the last executed block. An account nobody paid to or from has all zeros.
+/// An account as of the last executed block. All fields of an unused account are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// Base units.
+    /// Balance, in base units.
     pub balance: u64,
-    /// Transactions of this account applied so far; the nonce its next one must carry.
+    /// Number of nonces consumed so far, which is the nonce that the next transaction must carry.
     pub nonce: u64,
 }
 
 impl Account {
-    /// Width of the stored form.
+    /// Size of the stored form.
     pub const BYTES: usize = 16;
 
     /// The stored form.
@@ -37,18 +37,18 @@ impl Account {
     }
 }
 
-/// Place of an account in a [`BlockAccounts`].
+/// Index of an account in a [`BlockAccounts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot(u32);
 
 /// An account that a block touches.
 #[derive(Clone, Copy, Debug)]
 pub struct Touched {
-    /// Whose it is.
+    /// The account's address.
     pub address: Address,
-    /// As it was before the block.
+    /// The state before the block.
     pub before: Account,
-    /// As it is now.
+    /// The current state.
     pub account: Account,
 }
 
@@ -67,7 +67,7 @@ pub struct BlockAccounts {
 }
 
 impl BlockAccounts {
-    /// The slot of an account; it holds nothing until [`Self::load`].
+    /// Returns the slot of an account. The slot is empty until [`Self::load`] is called.
     pub fn mention(&mut self, address: Address) -> Slot {
         let next = Slot(self.touched.len() as u32);
         let slot = *self.slots.entry(address).or_insert(next);
@@ -77,7 +77,8 @@ impl BlockAccounts {
         slot
     }
 
-    /// Reads all mentioned accounts: from what is known in memory, and the others at once, in the order of their addresses.
+    /// Loads all mentioned accounts: from memory where `known` has them, and the rest with one call to `read`, in slot
+    /// order.
     pub fn load(
         &mut self,
         known: impl Fn(&Address) -> Option<Account>,
@@ -100,12 +101,12 @@ impl BlockAccounts {
         Ok(())
     }
 
-    /// The account in a slot this block mentioned.
+    /// Returns the account in a slot.
     pub fn get(&self, Slot(index): Slot) -> Account {
         self.touched.get(index as usize).map(|touched| touched.account).unwrap_or_default()
     }
 
-    /// Whose account is in a slot.
+    /// Returns the address of the account in a slot.
     pub fn address(&self, Slot(index): Slot) -> Option<Address> {
         self.touched.get(index as usize).map(|touched| touched.address)
     }
@@ -117,7 +118,7 @@ impl BlockAccounts {
         }
     }
 
-    /// All of them, in the order of their first mention.
+    /// Returns all touched accounts, in order of first mention.
     pub fn touched(&self) -> &[Touched] {
         &self.touched
     }

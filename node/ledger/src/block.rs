@@ -1,5 +1,6 @@
-//! Everything that a finalised block does: which of its transactions are included, what they and the block itself change, and who
-//! validates next. One place for the node, the simulator and whoever executes blocks again; beneath it lies a [`State`].
+//! Executes a finalized block: decides which transactions are included, applies their changes and the block's own, and
+//! computes the next validator set. The node, the simulator and block replay share this code; each supplies its own
+//! [`State`].
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -11,15 +12,15 @@ use bytes::Bytes;
 
 use crate::accounts::BlockAccounts;
 use crate::effect::{self, Effect, Moment};
-use crate::execution::{Ground, Skip, Step, StepAction, Verdict, apply};
+use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply};
 use crate::payload::Payload;
 use crate::receipt::Receipt;
 use crate::stored::StorageError;
 use crate::validator::{Entries, Money, Notes, RECENT_BLOCKS, Registry, Report, Turn};
 
-/// What execution reads and changes beside validators and sums.
+/// The storage that execution reads and changes, apart from the registry and the totals.
 pub trait State {
-    /// Where stakes and validators are.
+    /// The storage type for stakes and validators.
     type Entries: Entries;
 
     /// Stakes and validators.
@@ -28,47 +29,47 @@ pub trait State {
     /// Reads the accounts that a block mentions.
     fn load(&mut self, accounts: &mut BlockAccounts) -> Result<(), StorageError>;
 
-    /// Which of these transactions an earlier receipt keeps from being executed in a block of this height. Under rules that charge
-    /// failures that can only be a receipt of older ones.
+    /// Returns, for each transaction, whether an earlier receipt prevents its execution at this height. Under rules
+    /// that charge for failures, only a receipt written under older rules can do so.
     fn are_known(&mut self, ids: &[TransactionId], height: u64, rules: Rules) -> Result<Vec<bool>, StorageError>;
 }
 
-/// Sums that blocks change.
+/// Ledger-wide totals that blocks change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sums {
     /// The fee pool, base units.
     pub fees: u64,
-    /// Money in stakes, and what was slashed.
+    /// Staked and slashed funds.
     pub money: Money,
     /// Height of the next cut-off.
     pub next_cutoff: u64,
 }
 
-/// What a block refers to and does not hold.
+/// Context that a block refers to but does not contain.
 pub struct Surroundings<'a> {
-    /// Digests of the last blocks, the parent last.
+    /// Digests of the most recent blocks, ending with the parent.
     pub recent: &'a VecDeque<Digest>,
-    /// What votes of an epoch are signed with.
+    /// Returns the signing domain for the votes of an epoch.
     pub domain: &'a dyn Fn(Epoch) -> Digest,
     /// Checks signatures.
     pub verify: Verify<'a>,
 }
 
-/// A transaction as a block orders it.
+/// A transaction at its position in a block.
 #[derive(Clone, Copy, Debug)]
 pub struct Ordered<'a> {
     /// Position of its batch in the block.
     pub batch: u16,
-    /// Where its bytes start in the payload of that batch.
+    /// Offset of the transaction in the batch's payload.
     pub offset: u32,
-    /// Trace id of its submit.
+    /// Trace ID under which it was submitted.
     pub trace: TraceId,
-    /// Its bytes.
+    /// The encoded transaction.
     pub bytes: &'a [u8],
 }
 
 impl<'a> Ordered<'a> {
-    /// The transactions of a finalised block's payloads, in its order.
+    /// Lists the transactions in a finalized block's payloads, in block order.
     pub fn of(payloads: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Self>, StorageError> {
         let mut ordered = Vec::new();
         for (batch, payload) in (0..).zip(payloads) {
@@ -90,28 +91,29 @@ fn invalid(what: &dyn std::fmt::Display) -> StorageError {
     StorageError::Corrupt(format!("a finalized batch contains an invalid payload: {what}"))
 }
 
-/// What executing a block has come to. Accounts are still to be written.
+/// The result of executing a block. The caller must still write the accounts.
 #[derive(Debug)]
 pub struct Executed {
     /// The accounts it touched.
     pub accounts: BlockAccounts,
     /// True if failed transactions used their nonce and paid their fee.
     pub charges_failures: bool,
-    /// Views that were given up between the parent's and the block's own.
+    /// Number of views skipped between the parent's view and the block's.
     pub skipped_views: u64,
-    /// Receipts in the order of execution, each with the place of its transaction among the ordered ones.
+    /// Receipts in execution order, each with its transaction's index among the ordered transactions.
     pub receipts: Vec<(Receipt, usize)>,
-    /// Places of transactions that left no trace.
+    /// Index, ID and reason of each skipped transaction.
     pub skipped: Vec<(usize, TransactionId, Skip)>,
-    /// What changed beyond what the transactions say, in the order in which it happened.
+    /// Changes that the transactions do not imply, in the order in which they happened.
     pub effects: Vec<(Moment, Effect)>,
-    /// What came of the contradictions that the block reports.
+    /// Outcomes of the equivocations that the block reports.
     pub reports: Vec<Report>,
 }
 
-/// The version of the rules that a block was made by. Consensus enters no epoch of one that this build does not know (P3).
+/// Returns the protocol version of an epoch. Consensus never enters an epoch whose version this build does not support
+/// (P3).
 fn protocol(registry: &Registry, epoch: Epoch) -> Result<Protocol, StorageError> {
-    // Only an epoch of version 1 or 2 can last so long that its validators are forgotten.
+    // Only an epoch of version 1 or 2 can last long enough for its validator set to be pruned.
     let Some(set) = registry.set(epoch.0) else { return Ok(Protocol::V1) };
     let version = Version(set.version);
     Protocol::known(version).ok_or_else(|| {
@@ -141,7 +143,7 @@ pub fn execute<S: State>(
         let below = height.checked_sub(wanted).filter(|below| (1..=RECENT_BLOCKS).contains(below))?;
         recent.get(recent.len().checked_sub(below as usize)?).copied()
     };
-    let mut ground = Ground {
+    let mut context = ExecutionContext {
         fees: &mut sums.fees,
         money: &mut sums.money,
         registry,
@@ -156,26 +158,26 @@ pub fn execute<S: State>(
             notes: &mut Notes::default(),
         },
     };
-    ground.registry.note_signal(block, ground.turn.entries)?;
-    let skipped_views = ground.registry.note_turns(block, ground.turn.entries)?;
+    context.registry.note_signal(block, context.turn.entries)?;
+    let skipped_views = context.registry.note_turns(block, context.turn.entries)?;
     let (mut effects, mut reports) = (Vec::new(), Vec::new());
-    for told in &block.contradictions {
-        let Ground { registry, money, turn, .. } = &mut ground;
-        let report = registry.take_report(block.epoch.0, told, money, turn)?;
+    for equivocation in &block.contradictions {
+        let ExecutionContext { registry, money, turn, .. } = &mut context;
+        let report = registry.take_report(block.epoch.0, equivocation, money, turn)?;
         effects.extend(report.map(|report| (Moment::BeforeTransactions, effect::of_report(report))));
         reports.extend(report);
     }
     let (mut receipts, mut skipped) = (Vec::with_capacity(steps.len()), Vec::new());
-    // Where a failure uses no nonce, only this tells the same bytes apart from others.
+    // Under rules where a failure consumes no nonce, only this set detects duplicates within the block.
     let mut executed = HashSet::new();
     for (place, ((step, id), known)) in steps.iter().zip(ids).zip(known).enumerate() {
-        let money = *ground.money;
+        let money = *context.money;
         let verdict = if known || !rules.charges_failures && !executed.insert(id) {
-            // As if nobody had looked: others may have had no reason to.
+            // Report the reason that applies without the receipt lookup, which other nodes may have had no cause to do.
             let used = rules.charges_failures && step.is_used(&accounts);
             Verdict::Skipped(if used { Skip::Used } else { Skip::Known })
         } else {
-            apply(step, height, &mut accounts, &mut ground)?
+            apply(step, height, &mut accounts, &mut context)?
         };
         let failure = match verdict {
             Verdict::Applied => None,
@@ -187,9 +189,9 @@ pub fn execute<S: State>(
         };
         let index = receipts.len() as u32;
         if let StepAction::Operation(_, operation) = &step.action {
-            let notes = std::mem::take(ground.turn.notes);
+            let notes = std::mem::take(context.turn.notes);
             if failure.is_none() {
-                let of_operation = effect::of_operation(operation, (money, *ground.money), notes, ground.registry);
+                let of_operation = effect::of_operation(operation, (money, *context.money), notes, context.registry);
                 effects.extend(of_operation.into_iter().map(|effect| (Moment::With(index), effect)));
             }
         }
@@ -207,7 +209,7 @@ pub fn execute<S: State>(
     Ok(Executed { accounts, charges_failures, skipped_views, receipts, skipped, effects, reports })
 }
 
-/// What execution needs of the transactions, and the accounts that they touch.
+/// Decodes the transactions into execution steps, and registers the accounts that they touch.
 fn plan(transactions: &[Ordered<'_>], accounts: &mut BlockAccounts) -> Result<Vec<Step>, StorageError> {
     let mut steps = Vec::with_capacity(transactions.len());
     for ordered in transactions {
@@ -226,7 +228,7 @@ fn plan(transactions: &[Ordered<'_>], accounts: &mut BlockAccounts) -> Result<Ve
     Ok(steps)
 }
 
-/// What executing one block brought about. A pure function of the finalised chain: the same on every node.
+/// The outcome of executing one block. It is a pure function of the finalized chain, so it is the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockOutcome {
     /// Height of the block.
@@ -235,35 +237,35 @@ pub struct BlockOutcome {
     pub hash: Digest,
     /// Digest of its parent.
     pub parent: Digest,
-    /// Its time, milliseconds since 1970; informational.
+    /// Block time, in milliseconds since the Unix epoch; informational.
     pub time_milliseconds: u64,
     /// The batches it ordered.
     pub batches: Vec<Digest>,
     /// Receipts in the order of execution; `index` counts up from 0.
     pub receipts: Arc<Vec<Receipt>>,
-    /// Transactions that left no trace, in the block's order.
+    /// Skipped transactions, in block order.
     pub skipped: Vec<Skipped>,
-    /// True if failed ones used their nonce and paid their fee.
+    /// True if failed transactions consumed their nonce and paid their fee.
     pub charges_failures: bool,
-    /// Views that were given up between the parent's and the block's own.
+    /// Number of views skipped between the parent's view and the block's.
     pub skipped_views: u64,
-    /// What changed beyond what the transactions say, in the order in which it happened.
+    /// Changes that the transactions do not imply, in the order in which they happened.
     pub effects: Vec<(Moment, Effect)>,
-    /// What came of the contradictions that it reports, before its transactions; in its order.
+    /// Outcomes of the equivocation reports, in block order. Reports are processed before transactions.
     pub reports: Vec<Report>,
 }
 
-/// A transaction that a block orders and that left no trace.
+/// A transaction that a block ordered but skipped without effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Skipped {
-    /// Its place among the transactions that the block orders.
+    /// Index among the transactions that the block orders.
     pub position: u32,
-    /// Its id.
+    /// Transaction ID.
     pub id: TransactionId,
-    /// Why.
+    /// Why it was skipped.
     pub reason: Skip,
-    /// Trace id of its submit.
+    /// Trace ID under which it was submitted.
     pub trace: TraceId,
-    /// Its bytes: it may still be included.
+    /// The encoded transaction, kept because a later block may still include it.
     pub bytes: Bytes,
 }

@@ -1,9 +1,9 @@
-//! `LtHash`: a commitment to a set of entries that follows changes without reading the rest (H2).
+//! `LtHash`: a commitment to a set of entries that can be updated without reading the unchanged entries (H2).
 //!
-//! An entry is 1,024 lanes of 16 bits: 2,048 bytes of BLAKE3's extendable output over domain, key and value. The
-//! commitment is the sum of all entries, lane by lane, modulo 2^16; adding and removing commute, so only the first and
-//! the last value of a key since the last checkpoint matter. The parameters are those of Bellare and Micciancio's
-//! construction as published by Facebook (eprint 2019/227), which puts a collision at 200 bits and more.
+//! An entry maps to 1,024 lanes of 16 bits: 2,048 bytes of BLAKE3's extendable output over domain, key and value. The
+//! commitment is the lane-wise sum of all entries, modulo 2^16. Adding and removing commute, so only the first and the
+//! last value of a key since the last checkpoint matter. The parameters are those of Bellare and Micciancio's
+//! construction as published by Facebook (eprint 2019/227), which estimates at least 200 bits of collision resistance.
 
 use bizra_simplex::types::Digest;
 use sha2::{Digest as _, Sha256};
@@ -14,11 +14,11 @@ use crate::validator::EntryKey;
 use crate::xof;
 
 const LANES: usize = 1_024;
-/// Width of the stored form.
+/// Size of the stored form.
 pub const LATTICE_BYTES: usize = 2 * LANES;
 const ENTRY_DOMAIN: &[u8] = b"bizra/v1/state\0";
 
-// Nearly all entries are accounts, and `xof` is for them.
+// Nearly all entries are accounts. The fast path in `xof` requires an account entry to fill exactly one BLAKE3 block.
 const _: () = assert!(ENTRY_DOMAIN.len() + EntryKey::BYTES + Account::BYTES == blake3::BLOCK_LEN);
 
 /// The sum over a set of entries.
@@ -35,7 +35,7 @@ impl Default for LtHash {
 
 fn element(key: &EntryKey, value: &[u8]) -> [u8; LATTICE_BYTES] {
     let mut bytes = [0; LATTICE_BYTES];
-    if value.len() == Account::BYTES && xof::is_quicker() {
+    if value.len() == Account::BYTES && xof::is_faster() {
         let mut block = [0; blake3::BLOCK_LEN];
         let (domain, entry) = block.split_at_mut(ENTRY_DOMAIN.len());
         domain.copy_from_slice(ENTRY_DOMAIN);
@@ -61,12 +61,12 @@ impl LtHash {
         self.fold(&element(key, value), u16::wrapping_add);
     }
 
-    /// Takes an added entry away.
+    /// Removes an entry that was added earlier.
     pub fn remove(&mut self, key: &EntryKey, value: &[u8]) {
         self.fold(&element(key, value), u16::wrapping_sub);
     }
 
-    /// SHA-256 of the lanes, what headers name.
+    /// Returns the SHA-256 of the lanes, which is the value in block headers.
     pub fn digest(&self) -> Digest {
         Digest(Sha256::digest(self.encode()).into())
     }
@@ -110,6 +110,6 @@ mod tests {
         assert!(sum == other && LtHash::decode(&sum.encode()).unwrap() == sum);
         other.remove(&key(1), b"two");
         other.add(&key(1), b"one");
-        assert!(sum != other, "taking away what was never added leaves a trace");
+        assert!(sum != other, "removing an entry that was never added must change the sum");
     }
 }

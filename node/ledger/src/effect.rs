@@ -1,5 +1,5 @@
-//! What a block changed beyond what its transactions say by themselves: the event log keeps it, because it cannot be
-//! read from the blocks afterwards.
+//! Effects: changes made by a block that its transactions do not imply. The event log stores them, because they cannot
+//! be derived from the blocks afterwards.
 
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::Digest;
@@ -11,18 +11,18 @@ use crate::validator::{Member, Money, Notes, Registry, Report};
 /// When in a block something happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
-    /// Before the first transaction: what the block itself reports.
+    /// Before the first transaction, when the block's own reports are processed.
     BeforeTransactions,
-    /// With the transaction that has this receipt.
+    /// During the transaction with this receipt index.
     With(u32),
     /// After the last transaction: the cut-off of an epoch.
     AfterTransactions,
 }
 
-/// A change that no transaction spells out.
+/// A change that cannot be derived from the transactions alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Stake that had unbonded went back to the balance of the transaction's sender.
+    /// Unbonded stake was returned to the balance of the transaction's sender.
     StakePaidOut {
         /// Base units, above 0.
         amount: u64,
@@ -32,7 +32,7 @@ pub enum Effect {
         /// The epoch from which it is paid out.
         epoch: u64,
     },
-    /// A validator that never was active lost its place to the one that the transaction registers.
+    /// The validator that the transaction registers displaced one that was never active.
     RegistrationDisplaced {
         /// Its owner, who keeps the stake.
         owner: Address,
@@ -41,11 +41,11 @@ pub enum Effect {
     ValidatorJailed {
         /// Its owner.
         owner: Address,
-        /// The key that contradicted itself.
+        /// The key that equivocated.
         consensus_key: [u8; 32],
-        /// What its stake lost, base units.
+        /// Amount slashed from the stake, in base units.
         slashed: u64,
-        /// Of that, what was reserved; the rest was unbonding. Earlier versions did not keep it.
+        /// The part of `slashed` that was reserved; the rest was unbonding. Earlier versions did not record it.
         slashed_reserved: Option<u64>,
     },
     /// A block reported a validator that was not jailed.
@@ -57,26 +57,26 @@ pub enum Effect {
         /// Why it was not jailed.
         failure: Failure,
     },
-    /// Parameters that found their majority hold from here on.
+    /// Parameters approved by more than two thirds of the power take effect.
     ParametersUpdated(Parameters),
-    /// The state at this cut-off named the validators of the next epoch; or a restart did, with its first block.
+    /// The validator set of the next epoch was chosen, either at this cut-off or by the first block of a chain restart.
     ValidatorSetChosen {
         /// The epoch in which they will vote.
         epoch: u64,
-        /// What the boundary header will name.
+        /// Hash of the set, which the boundary header will contain.
         hash: Digest,
-        /// How many they are.
+        /// Number of members.
         members: u16,
-        /// Their power together.
+        /// Total voting power.
         power: u64,
-        /// Owners whose change waits for a later epoch.
+        /// Owners whose change is deferred to a later epoch.
         waiting: Vec<Address>,
-        /// Who they are, in the order of their indices. Earlier versions did not keep it.
+        /// The members, in index order. Earlier versions did not record them.
         named: Vec<Member>,
     },
 }
 
-/// What an applied operation changed beyond its own words, by the sums before and after it, and its notes.
+/// Derives the effects of an applied operation from its notes and from the totals before and after it.
 pub(super) fn of_operation(
     operation: &Operation,
     (before, after): (Money, Money),
@@ -109,7 +109,7 @@ pub(super) fn of_operation(
     matures.into_iter().chain(effect).collect()
 }
 
-/// What a block's report of a validator has led to.
+/// Returns the effect of an equivocation report in a block.
 pub(super) fn of_report(report: Report) -> Effect {
     let Report { owner, consensus_key, slashed, slashed_reserved, failure } = report;
     match failure {
@@ -118,7 +118,7 @@ pub(super) fn of_report(report: Report) -> Effect {
     }
 }
 
-/// What the cut-off at `height` changed; `before` are the parameters before it.
+/// Returns the effects of the cut-off at `height`. `before` holds the parameters before the cut-off.
 pub(super) fn of_cutoff(
     before: &Parameters,
     registry: &Registry,
@@ -130,7 +130,7 @@ pub(super) fn of_cutoff(
     updated.into_iter().chain(of_set(registry, height, waiting))
 }
 
-/// The set that the state at `height` named.
+/// Returns the effect for the validator set that was chosen at `height`.
 pub fn of_set(registry: &Registry, height: u64, waiting: Vec<Address>) -> Option<Effect> {
     registry.set_at_cutoff(height).map(|set| Effect::ValidatorSetChosen {
         epoch: set.epoch,

@@ -1,26 +1,30 @@
-//! The rules of the ledger, pure: one transaction against the accounts of its block and the validator registry.
+//! The ledger's transaction rules: pure functions that apply one transaction to the block's accounts and the validator
+//! registry.
 //!
-//! From version 3 of the protocol on, a transaction is *included* if all of this holds, and then uses its nonce and pays its fee,
-//! whatever comes of it; any other is skipped and leaves no trace ([`Skip`]), so that it may still be included by a later block:
+//! From protocol version 3, a transaction is *included* if all of the following conditions hold. An included
+//! transaction consumes its nonce and pays its fee, whether or not it succeeds. Any other transaction is skipped
+//! without effect ([`Skip`]), so a later block may still include it.
 //! 1. The block's height is not above the expiry height.
-//! 2. The nonce is the sender's.
+//! 2. The nonce equals the sender's nonce.
 //! 3. The sender can pay the fee.
-//! 4. The ledger knows the sender, by money, a nonce, a stake or a validator: a fresh key cannot fill the log for nothing.
+//! 4. The sender has a balance, a nonce, a stake or a validator. This prevents a fresh key from filling the log for
+//!    free.
 //!
-//! What is included fails if the sender cannot pay the amount, if it pays its last base unit to another and no fee, or by a rule of the
-//! operation in the validator context. So each account that stays in the state has cost a unit, held or paid, that makes no other.
-//! A nonce is used once, so bytes are executed once: nobody needs old receipts for that.
+//! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
+//! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
+//! therefore cost one unit, held or paid, that cannot be reused to create another account. A nonce is consumed once, so
+//! the same bytes execute once, without any lookup of old receipts.
 //!
-//! Under versions 1 and 2 every transaction gets a receipt, and the first rule that is broken decides it:
-//! 1. A transaction that has a receipt of the last [`RECEIPT_BLOCKS`] blocks is skipped; its receipt stands. What failed under
-//!    these versions stays out in this way under later ones, too.
+//! Under versions 1 and 2, every transaction gets a receipt, which the first broken rule determines:
+//! 1. A transaction with a receipt in the last [`RECEIPT_BLOCKS`] blocks is skipped, and that receipt remains valid.
+//!    This rule also excludes, under later versions, transactions that failed under versions 1 and 2.
 //! 2. The block's height is not above the expiry height, else `Expired`, and at most [`RECEIPT_BLOCKS`] below it, else
-//!    `ExpiryTooFar`: so whoever forgot an older receipt comes to the same outcome as whoever kept it.
-//! 3. The nonce is the sender's, else `BadNonce`.
+//!    `ExpiryTooFar`. A node that pruned an older receipt thus reaches the same outcome as a node that kept it.
+//! 3. The nonce equals the sender's nonce, else `BadNonce`.
 //! 4. The sender can pay amount and fee, else `InsufficientBalance`.
 //! 5. The rules of the operation.
 //!
-//! A failed one changes nothing there, the nonce included.
+//! Under those versions, a failed transaction changes nothing, not even the nonce.
 
 use crate::accounts::{Account, BlockAccounts, Slot};
 use crate::failure::Failure;
@@ -29,20 +33,20 @@ use crate::validator::{Domain, Entries, EntryKey, Money, OperationError, Registr
 use bizra_simplex::planted::{Bug, planted};
 use bizra_transaction::{Address, Operation};
 
-/// For so many blocks a receipt of version 1 or 2 keeps its transaction from being executed again, and so far ahead may an expiry
-/// be.
+/// Number of blocks for which a receipt of version 1 or 2 prevents its transaction from executing again. It is also the
+/// maximum distance to the expiry height under those versions.
 pub const RECEIPT_BLOCKS: u64 = 100_000;
 
-/// What execution needs of a transaction.
+/// The fields of a transaction that execution needs.
 #[derive(Debug)]
 pub struct Step {
-    /// Who pays and has signed.
+    /// The account that signed and pays.
     pub sender: Slot,
     /// Its nonce.
     pub nonce: u64,
     /// Base units.
     pub fee: u64,
-    /// The highest block that may hold it.
+    /// Highest block that may include the transaction.
     pub expiry_height: u64,
     /// What it does.
     pub action: StepAction,
@@ -55,41 +59,41 @@ impl Step {
     }
 }
 
-/// What it does.
+/// The action of a [`Step`].
 #[derive(Debug)]
 pub enum StepAction {
-    /// Moves money.
+    /// Transfers funds.
     Transfer {
-        /// Receives it.
+        /// The receiving account.
         recipient: Slot,
         /// Base units.
         amount: u64,
     },
-    /// Changes the registry in the name of an owner.
+    /// Changes the registry on behalf of an owner.
     Operation(Address, Box<Operation>),
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// It took effect.
     Applied,
-    /// It has a receipt that says why it did not.
+    /// It failed, and its receipt records why.
     Failed(Failure),
-    /// It left no trace.
+    /// It was skipped without effect.
     Skipped(Skip),
 }
 
 /// Why a transaction was skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skip {
-    /// It has a receipt of an older version already.
+    /// It already has a receipt from an older protocol version.
     Known,
-    /// Its nonce is used, by itself or another one: it never applies again.
+    /// This or another transaction has consumed its nonce. It can never apply again.
     Used,
     /// Transactions with lower nonces come first. It may still apply.
     Early,
-    /// The block is above its expiry height: it never applies.
+    /// The block is above its expiry height. It can never apply.
     Expired,
     /// The sender cannot pay the fee. It may still apply.
     Unpaid,
@@ -98,39 +102,39 @@ pub enum Skip {
 }
 
 /// Everything outside of accounts that a transaction may change.
-pub struct Ground<'a, E> {
+pub struct ExecutionContext<'a, E> {
     /// The fee pool, base units.
     pub fees: &'a mut u64,
-    /// Money in stakes, and what was slashed.
+    /// Staked and slashed funds.
     pub money: &'a mut Money,
     /// Validators, sets, parameters.
     pub registry: &'a mut Registry,
-    /// What else an operation may see and change.
+    /// The rest of the context of an operation.
     pub turn: Turn<'a, E>,
 }
 
-/// A sum left 64 bits, which the genesis' bound on the supply excludes: the database contradicts itself.
+/// A sum overflowed 64 bits. The genesis bounds the supply, so the database must be inconsistent.
 fn supply_exceeded() -> StorageError {
     StorageError::Corrupt("balances exceed the supply".to_owned())
 }
 
-/// Applies a transaction in a block of height `height`. That it has no receipt yet the caller has looked up.
+/// Applies a transaction in the block at `height`. The caller has checked that the transaction has no receipt yet.
 pub fn apply<E: Entries>(
     step: &Step,
     height: u64,
     accounts: &mut BlockAccounts,
-    ground: &mut Ground<'_, E>,
+    context: &mut ExecutionContext<'_, E>,
 ) -> Result<Verdict, StorageError> {
-    if let Some(verdict) = turn_away(step, height, accounts, ground)? {
+    if let Some(verdict) = check_inclusion(step, height, accounts, context)? {
         return Ok(verdict);
     }
     let mut sender = accounts.get(step.sender);
     sender.balance = sender.balance.checked_sub(step.fee).ok_or_else(supply_exceeded)?;
     sender.nonce = sender.nonce.checked_add(1).ok_or_else(supply_exceeded)?;
-    let fees = ground.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
-    let verdict = act(step, sender, accounts, ground)?.map_or(Verdict::Applied, Verdict::Failed);
+    let fees = context.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
+    let verdict = perform_action(step, sender, accounts, context)?.map_or(Verdict::Applied, Verdict::Failed);
     if verdict != Verdict::Applied {
-        if !ground.turn.rules.charges_failures {
+        if !context.turn.rules.charges_failures {
             return Ok(verdict);
         }
         if planted(Bug::FeeWithoutNonce) {
@@ -138,40 +142,40 @@ pub fn apply<E: Entries>(
         }
         accounts.set(step.sender, sender);
     }
-    *ground.fees = fees;
+    *context.fees = fees;
     Ok(verdict)
 }
 
-/// What becomes of a transaction whose turn it is not.
-fn turn_away<E: Entries>(
+/// Returns the verdict for a transaction that cannot be included, or `None` if it can.
+fn check_inclusion<E: Entries>(
     step: &Step,
     height: u64,
     accounts: &BlockAccounts,
-    ground: &Ground<'_, E>,
+    context: &ExecutionContext<'_, E>,
 ) -> Result<Option<Verdict>, StorageError> {
     let sender = accounts.get(step.sender);
-    if ground.turn.rules.charges_failures && step.is_used(accounts) {
+    if context.turn.rules.charges_failures && step.is_used(accounts) {
         return Ok(Some(Verdict::Skipped(Skip::Used)));
     }
     let (skip, failure) = if height > step.expiry_height {
         (Skip::Expired, Failure::Expired)
-    } else if !ground.turn.rules.charges_failures && step.expiry_height - height > RECEIPT_BLOCKS {
+    } else if !context.turn.rules.charges_failures && step.expiry_height - height > RECEIPT_BLOCKS {
         return Ok(Some(Verdict::Failed(Failure::ExpiryTooFar)));
     } else if step.nonce != sender.nonce {
         (Skip::Early, Failure::BadNonce)
     } else if step.fee > sender.balance {
         (Skip::Unpaid, Failure::InsufficientBalance)
-    } else if ground.turn.rules.charges_failures
-        && !is_known(accounts.address(step.sender), &sender, ground.turn.entries)?
+    } else if context.turn.rules.charges_failures
+        && !is_known(accounts.address(step.sender), &sender, context.turn.entries)?
     {
         return Ok(Some(Verdict::Skipped(Skip::Stranger)));
     } else {
         return Ok(None);
     };
-    Ok(Some(if ground.turn.rules.charges_failures { Verdict::Skipped(skip) } else { Verdict::Failed(failure) }))
+    Ok(Some(if context.turn.rules.charges_failures { Verdict::Skipped(skip) } else { Verdict::Failed(failure) }))
 }
 
-/// True if the ledger knows the sender. Owners of a genesis' validators may have a stake and no money.
+/// True if the ledger knows the sender. The owner of a genesis validator may have a stake but no balance.
 fn is_known(address: Option<Address>, account: &Account, entries: &impl Entries) -> Result<bool, StorageError> {
     if *account != Account::default() {
         return Ok(true);
@@ -185,12 +189,12 @@ fn is_known(address: Option<Address>, account: &Account, entries: &impl Entries)
     Ok(false)
 }
 
-/// Does what the transaction is for, whose nonce and fee `sender` has left behind. A failure changes nothing.
-fn act<E: Entries>(
+/// Performs the transaction's action. `sender` already reflects the nonce and the fee. A failure changes nothing.
+fn perform_action<E: Entries>(
     step: &Step,
     mut sender: Account,
     accounts: &mut BlockAccounts,
-    ground: &mut Ground<'_, E>,
+    context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
     match &step.action {
         StepAction::Transfer { recipient, amount } => {
@@ -198,7 +202,7 @@ fn act<E: Entries>(
                 return Ok(Some(Failure::InsufficientBalance));
             };
             let empties = remaining == 0 && *amount > 0 && *recipient != step.sender;
-            if empties && step.fee == 0 && ground.turn.rules.charges_emptying {
+            if empties && step.fee == 0 && context.turn.rules.charges_emptying {
                 return Ok(Some(Failure::FeeRequired));
             }
             sender.balance = remaining;
@@ -209,7 +213,7 @@ fn act<E: Entries>(
             accounts.set(*recipient, paid);
         }
         StepAction::Operation(owner, operation) => {
-            let Ground { money, registry, turn, .. } = ground;
+            let ExecutionContext { money, registry, turn, .. } = context;
             match registry.execute(operation, *owner, &mut sender.balance, money, turn) {
                 Ok(()) => accounts.set(step.sender, sender),
                 Err(OperationError::Failed(failure)) => return Ok(Some(failure)),
@@ -232,7 +236,7 @@ mod tests {
 
     use crate::validator::Notes;
 
-    /// Only a stake of the account with this number.
+    /// State that contains only a stake of the account with this number.
     struct Staked(Option<u8>);
 
     impl Entries for Staked {
@@ -284,8 +288,9 @@ mod tests {
                 notes: &mut Notes::default(),
             };
             let mut money = Money::default();
-            let mut ground = Ground { fees: &mut self.fees, money: &mut money, registry: &mut registry, turn };
-            apply(&step, at, &mut self.accounts, &mut ground).unwrap()
+            let mut context =
+                ExecutionContext { fees: &mut self.fees, money: &mut money, registry: &mut registry, turn };
+            apply(&step, at, &mut self.accounts, &mut context).unwrap()
         }
 
         fn total(&self) -> u64 {
@@ -319,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_included_uses_its_nonce_and_pays_its_fee_and_what_is_not_leaves_no_trace() {
+    fn included_transactions_use_nonce_and_fee_and_skipped_ones_have_no_effect() {
         let mut world = world(Protocol::V3, &[10, 0, 0]);
         assert_eq!(world.run(0, 1, 1, 1, 1), Verdict::Skipped(Skip::Early));
         assert_eq!(world.run_at(200_001, 0, 1, 0, 0, 1), Verdict::Skipped(Skip::Expired));
@@ -339,12 +344,12 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_that_travels_on_for_free_opens_no_second_account() {
+    fn forwarding_the_last_unit_without_a_fee_creates_no_account() {
         let mut world = world(Protocol::V3, &[2, 0, 0]);
         assert_eq!(world.run(0, 1, 0, 0, 1), Verdict::Applied);
         assert_eq!(world.run(1, 2, 0, 0, 1), Verdict::Failed(Failure::FeeRequired));
         assert_eq!((world.account(1), world.account(2)), ((1, 1), (0, 0)));
-        // To oneself, or as a fee, it goes; an empty account may still send nothing.
+        // The last unit can go to the sender itself or pay a fee. An empty account can still send a zero amount.
         assert_eq!(world.run(1, 1, 1, 0, 1), Verdict::Applied);
         assert_eq!(world.run(1, 2, 2, 1, 0), Verdict::Applied);
         assert_eq!(world.run(1, 2, 3, 0, 0), Verdict::Applied);
@@ -362,7 +367,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn money_is_conserved_and_a_nonce_counts_what_was_charged(
+        fn funds_are_conserved_and_the_nonce_counts_charged_transactions(
             charges_failures: bool,
             balances in proptest::collection::vec(0..1000_u64, 3),
             steps in proptest::collection::vec((0..3_usize, 0..3_usize, 0..4_u64, 0..5_u64, 0..600_u64), 0..50),

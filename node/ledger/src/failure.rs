@@ -1,6 +1,6 @@
-//! Why a transaction came to nothing.
+//! Reasons why a transaction failed.
 
-/// Why a finalised transaction changed nothing. The number is its stored form; 0 stands for success.
+/// Why a finalized transaction failed. The discriminant is the stored failure code; 0 stands for success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Failure {
@@ -10,7 +10,7 @@ pub enum Failure {
     Expired = 2,
     /// The sender could not pay amount and fee.
     InsufficientBalance = 3,
-    /// The stake is smaller than what is to be released, or too small for a validator.
+    /// The stake is smaller than the amount to release, or too small for a validator.
     InsufficientStake = 4,
     /// The release would leave a registered validator without power.
     StakeInUse = 5,
@@ -32,7 +32,7 @@ pub enum Failure {
     Jailed = 13,
     /// Another validator has this consensus key.
     KeyInUse = 14,
-    /// The key proof names no header of the last 100 blocks.
+    /// The key proof does not refer to one of the last 100 headers.
     StaleKeyProof = 15,
     /// The consensus key did not sign this proof.
     InvalidKeyProof = 16,
@@ -40,25 +40,26 @@ pub enum Failure {
     StillValidating = 17,
     /// The votes do not conflict, or the key did not sign both in that epoch.
     InvalidEvidence = 18,
-    /// The evidence is of an epoch whose stakes have unbonded, or of none.
+    /// The evidence is for an epoch whose stakes have unbonded, or for an unknown epoch.
     EvidenceOutOfRange = 19,
     /// The key was punished before.
     AlreadyPunished = 20,
-    /// Jailing the validator would jail a third of the power: an alarm.
+    /// Jailing the validator would bring the jailed power to a third of the total. This needs attention.
     JailingStopped = 21,
     /// The account owns no validator of the set.
     NotAValidator = 22,
-    /// The block checks as many signatures of operations as it may.
+    /// The block has reached its limit of signature checks for operations.
     BlockBusy = 23,
     /// The expiry height is more than 100,000 blocks above the block.
     ExpiryTooFar = 24,
     /// The length of an epoch is fixed by the genesis.
     EpochLengthFixed = 25,
-    /// The version of the protocol is for validators to signal, not for owners to set.
+    /// Validators signal the protocol version; owners cannot set it.
     ProtocolVersionSignalled = 26,
-    /// The unbonding period would be shorter than that of the genesis, by which light clients go.
+    /// The unbonding period would be shorter than that of the genesis, which light clients rely on.
     UnbondingTooShort = 27,
-    /// The transfer took its sender's last base unit and paid no fee. An emptied account stays for its nonce, and that costs a unit.
+    /// The transfer would take the sender's last base unit without paying a fee. An emptied account stays in the state
+    /// to keep its nonce, which costs one unit.
     FeeRequired = 28,
 }
 
@@ -95,7 +96,7 @@ impl Failure {
         Self::FeeRequired,
     ];
 
-    /// The failure behind its number.
+    /// Looks up a failure by its code.
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|&failure| failure as u8 == number)
     }

@@ -1,8 +1,8 @@
-//! The ledger without its database: the layout of payloads, what a finalised block does ([`execute`]), receipts, the events that follow
-//! from them ([`events`]), and the commitments by which a light client checks all that.
+//! The ledger's logic, without a database: the payload layout, block execution ([`execute`]), receipts, the resulting
+//! [`events`], and the commitments that a light client verifies.
 //!
-//! Pure: what is stored is read and written through [`State`], signatures are checked through [`Surroundings`]. The node executes
-//! blocks over `RocksDB`, the simulator over a model of a disk.
+//! The crate does no I/O. It accesses storage through [`State`] and verifies signatures through [`Surroundings`]. The
+//! node executes blocks on `RocksDB`, and the simulator on a disk model.
 
 mod accounts;
 mod block;
@@ -23,7 +23,7 @@ pub use accounts::{Account, BlockAccounts, Slot, Touched};
 pub use block::{BlockOutcome, Executed, Ordered, Skipped, State, Sums, Surroundings, execute};
 pub use commitment::{LATTICE_BYTES, LtHash};
 pub use effect::{Effect, Moment, of_set};
-pub use execution::{Ground, RECEIPT_BLOCKS, Skip, Step, StepAction, Verdict, apply};
+pub use execution::{ExecutionContext, RECEIPT_BLOCKS, Skip, Step, StepAction, Verdict, apply};
 pub use failure::Failure;
 pub use payload::{Entry, LayoutError, PAYLOAD_TRANSACTIONS_MAX, Payload, PayloadBuilder};
 pub use receipt::Receipt;

@@ -1,5 +1,5 @@
-//! Merkle trees over lists, and proofs that something is in one (H2). The tree of RFC 6962: leaves and inner
-//! nodes have domains of their own, a lone node moves up unchanged, and the empty list has the hash of nothing.
+//! Merkle trees over lists, and inclusion proofs (H2). The tree follows RFC 6962: leaves and inner nodes have separate
+//! domains, a node without a sibling moves up unchanged, and the root of an empty list is the hash of the empty string.
 
 use bizra_simplex::types::Digest;
 use ring::digest::{Context, SHA256};
@@ -26,7 +26,7 @@ fn node(left: &Digest, right: &Digest) -> Digest {
     hash(&[&NODE, &left.0, &right.0])
 }
 
-/// One level up.
+/// Computes the next level toward the root.
 fn parents(level: &[Digest]) -> Vec<Digest> {
     let join = |pair: &[Digest]| match pair {
         [left, right] => node(left, right),
@@ -58,8 +58,8 @@ pub fn path(leaves: &[Digest], index: usize) -> Option<Vec<Digest>> {
     Some(path)
 }
 
-/// The root to which a path leads from leaf `index` of `count`; `None` if the path has not the length such a tree needs.
-/// Total: any values give an answer.
+/// Computes the root that a path leads to from leaf `index` of `count`. Returns `None` if the path has the wrong length
+/// for such a tree. Never panics.
 pub fn climb(leaf: Digest, index: u64, count: u64, path: &[Digest]) -> Option<Digest> {
     if index >= count {
         return None;

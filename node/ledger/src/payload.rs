@@ -11,7 +11,7 @@ use bizra_transaction::{TRANSACTION_MAX_BYTES, TRANSACTION_MIN_BYTES};
 const PAYLOAD_VERSION: u8 = 1;
 const HEADER_BYTES: usize = 5;
 const ENTRY_HEADER_BYTES: usize = 20;
-/// Most transactions a payload can hold: the shortest ones, in the largest payload.
+/// Maximum number of transactions in a payload: the largest payload, filled with the shortest transactions.
 pub const PAYLOAD_TRANSACTIONS_MAX: usize =
     (BATCH_PAYLOAD_MAX_BYTES - HEADER_BYTES) / (ENTRY_HEADER_BYTES + TRANSACTION_MIN_BYTES);
 
@@ -30,15 +30,15 @@ pub enum LayoutError {
     /// Bytes follow the last entry.
     #[error("the payload has trailing bytes after its last transaction")]
     TrailingBytes,
-    /// A payload without transactions has no use.
+    /// The payload has no transactions.
     #[error("the payload contains no transactions")]
     Empty,
-    /// The length of an entry is not the length of any transaction.
+    /// An entry's length is outside the valid range for a transaction.
     #[error("entry {0} of the payload has an invalid transaction length")]
     EntryLength(u32),
 }
 
-/// A payload of sound layout.
+/// A payload with a validated layout.
 #[derive(Clone, Copy, Debug)]
 pub struct Payload<'a> {
     count: u32,
@@ -48,7 +48,7 @@ pub struct Payload<'a> {
 /// One transaction in a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// Trace id of its submit.
+    /// Trace ID under which the transaction was submitted.
     pub trace: TraceId,
     /// Where the transaction starts in the payload, in bytes.
     pub offset: u32,
@@ -57,7 +57,7 @@ pub struct Entry<'a> {
 }
 
 impl<'a> Payload<'a> {
-    /// Checks the layout from end to end. Total: any bytes give an answer.
+    /// Validates the whole layout. Never panics.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, LayoutError> {
         if bytes.len() > BATCH_PAYLOAD_MAX_BYTES {
             return Err(LayoutError::TooLarge(bytes.len()));
@@ -131,7 +131,7 @@ impl PayloadBuilder {
 
     /// Adds a transaction for which [`Self::fits`] holds.
     pub fn push(&mut self, trace: TraceId, transaction: &[u8]) {
-        debug_assert!(self.fits(transaction.len()), "the caller asks before it pushes");
+        debug_assert!(self.fits(transaction.len()), "the caller must check `fits` before `push`");
         if self.count == 0 {
             self.buffer.reserve(HEADER_BYTES + 64 * (ENTRY_HEADER_BYTES + transaction.len()));
             self.buffer.put_u8(PAYLOAD_VERSION);
@@ -143,7 +143,7 @@ impl PayloadBuilder {
         self.count += 1;
     }
 
-    /// The payload, and an empty builder in its place; `None` if nothing was packed.
+    /// Returns the payload and resets the builder. Returns `None` if the builder is empty.
     pub fn finish(&mut self) -> Option<Bytes> {
         let mut buffer = std::mem::take(&mut self.buffer);
         let count = std::mem::take(&mut self.count);
@@ -205,8 +205,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_get_an_answer(mut bytes in proptest::collection::vec(any::<u8>(), 0..2000), sound: bool) {
-            if sound && bytes.len() > 5 {
+        fn parsing_arbitrary_bytes_never_panics(
+            mut bytes in proptest::collection::vec(any::<u8>(), 0..2000),
+            valid_header: bool,
+        ) {
+            if valid_header && bytes.len() > 5 {
                 bytes[..5].copy_from_slice(&[1, 0, 0, 0, 2]);
             }
             if let Ok(payload) = Payload::parse(&bytes) {

@@ -1,11 +1,11 @@
-//! What became of a transaction.
+//! Transaction receipts.
 
 use bizra_proto::v1;
 use bizra_transaction::{TraceId, TransactionId};
 
 use crate::failure::Failure;
 
-/// The lasting outcome of one finalised transaction. The first one stands: a duplicate never changes it.
+/// The permanent outcome of one finalized transaction. A duplicate never changes the first receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The transaction.
@@ -16,16 +16,16 @@ pub struct Receipt {
     pub index: u32,
     /// `None` if it was applied.
     pub failure: Option<Failure>,
-    /// Trace id of its submit.
+    /// Trace ID under which the transaction was submitted.
     pub trace: TraceId,
 }
 
 impl Receipt {
-    /// Width of the encoded form.
+    /// Size of the encoded form.
     pub const ENCODED_BYTES: usize = 45;
 
-    /// The leaf of the Merkle tree over a block's receipts: id, height, index and the number of the failure or 0. The
-    /// trace id is not part of it; it is nobody's claim.
+    /// Encodes the leaf of the block's receipts Merkle tree: ID, height, index, and the failure code or 0. The trace ID
+    /// is omitted, because no signer attests to it.
     pub fn encode(&self) -> [u8; Self::ENCODED_BYTES] {
         let mut bytes = [0; Self::ENCODED_BYTES];
         bytes[..32].copy_from_slice(&self.id.0);

@@ -1,14 +1,14 @@
-//! What the ledger's rules know of storage: that reading may fail, and how the fields of a stored value are read from its front.
+//! The ledger's view of storage: the error type, and a reader for the fields of a stored value.
 
 use bizra_proto::exit::{ExitReason, Termination};
 
-/// Storage failed. The database's own words say where.
+/// A storage failure. The message includes the database's own error text.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The database is damaged, or a stored value does not decode.
+    /// The database is corrupt, or a stored value cannot be decoded.
     #[error("the database is corrupt: {0}; it can be rebuilt from peers")]
     Corrupt(String),
-    /// The disk or the file system refused.
+    /// The disk or the file system returned an error.
     #[error("the database could not be read or written: {0}")]
     Failed(String),
 }
@@ -23,18 +23,18 @@ impl From<StorageError> for Termination {
     }
 }
 
-/// What is left of the value. Integers are big-endian; `None` if fewer bytes are left than the field has.
+/// The unread remainder of a stored value. Integers are big-endian. Each method returns `None` if too few bytes remain.
 pub struct Fields<'a>(pub &'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// The next bytes.
+    /// Reads the next `N` bytes.
     pub fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (head, tail) = self.0.split_first_chunk()?;
         self.0 = tail;
         Some(*head)
     }
 
-    /// The same, of a length that is known when it is read.
+    /// Reads the next `length` bytes.
     pub fn slice(&mut self, length: usize) -> Option<&'a [u8]> {
         let (head, tail) = self.0.split_at_checked(length)?;
         self.0 = tail;
@@ -61,12 +61,12 @@ impl<'a> Fields<'a> {
         self.take().map(u64::from_be_bytes)
     }
 
-    /// A form's version: `None` if it is another one.
+    /// Reads a version byte. Returns `None` unless it equals `known`.
     pub fn version(&mut self, known: u8) -> Option<()> {
         (self.u8()? == known).then_some(())
     }
 
-    /// `None` if anything is left.
+    /// Returns `None` if unread bytes remain.
     pub fn end(&self) -> Option<()> {
         self.0.is_empty().then_some(())
     }

@@ -1,4 +1,4 @@
-//! What a block and a checkpoint leave behind for proofs: roots and commitments.
+//! The roots and commitments that are stored per block and per checkpoint to serve proofs.
 
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
@@ -10,7 +10,7 @@ use crate::stored::{Fields, StorageError};
 
 const VERSION: u8 = 1;
 
-/// What executing one block left behind.
+/// The roots that result from executing one block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockSummary {
     /// Digest of the block.
@@ -50,7 +50,7 @@ pub fn decode_checkpoint(height: u64, bytes: &[u8]) -> Result<Checkpoint, Storag
 }
 
 impl BlockSummary {
-    /// Of an executed block with this digest.
+    /// Summarizes an executed block with this digest.
     pub fn of(hash: Digest, receipts: &[Receipt]) -> Self {
         let ids: Vec<Digest> = receipts.iter().map(|receipt| merkle::leaf(&receipt.id.0)).collect();
         let outcomes: Vec<Digest> = receipts.iter().map(|receipt| merkle::leaf(&receipt.encode())).collect();

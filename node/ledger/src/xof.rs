@@ -1,9 +1,9 @@
-//! BLAKE3's extendable output of exactly one block of input, eight blocks of output at a time (ADR 0049).
+//! BLAKE3's extendable output for exactly one input block, computed eight output blocks at a time (ADR 0049).
 //!
-//! The library makes them one by one unless the processor has AVX-512. They differ in their counter alone, so each gets a lane of a vector.
-//! Names and constants are those of the BLAKE3 specification, sections 2.2 and 2.6.
+//! The `blake3` crate computes output blocks one at a time unless the CPU has AVX-512. The blocks differ only in their
+//! counter, so each can use one SIMD lane. Names and constants follow the BLAKE3 specification, sections 2.2 and 2.6.
 
-// What is not inlined is compiled without the instructions that were found at run time.
+// A function that is not inlined is compiled without the CPU features detected at run time.
 #![allow(clippy::inline_always)]
 
 use blake3::BLOCK_LEN;
@@ -17,14 +17,14 @@ const ROUNDS: usize = 7;
 const IV: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
 const PERMUTATION: [usize; 16] = [2, 6, 3, 10, 7, 0, 4, 13, 1, 11, 12, 5, 9, 14, 15, 8];
-/// `CHUNK_START`, `CHUNK_END` and `ROOT`: the block is all there is.
+/// `CHUNK_START`, `CHUNK_END` and `ROOT`, because the block is the whole input.
 const FLAGS: u32 = 1 | 2 | 8;
 
-/// Each word of the state, of so many compressions.
+/// The 16 state words, each with one lane per parallel compression.
 type State<S> = [u32x8<S>; 16];
 
-/// False where the library makes sixteen at a time.
-pub(crate) fn is_quicker() -> bool {
+/// Whether this implementation is faster than the `blake3` crate, which computes 16 blocks at a time with AVX-512.
+pub(crate) fn is_faster() -> bool {
     #[cfg(target_arch = "x86_64")]
     if is_x86_feature_detected!("avx512vl") {
         return false;
@@ -99,7 +99,8 @@ fn rotate_right<S: Simd>(words: u32x8<S>, bits: u32) -> u32x8<S> {
     words >> bits | words << (32 - bits)
 }
 
-/// From word after word to block after block. A perfect shuffle rotates the bits of every index by one, and a word's number has four.
+/// Transposes from word-major to block-major order. A perfect shuffle rotates the bits of every index by one, and a
+/// word index has four bits.
 #[inline(always)]
 fn transpose<S: Simd>(mut state: State<S>) -> State<S> {
     for _ in 0..4 {
@@ -119,7 +120,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_output_is_the_librarys_with_the_best_instructions_here_and_with_the_least(input: [u8; BLOCK_LEN]) {
+        fn output_matches_the_blake3_crate_at_the_best_and_the_baseline_simd_level(input: [u8; BLOCK_LEN]) {
             let mut expected = [0; LATTICE_BYTES];
             blake3::Hasher::new().update(&input).finalize_xof().fill(&mut expected);
             let mut outputs = [[0; LATTICE_BYTES]; 2];

@@ -1,5 +1,5 @@
-//! What nodes, projections and the operator share in showing themselves: the form of their logs, and a registry of metrics that can list
-//! them.
+//! Observability code shared by nodes, projections and the operator: the log format, and a metrics registry that can
+//! list its metrics.
 
 pub mod logging;
 mod registry;

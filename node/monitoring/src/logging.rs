@@ -13,7 +13,7 @@ pub const FILTER_VARIABLE: &str = "BIZRA_LOG";
 
 const DEFAULT_FILTER: &str = "info";
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
     /// Human-readable text.
@@ -23,19 +23,19 @@ pub enum LogFormat {
     Json,
 }
 
-/// Starts logging. A filter that cannot be read is reported and replaced by the default; a second call does nothing.
+/// Initializes logging. An invalid filter is reported and replaced by the default. A second call does nothing.
 pub fn start(format: LogFormat) {
     let wanted = std::env::var(FILTER_VARIABLE).unwrap_or_else(|_| DEFAULT_FILTER.to_owned());
-    let (filter, refused) = match EnvFilter::try_new(&wanted) {
+    let (filter, filter_error) = match EnvFilter::try_new(&wanted) {
         Ok(filter) => (filter, None),
         Err(error) => (EnvFilter::new(DEFAULT_FILTER), Some(error)),
     };
     let registry = tracing_subscriber::registry().with(filter);
-    // An error of writing to standard error would be written to standard error, which panics.
+    // Internal errors are not logged: reporting a failed write to standard error on standard error would panic.
     let started = match format {
         LogFormat::Text => {
-            let colours = std::io::stderr().is_terminal();
-            let lines = fmt::layer().log_internal_errors(false).with_ansi(colours);
+            let colors = std::io::stderr().is_terminal();
+            let lines = fmt::layer().log_internal_errors(false).with_ansi(colors);
             registry.with(lines.with_writer(std::io::stderr)).try_init()
         }
         LogFormat::Json => {
@@ -54,16 +54,17 @@ pub fn start(format: LogFormat) {
     if format == LogFormat::Json {
         log_panics();
     }
-    if let Some(error) = refused {
+    if let Some(error) = filter_error {
         tracing::warn!(variable = FILTER_VARIABLE, value = wanted, %error, "invalid log filter; using `info`");
     }
 }
 
-/// Rust tells of a panic in several lines of text, which a store of logs refuses: just those that say why a program ended.
+/// Logs panics as JSON. The default hook prints several lines of plain text, which a log store would reject, losing the
+/// lines that explain the exit.
 fn log_panics() {
     let as_text = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // No filter hides one.
+        // The filter must never hide a panic.
         if !tracing::enabled!(tracing::Level::ERROR) {
             return as_text(panic);
         }
@@ -88,8 +89,8 @@ mod tests {
 
     use super::*;
 
-    /// What a process of this test's program writes when it panics under a filter.
-    fn last_words(filter: &str) -> String {
+    /// Runs the test binary as a child process that panics under `filter`, and returns its standard error.
+    fn panic_output(filter: &str) -> String {
         let mut program = Command::new(std::env::current_exe().unwrap());
         program.args(["a_panic_is_one_line_of_json", "--nocapture"]);
         let output = program.envs([("PANIC", ""), (FILTER_VARIABLE, filter), ("RUST_BACKTRACE", "1")]).output();
@@ -102,10 +103,10 @@ mod tests {
             start(LogFormat::Json);
             panic!("two\nlines");
         }
-        let said = last_words("info");
-        let line: Value = serde_json::from_str(&said).unwrap_or_else(|error| panic!("{error}: {said}"));
+        let stderr = panic_output("info");
+        let line: Value = serde_json::from_str(&stderr).unwrap_or_else(|error| panic!("{error}: {stderr}"));
         assert_eq!(line["message"], "panicked, which is a bug: two\nlines");
-        assert!(line["location"].as_str().unwrap().contains("logging.rs") && line["backtrace"].is_string(), "{said}");
-        assert!(last_words("off").contains("two\nlines"));
+        assert!(line["location"].as_str().unwrap().contains("logging.rs") && line["backtrace"].is_string(), "{stderr}");
+        assert!(panic_output("off").contains("two\nlines"));
     }
 }

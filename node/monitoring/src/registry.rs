@@ -1,4 +1,4 @@
-//! The metrics of a process, and a table of them.
+//! The metrics registry of a process, and the reference table generated from it.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -6,28 +6,28 @@ use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::{MetricFamily, MetricType};
 
-/// What is registered. A clone is the same registry.
+/// A metrics registry. Clones share the same metrics.
 #[derive(Clone, Default)]
 pub struct Registry {
     metrics: prometheus::Registry,
-    /// Those with labels are gathered only once they have counted something.
+    /// Table rows, recorded at registration because a metric with labels is gathered only once it has a value.
     rows: Arc<Mutex<Vec<String>>>,
 }
 
 impl Registry {
-    /// An empty one.
+    /// Creates an empty registry.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// One with the metrics of the process: CPU seconds, memory, open files.
+    /// Creates a registry with the process metrics: CPU seconds, memory and open files.
     pub fn of_process() -> Result<Self, prometheus::Error> {
         let registry = Self::new();
         registry.register(Box::new(ProcessCollector::for_self()))?;
         Ok(registry)
     }
 
-    /// Adds metrics; fails if there are some of their names.
+    /// Registers a collector. Fails if one of its metric names is already registered.
     pub fn register(&self, collector: Box<dyn Collector>) -> Result<(), prometheus::Error> {
         let labels = collector.desc().first().map(|metric| metric.variable_labels.join(", ")).unwrap_or_default();
         let row = |family: &MetricFamily| {
@@ -44,12 +44,12 @@ impl Registry {
         Ok(())
     }
 
-    /// All that has a value.
+    /// Gathers all metrics that have a value.
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.metrics.gather()
     }
 
-    /// A row of Markdown for each metric, by name: name, type, labels, help.
+    /// Returns one Markdown table row per metric, sorted by name: name, type, labels and help.
     pub fn table(&self) -> String {
         let mut rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner).clone();
         rows.sort_unstable();

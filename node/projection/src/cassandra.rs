@@ -1,6 +1,7 @@
-//! Cassandra: what there is to say of blocks, by the hour, beside the other series that are kept there.
+//! The Cassandra projection: block statistics, partitioned by hour, stored alongside other time series.
 //!
-//! Rows are written first, and each write of one says the same; then the position moves, if it is still where this projection left it.
+//! Rows are written first, and these writes are idempotent. The position then advances, provided that it is still where
+//! this projection left it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,9 +19,9 @@ use scylla::statement::prepared::PreparedStatement;
 use scylla::statement::{Consistency, Statement};
 use scylla::value::{CqlTimestamp, CqlValue, Row};
 
-use crate::sink::{self, BlockFacts, Position, Sink, SinkError, Tip, authorities};
+use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip, existing_ca_file};
 
-/// An hour of blocks is a partition: some ten thousand rows, read from the newest on.
+/// Each partition holds one hour of blocks: roughly ten thousand rows, read newest first.
 const TABLES: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS blocks (hour timestamp, height bigint, time timestamp, hash blob, parent blob, epoch bigint, proposer int,
          view_number bigint, skipped_views bigint, transactions int, failed int, skipped int, batches int, bytes bigint, PRIMARY KEY (hour, height))
@@ -36,12 +37,12 @@ const ADVANCE: &str = "UPDATE watermark SET height = ?, hash = ? WHERE one = tru
 
 const HOUR_MILLISECONDS: i64 = 3_600_000;
 
-/// Rows that are on their way at once.
-const WRITES_AT_ONCE: usize = 64;
+/// Maximum number of concurrent row writes.
+const CONCURRENT_WRITES_MAX: usize = 64;
 
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A keyspace, and the chain that is to be in it.
+/// Connection settings for a keyspace, and the chain that it must contain.
 pub struct Cassandra {
     url: String,
     ca: Option<PathBuf>,
@@ -52,8 +53,8 @@ fn unavailable(error: &dyn std::fmt::Display) -> SinkError {
     SinkError::Unavailable(format!("Cassandra error: {error}"))
 }
 
-/// An answer that no later attempt changes.
-fn is_final(error: &DbError) -> bool {
+/// True for errors that a retry cannot fix.
+fn is_permanent(error: &DbError) -> bool {
     matches!(
         error,
         DbError::SyntaxError
@@ -67,7 +68,7 @@ fn is_final(error: &DbError) -> bool {
 impl From<ExecutionError> for SinkError {
     fn from(error: ExecutionError) -> Self {
         match &error {
-            ExecutionError::LastAttemptError(RequestAttemptError::DbError(kind, what)) if is_final(kind) => {
+            ExecutionError::LastAttemptError(RequestAttemptError::DbError(kind, what)) if is_permanent(kind) => {
                 Self::Refused(format!("Cassandra error: {what}"))
             }
             _ => unavailable(&error),
@@ -84,25 +85,26 @@ impl From<PrepareError> for SinkError {
 impl From<NewSessionError> for SinkError {
     fn from(error: NewSessionError) -> Self {
         let what = error.to_string();
-        // The cause is several errors deep, and each way there has its own.
-        let is_final = matches!(error, NewSessionError::UseKeyspaceError(_))
+        // The cause is nested several errors deep, with a different type on each path, so match on the text.
+        let is_permanent = matches!(error, NewSessionError::UseKeyspaceError(_))
             || ["Authentication failed", "Authentication is required"].iter().any(|part| what.contains(part));
-        if is_final { Self::Refused(format!("Cassandra error: {what}")) } else { unavailable(&what) }
+        if is_permanent { Self::Refused(format!("Cassandra error: {what}")) } else { unavailable(&what) }
     }
 }
 
-/// Where a cluster is.
+/// The parsed address of a cluster.
 #[derive(Debug, PartialEq, Eq)]
 struct Address {
     hosts: Vec<String>,
     login: Option<(String, String)>,
     keyspace: String,
-    /// Nothing is said to a server in plain text, whatever there is of an authority.
+    /// Require TLS, whether or not a CA file exists.
     tls: bool,
 }
 
 impl Address {
-    /// There is no usual form: this is that of other databases, with more than one host. Nothing of it is repeated: it has a password in it.
+    /// Parses a URL. Cassandra has no standard URL form, so this follows other databases and allows several hosts. No
+    /// part of the URL may appear in an error, because it contains a password.
     fn parse(url: &str) -> Option<Self> {
         let rest = url.strip_prefix("cassandra://")?;
         let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
@@ -127,7 +129,7 @@ impl Address {
 }
 
 impl Cassandra {
-    /// The keyspace at a URL. With the certificate of an authority in `ca` connections are encrypted.
+    /// Configures the keyspace at a URL. If the CA file `ca` exists, connections use TLS.
     pub fn new(url: &str, ca: Option<&Path>, genesis_hash: Digest) -> Self {
         Self { url: url.to_owned(), ca: ca.map(Path::to_owned), genesis_hash }
     }
@@ -139,11 +141,11 @@ impl Cassandra {
             .known_nodes(&address.hosts)
             .use_keyspace(address.keyspace, false)
             .pool_size(PoolSize::PerHost(std::num::NonZeroUsize::MIN))
-            .connection_timeout(CONNECT_MAX);
+            .connection_timeout(CONNECT_TIMEOUT);
         if let Some((user, password)) = address.login {
             builder = builder.user(user, password);
         }
-        let ca = authorities(self.ca.as_deref());
+        let ca = existing_ca_file(self.ca.as_deref());
         if address.tls || ca.is_some() {
             let mut tls = SslConnector::builder(SslMethod::tls_client()).map_err(|error| error.to_string())?;
             if let Some(ca) = ca {
@@ -154,7 +156,7 @@ impl Cassandra {
         Ok(builder)
     }
 
-    /// Makes the tables if there are none, and finds out how far they are.
+    /// Creates any missing tables and reads the current position.
     pub async fn open(&self) -> Result<CassandraSink, SinkError> {
         let session = self.builder().map_err(SinkError::Refused)?.build().await?;
         for table in TABLES {
@@ -162,7 +164,7 @@ impl Cassandra {
         }
         session.query_unpaged(BEGIN, (self.genesis_hash.0.as_slice(),)).await?;
         let mut position = Statement::new(POSITION);
-        // Otherwise a move of the position that is half done is not seen.
+        // Only serial consistency sees a position update that is still in progress.
         position.set_consistency(Consistency::Serial);
         let found = rows(session.query_unpaged(position, &[]).await?)?;
         let (genesis, height, hash): (Vec<u8>, i64, Option<Vec<u8>>) =
@@ -184,7 +186,7 @@ fn rows(result: QueryResult) -> Result<QueryRowsResult, SinkError> {
     result.into_rows_result().map_err(|error| unavailable(&error))
 }
 
-/// Tables that are open for writing.
+/// An open Cassandra store.
 pub struct CassandraSink {
     session: Session,
     insert: PreparedStatement,
@@ -192,7 +194,7 @@ pub struct CassandraSink {
     position: Position,
 }
 
-async fn insert(session: &Session, insert: &PreparedStatement, row: BlockFacts) -> Result<(), SinkError> {
+async fn insert(session: &Session, insert: &PreparedStatement, row: BlockStats) -> Result<(), SinkError> {
     let hour = row.time_milliseconds - row.time_milliseconds.rem_euclid(HOUR_MILLISECONDS);
     let (hour, time) = (CqlTimestamp(hour), CqlTimestamp(row.time_milliseconds));
     let (hash, parent) = (row.hash.0.as_slice(), row.parent.0.as_slice());
@@ -219,26 +221,26 @@ async fn insert(session: &Session, insert: &PreparedStatement, row: BlockFacts) 
 }
 
 impl Sink for CassandraSink {
-    type Rows = Vec<BlockFacts>;
+    type Rows = Vec<BlockStats>;
 
     fn position(&self) -> Position {
         self.position
     }
 
-    fn rows(_: &str, blocks: &[WholeBlock]) -> Result<Vec<BlockFacts>, SinkError> {
-        blocks.iter().map(|whole| Ok(BlockFacts::of(whole, &sink::events(whole)?))).collect()
+    fn rows(_: &str, blocks: &[WholeBlock]) -> Result<Vec<BlockStats>, SinkError> {
+        blocks.iter().map(|whole| Ok(BlockStats::of(whole, &sink::events(whole)?))).collect()
     }
 
-    async fn write(&mut self, facts: Vec<BlockFacts>, last: Tip) -> Result<u64, SinkError> {
+    async fn write(&mut self, facts: Vec<BlockStats>, last: Tip) -> Result<u64, SinkError> {
         let (written, session, statement) = (facts.len() as u64, &self.session, &self.insert);
         futures::stream::iter(facts.into_iter().map(Ok))
-            .try_for_each_concurrent(WRITES_AT_ONCE, |row| insert(session, statement, row))
+            .try_for_each_concurrent(CONCURRENT_WRITES_MAX, |row| insert(session, statement, row))
             .await?;
         let before = self.position.height.cast_signed();
         let values = (last.height.cast_signed(), last.hash.0.as_slice(), before);
-        let answer = rows(self.session.execute_unpaged(&self.advance, values).await?)?;
-        let answer: Row = answer.single_row().map_err(|error| unavailable(&error))?;
-        if answer.columns.first() != Some(&Some(CqlValue::Boolean(true))) {
+        let response = rows(self.session.execute_unpaged(&self.advance, values).await?)?;
+        let response: Row = response.single_row().map_err(|error| unavailable(&error))?;
+        if response.columns.first() != Some(&Some(CqlValue::Boolean(true))) {
             return Err(SinkError::Overtaken);
         }
         self.position = last.into();

@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line of `bizra-projection`: parses arguments, selects a store and runs the projection.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -104,14 +104,14 @@ struct KafkaArgs {
 }
 
 impl CommandLine {
-    /// Runs it; ends with an error, or when it is stopped.
+    /// Runs the command until it completes, fails or receives a termination signal.
     pub fn run(self) -> ExitCode {
         logging::start(LogFormat::Json);
         let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => return failed(&error),
         };
-        // A write that is cut off did not happen: the next start goes on behind the last one that did.
+        // Interrupting a write is safe: the next start resumes after the last completed write.
         match runtime.block_on(async {
             tokio::select! {
                 result = self.command.run() => result,
@@ -124,14 +124,14 @@ impl CommandLine {
     }
 }
 
-/// Where Kubernetes looks for the last words of a container; the operator shows them.
-const LAST_WORDS: &str = "/dev/termination-log";
+/// Kubernetes reads a container's termination message from this file, and the operator reports it.
+const TERMINATION_LOG: &str = "/dev/termination-log";
 
 fn failed(error: &(impl std::fmt::Display + ?Sized)) -> ExitCode {
     tracing::error!("stopped: {error}");
-    if Path::new(LAST_WORDS).exists() {
-        // They are in the log as well.
-        let _ = std::fs::write(LAST_WORDS, error.to_string());
+    if Path::new(TERMINATION_LOG).exists() {
+        // A failed write is harmless, because the message is also in the log.
+        let _ = std::fs::write(TERMINATION_LOG, error.to_string());
     }
     ExitCode::FAILURE
 }
@@ -152,7 +152,7 @@ const STORE_NOT_BUILT: &str = "this development build has no Cassandra, MongoDB 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl ChainArgs {
-    /// The genesis, and where its blocks are.
+    /// Reads the genesis and builds the block source.
     fn source(&self) -> Result<(Genesis, Source), String> {
         let path = self.genesis.display();
         let file = std::fs::read(&self.genesis).map_err(|error| format!("cannot read {path}: {error}"))?;
@@ -162,8 +162,8 @@ impl ChainArgs {
     }
 }
 
-/// Serves metrics while `project` works.
-async fn watched(
+/// Serves the monitoring endpoints while `project` runs.
+async fn with_monitoring(
     listen: SocketAddr,
     project: impl AsyncFnOnce(Metrics) -> Result<(), AnyError>,
 ) -> Result<(), AnyError> {
@@ -175,13 +175,13 @@ async fn watched(
     }
 }
 
-/// Keeps a store at the end of the chain for as long as there is one.
-async fn keep<S: Sink, F: Future<Output = Result<S, SinkError>>>(
+/// Keeps a store up to date with the chain until a fatal error occurs.
+async fn follow_chain<S: Sink, F: Future<Output = Result<S, SinkError>>>(
     chain: &ChainArgs,
     source: &Source,
     open: impl Fn() -> F,
 ) -> Result<(), AnyError> {
-    watched(chain.monitoring, async |metrics| {
+    with_monitoring(chain.monitoring, async |metrics| {
         run(source, open, &metrics, |_, _| false).await?;
         Ok(())
     })
@@ -196,25 +196,25 @@ impl Command {
             Self::Kafka(KafkaArgs { chain, properties }) => {
                 let (genesis, source) = chain.source()?;
                 let kafka = Kafka::new(&properties, &genesis.chain_id, source.genesis_hash)?;
-                keep(&chain, &source, || kafka.open()).await
+                follow_chain(&chain, &source, || kafka.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::Cassandra(StoreArgs { chain, database, ca }) => {
                 let (_, source) = chain.source()?;
                 let cassandra = Cassandra::new(&database, ca.as_deref(), source.genesis_hash);
-                keep(&chain, &source, || cassandra.open()).await
+                follow_chain(&chain, &source, || cassandra.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::MongoDb(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let mongodb = MongoDb::new(&database, ca.as_deref(), genesis, source.genesis_hash);
-                keep(&chain, &source, || mongodb.open()).await
+                follow_chain(&chain, &source, || mongodb.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::Redis(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let redis = Redis::new(&database, ca.as_deref(), &genesis.chain_id, source.genesis_hash);
-                keep(&chain, &source, || redis.open(&source)).await
+                follow_chain(&chain, &source, || redis.open(&source)).await
             }
             #[cfg(not(feature = "all-stores"))]
             Self::Cassandra(_) | Self::MongoDb(_) | Self::Redis(_) => Err(STORE_NOT_BUILT.into()),
@@ -232,13 +232,13 @@ impl PostgresArgs {
         let (genesis, source) = store.chain.source()?;
         let keep_bytes = u64::from(keep_gib) << 30;
         let postgres = Postgres::new(&store.database, store.ca.as_deref(), genesis, source.genesis_hash, keep_bytes)?;
-        let answering = async {
+        let history_server = async {
             match listen.filter(|_| generation == Generation::Current) {
                 Some(listen) => Server::builder().add_service(postgres.history()).serve(on_this_host(listen)).await,
                 None => std::future::pending().await,
             }
         };
-        let writing = watched(store.chain.monitoring, async |metrics| {
+        let writing = with_monitoring(store.chain.monitoring, async |metrics| {
             let open = || postgres.open(generation);
             let is_done = |sink: &PostgresSink, finalized: u64| {
                 generation == Generation::Next && sink.position().height >= finalized
@@ -248,7 +248,7 @@ impl PostgresArgs {
         });
         tokio::select! {
             result = writing => result,
-            answered = answering => Ok(answered?),
+            served = history_server => Ok(served?),
         }
     }
 }

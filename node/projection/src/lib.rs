@@ -1,10 +1,11 @@
-//! Read models: finalised blocks, written into databases in their order.
+//! Projections: finalized blocks, written to databases in order.
 //!
-//! A projection follows the blocks of a full node ([`source`]), makes their events with the node's own code, and hands them to a store
-//! ([`sink`]). A store keeps how far it has come together with the data, so that a crash on either side loses nothing and doubles nothing, and
-//! two projections that write into one store do no harm: the second one's write finds that the position has moved, and changes nothing.
+//! A projection follows the blocks of a full node ([`source`]), derives their events with the node's own code, and
+//! writes them to a store ([`sink`]). A store saves its position together with the data, so a crash on either side
+//! loses nothing and duplicates nothing. Two projections can safely write to one store: the second write detects that
+//! the position has moved, and changes nothing.
 //!
-//! No validator ever holds a database's client: this is a program of its own, and reads from full nodes.
+//! Projections run as a separate program that reads from full nodes, so a validator never runs a database client.
 
 #[cfg(feature = "all-stores")]
 pub mod cassandra;

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use bizra_projection::command::CommandLine;
 use clap::Parser as _;
 
-/// What one thread makes of blocks another frees, and clients in C do the same: the C library's allocator spends a third of the time on it.
+/// One thread allocates rows and another frees them, as do the C client libraries. With the C library's allocator, this
+/// takes a third of the time.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,7 +1,9 @@
-//! MongoDB: a document for each validator, with what the chain says of it now: key, power, turns, and the last block that it made.
+//! The MongoDB projection: one document per validator with its current state (key, power, turns, and the last block
+//! that it proposed).
 //!
-//! A document says how high it is, and only what is higher changes it: whoever writes the same blocks again, or is behind, does no harm. The
-//! position moves after them, if it is still where this projection left it.
+//! Each document records the height of its last update, and only a greater height changes it. Replaying blocks, or a
+//! second projection that lags, is therefore harmless. The position advances after the documents, provided that it is
+//! still where this projection left it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,16 +20,16 @@ use mongodb::error::{Error, ErrorKind, WriteFailure};
 use mongodb::options::{ClientOptions, Tls};
 use mongodb::{Client, Collection, Database};
 
-use crate::sink::{self, Position, Sink, SinkError, Tip, authorities};
+use crate::sink::{self, Position, Sink, SinkError, Tip, existing_ca_file};
 
-/// Longest search for a server.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for selecting a server and connecting to it.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a server calls a second document with the same name.
-const DUPLICATE: i32 = 11_000;
+/// The server's error code for a duplicate key.
+const DUPLICATE_KEY_CODE: i32 = 11_000;
 
-/// What a server answers who may not write: unauthorized, and a failed login.
-const REFUSALS: [i32; 2] = [13, 18];
+/// The server's error codes for an unauthorized operation and for failed authentication.
+const AUTH_ERROR_CODES: [i32; 2] = [13, 18];
 
 impl From<Error> for SinkError {
     fn from(error: Error) -> Self {
@@ -36,17 +38,17 @@ impl From<Error> for SinkError {
             ErrorKind::Authentication { .. }
             | ErrorKind::InvalidTlsConfig { .. }
             | ErrorKind::InvalidArgument { .. } => Self::Refused(what),
-            ErrorKind::Command(command) if REFUSALS.contains(&command.code) => Self::Refused(what),
+            ErrorKind::Command(command) if AUTH_ERROR_CODES.contains(&command.code) => Self::Refused(what),
             _ => Self::Unavailable(what),
         }
     }
 }
 
 fn is_duplicate(error: &Error) -> bool {
-    matches!(&*error.kind, ErrorKind::Write(WriteFailure::WriteError(error)) if error.code == DUPLICATE)
+    matches!(&*error.kind, ErrorKind::Write(WriteFailure::WriteError(error)) if error.code == DUPLICATE_KEY_CODE)
 }
 
-/// A database, and the chain that is to be in it.
+/// Connection settings for a database, and the chain that it must contain.
 #[derive(Clone, Debug)]
 pub struct MongoDb {
     url: String,
@@ -55,7 +57,7 @@ pub struct MongoDb {
     genesis_hash: Digest,
 }
 
-/// Its collections.
+/// The projection's collections.
 struct Collections {
     validators: Collection<Document>,
     epochs: Collection<Document>,
@@ -69,18 +71,18 @@ impl Collections {
         Self { validators, epochs, watermark }
     }
 
-    /// Changes a validator's document, unless that is as high.
+    /// Updates a validator's document, unless it is already at this height or above.
     async fn put(&self, owner: &str, height: i64, mut changes: Document) -> Result<(), SinkError> {
         changes.insert("updatedHeight", height);
         let lower = doc! { "_id": owner, "updatedHeight": { "$lt": height } };
         match self.validators.update_one(lower, doc! { "$set": changes }).upsert(true).await {
-            // There is one, and it is not lower.
+            // The document exists and is not older.
             Err(error) if is_duplicate(&error) => Ok(()),
             result => Ok(result.map(drop)?),
         }
     }
 
-    /// Says who the members of an epoch are, in their order.
+    /// Stores the members of an epoch, in index order.
     async fn put_epoch(&self, epoch: i64, members: &[String]) -> Result<(), SinkError> {
         let members = doc! { "$set": { "members": members.to_vec() } };
         self.epochs.update_one(doc! { "_id": epoch }, members).upsert(true).await?;
@@ -89,13 +91,13 @@ impl Collections {
 }
 
 impl MongoDb {
-    /// The database at a URL. With TLS the authority in `ca` is trusted, unless the URL names one.
+    /// Configures the database at a URL. With TLS, the CA in `ca` is trusted unless the URL specifies a CA file.
     pub fn new(url: &str, ca: Option<&Path>, genesis: Genesis, genesis_hash: Digest) -> Self {
         Self { url: url.to_owned(), ca: ca.map(Path::to_owned), genesis: Arc::new(genesis), genesis_hash }
     }
 
     async fn connect(&self) -> Result<Database, SinkError> {
-        // What is wrong may be half of a password.
+        // Omit the parse error: it may quote part of a password.
         let wrong = || {
             SinkError::Refused(
                 "invalid database URL; use mongodb://user:password@host/database, and percent-encode special characters".to_owned(),
@@ -103,15 +105,16 @@ impl MongoDb {
         };
         let mut options = ClientOptions::parse(&self.url).await.map_err(|_| wrong())?;
         options.app_name = Some("bizra-projection".to_owned());
-        options.server_selection_timeout = Some(PATIENCE);
-        options.connect_timeout = Some(PATIENCE);
+        options.server_selection_timeout = Some(CONNECT_TIMEOUT);
+        options.connect_timeout = Some(CONNECT_TIMEOUT);
         if let Some(Tls::Enabled(tls)) = &mut options.tls {
-            tls.ca_file_path = tls.ca_file_path.take().or_else(|| authorities(self.ca.as_deref()).map(Path::to_owned));
+            tls.ca_file_path =
+                tls.ca_file_path.take().or_else(|| existing_ca_file(self.ca.as_deref()).map(Path::to_owned));
         }
         Client::with_options(options)?.default_database().ok_or_else(wrong)
     }
 
-    /// Finds out how far the database is, and begins with the genesis if there is nothing.
+    /// Reads the current position, after writing the genesis if the database is empty.
     pub async fn open(&self) -> Result<MongoSink, SinkError> {
         let collections = Collections::of(&self.connect().await?);
         let mut found = collections.watermark.find_one(doc! {}).await?;
@@ -155,22 +158,22 @@ impl MongoDb {
             "_id": &self.genesis.chain_id, "genesisHash": self.genesis_hash.to_string(), "height": 0_i64, "epoch": 0_i64,
         };
         match collections.watermark.insert_one(watermark).await {
-            // Another projection has just begun.
+            // Another projection has just initialized the database.
             Err(error) if is_duplicate(&error) => Ok(()),
             result => Ok(result.map(drop)?),
         }
     }
 }
 
-/// Collections that are open for writing.
+/// An open MongoDB store.
 pub struct MongoSink {
     collections: Collections,
-    /// Owners by their index, of the present epoch and those that are known already.
+    /// Owners in index order, for the current epoch and any later epoch that is already known.
     members: BTreeMap<i64, Vec<String>>,
     position: Position,
 }
 
-/// Changes of some validators, by owner, with the height of the last.
+/// Pending validator updates by owner, each with the height of its last change.
 #[derive(Default)]
 struct Changes(BTreeMap<String, (i64, Document)>);
 
@@ -182,7 +185,7 @@ impl Changes {
     }
 }
 
-/// What an event says of one validator.
+/// Returns the validator update that an event implies, if any.
 fn change(data: &EventData) -> Option<(&Address, Document)> {
     let status = |status: &str| doc! { "status": status };
     Some(match data {
@@ -201,7 +204,7 @@ fn change(data: &EventData) -> Option<(&Address, Document)> {
 }
 
 impl Sink for MongoSink {
-    /// Events that say something of validators.
+    /// The events that affect validators.
     type Rows = Vec<Event>;
 
     fn position(&self) -> Position {
@@ -220,16 +223,16 @@ impl Sink for MongoSink {
     }
 
     async fn write(&mut self, events: Vec<Event>, last: Tip) -> Result<u64, SinkError> {
-        let (mut changes, mut present) = (Changes::default(), 0);
+        let (mut changes, mut current_epoch) = (Changes::default(), 0);
         for event in &events {
             let height = event.position.height.cast_signed();
             match &event.data {
                 EventData::BlockCreated { epoch, made, .. } => {
-                    present = epoch.0.cast_signed();
-                    let members = self.members.get(&present);
+                    current_epoch = epoch.0.cast_signed();
+                    let members = self.members.get(&current_epoch);
                     if let Some(owner) = members.and_then(|members| members.get(usize::from(made.proposer.0))) {
                         let time = DateTime::from_millis(event.time_milliseconds.cast_signed());
-                        // The version of the protocol that its node could go by.
+                        // Also record the highest protocol version that the proposer supported.
                         let block =
                             doc! { "height": height, "time": time, "protocolVersion": i64::from(made.signals.0) };
                         changes.add(owner.clone(), height, doc! { "lastBlock": block });
@@ -264,12 +267,12 @@ impl Sink for MongoSink {
             self.collections.put(&owner, height, document).await?;
         }
         let before = doc! { "height": self.position.height.cast_signed() };
-        let after = doc! { "height": last.height.cast_signed(), "hash": last.hash.to_string(), "epoch": present };
+        let after = doc! { "height": last.height.cast_signed(), "hash": last.hash.to_string(), "epoch": current_epoch };
         let moved = self.collections.watermark.update_one(before, doc! { "$set": after }).await?;
         if moved.matched_count == 0 {
             return Err(SinkError::Overtaken);
         }
-        self.members = self.members.split_off(&present);
+        self.members = self.members.split_off(&current_epoch);
         self.position = last.into();
         Ok(written)
     }

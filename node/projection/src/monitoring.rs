@@ -17,25 +17,25 @@ use tokio::net::TcpListener;
 
 use crate::sink::Tip;
 
-/// A projection this far behind is not ready: readers would see the past.
+/// A projection that lags this much is not ready, because readers would see stale data.
 const READY_LAG_MAX: Duration = Duration::from_mins(1);
 
-/// Figures of a projection. Cheap to clone.
+/// The metrics of a projection. Cheap to clone.
 #[derive(Clone)]
 pub struct Metrics {
     registry: Registry,
     height: IntGauge,
     lag_blocks: IntGauge,
     lag_seconds: Gauge,
-    /// How long writes took.
+    /// Duration of writes.
     pub write_seconds: Histogram,
     /// Rows written.
     pub rows: IntCounter,
-    /// Accounts that were compared with a node's.
+    /// Accounts that were compared with a node's state.
     pub compared: IntCounter,
-    /// Those of them that differed.
+    /// Compared accounts that differed from the node's state.
     pub differing: IntCounter,
-    /// Time of the last block written, milliseconds since 1970; 0 before the first.
+    /// Time of the last block written, in milliseconds since the Unix epoch; 0 before the first.
     written: Arc<AtomicU64>,
 }
 
@@ -44,7 +44,7 @@ fn now_milliseconds() -> u64 {
 }
 
 impl Metrics {
-    /// Registers them.
+    /// Creates and registers the metrics.
     pub fn new() -> Result<Self, prometheus::Error> {
         let buckets = vec![0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
         let write =
@@ -76,12 +76,12 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// A row of Markdown for each.
+    /// Returns one Markdown table row per metric.
     pub fn table(&self) -> String {
         self.registry.table()
     }
 
-    /// Notes the last block that was written.
+    /// Records the last block that was written.
     pub fn wrote(&self, last: &Tip) {
         self.height.set(last.height.cast_signed());
         self.lag_blocks.set(last.finalized_height.saturating_sub(last.height).cast_signed());

@@ -1,7 +1,8 @@
-//! Redis: blocks and receipts of the last hour, for whoever is asked for them again and again.
+//! The Redis projection: a cache of the last hour's blocks and receipts, for services that query them repeatedly.
 //!
-//! A key names a height or a transaction, so that nothing behind it ever changes; the one key that does is the head. An empty cache begins at the
-//! end of the chain. The head is watched while others are written, so that of two projections only one gets ahead.
+//! Each key identifies a height or a transaction, so its value never changes. Only the head key is mutable. An empty
+//! cache starts at the chain's current height. Writes `WATCH` the head, so only one of two concurrent projections
+//! advances it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,14 +13,14 @@ use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, ErrorKind, RedisError, RetryMethod, TlsCertificates};
 use serde_json::{Value, json};
 
-use crate::sink::{self, BlockFacts, Position, Sink, SinkError, Tip, authorities};
+use crate::sink::{self, BlockStats, Position, Sink, SinkError, Tip, existing_ca_file};
 use crate::source::Source;
 
-/// How long a block and its receipts stay.
+/// Time to live of a block and its receipts.
 const KEEP_SECONDS: u32 = 3_600;
 
-/// Longest answer of a server.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Timeout for connecting and for each response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl From<RedisError> for SinkError {
     fn from(error: RedisError) -> Self {
@@ -33,7 +34,7 @@ impl From<RedisError> for SinkError {
     }
 }
 
-/// A server, and the chain that is to be in it.
+/// Connection settings for a server, and the chain that it must contain.
 pub struct Redis {
     url: String,
     ca: Option<PathBuf>,
@@ -42,7 +43,7 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// The server at a URL; `ca` has the certificate of its authority, if that is not one of the system's.
+    /// Configures the server at a URL. `ca` holds the server's CA certificate, if the system does not already trust it.
     pub fn new(url: &str, ca: Option<&Path>, chain_id: &str, genesis_hash: Digest) -> Self {
         Self { url: url.to_owned(), ca: ca.map(Path::to_owned), chain_id: chain_id.to_owned(), genesis_hash }
     }
@@ -50,7 +51,7 @@ impl Redis {
     fn client(&self) -> Result<Client, String> {
         let url = self.url.as_str();
         let read = |path: &Path| std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
-        let root_cert = authorities(self.ca.as_deref()).map(read).transpose()?;
+        let root_cert = existing_ca_file(self.ca.as_deref()).map(read).transpose()?;
         let client = if root_cert.is_some() && url.starts_with("rediss") {
             Client::build_with_tls(url, TlsCertificates { client_tls: None, root_cert })
         } else {
@@ -59,10 +60,10 @@ impl Redis {
         client.map_err(|error| format!("invalid Redis URL: {}", error.category()))
     }
 
-    /// Finds out how far it is.
+    /// Connects and reads the current position.
     pub async fn open(&self, source: &Source) -> Result<RedisSink, SinkError> {
         let config = AsyncConnectionConfig::new();
-        let config = config.set_connection_timeout(Some(PATIENCE)).set_response_timeout(Some(PATIENCE));
+        let config = config.set_connection_timeout(Some(REQUEST_TIMEOUT)).set_response_timeout(Some(REQUEST_TIMEOUT));
         let mut connection =
             self.client().map_err(SinkError::Refused)?.get_multiplexed_async_connection_with_config(&config).await?;
         let place = key(&self.chain_id, "head");
@@ -100,17 +101,17 @@ fn key(chain_id: &str, what: &str) -> String {
     format!("bizra:{chain_id}:{what}")
 }
 
-/// A server that is open for writing.
+/// An open Redis store.
 pub struct RedisSink {
     connection: MultiplexedConnection,
     key: String,
-    /// What is behind the key.
+    /// The last known value of the head key.
     head: Option<String>,
     genesis_hash: Digest,
     position: Position,
 }
 
-/// What became of a transaction.
+/// Returns the key and value of the receipt in an event, if it has one.
 fn receipt(chain_id: &str, event: &Event) -> Option<(String, String)> {
     let failure = match &event.data {
         EventData::TransactionApplied { .. } => None,
@@ -122,7 +123,7 @@ fn receipt(chain_id: &str, event: &Event) -> Option<(String, String)> {
     Some((key(chain_id, &format!("transaction:{}", hex::encode(of.id.0))), receipt.to_string()))
 }
 
-fn block(chain_id: &str, facts: &BlockFacts) -> (String, String) {
+fn block(chain_id: &str, facts: &BlockStats) -> (String, String) {
     let block = json!({
         "height": facts.height,
         "hash": facts.hash.to_string(),
@@ -137,7 +138,7 @@ fn block(chain_id: &str, facts: &BlockFacts) -> (String, String) {
 }
 
 impl Sink for RedisSink {
-    /// Keys and what is behind them.
+    /// Key-value pairs.
     type Rows = Vec<(String, String)>;
 
     fn position(&self) -> Position {
@@ -149,7 +150,7 @@ impl Sink for RedisSink {
         for whole in blocks {
             let events = sink::events(whole)?;
             rows.extend(events.iter().filter_map(|event| receipt(chain_id, event)));
-            rows.push(block(chain_id, &BlockFacts::of(whole, &events)));
+            rows.push(block(chain_id, &BlockStats::of(whole, &events)));
         }
         Ok(rows)
     }

@@ -1,4 +1,4 @@
-//! Keeps a store at the end of the chain.
+//! The projection loop: reads blocks from the source, converts them to rows and writes them to the store.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -14,33 +14,34 @@ use crate::source::{Source, SourceError};
 /// Blocks read ahead of the store.
 const BLOCKS_AHEAD: usize = 64;
 
-/// Most blocks, and about how many bytes of batches, in one write. Each takes what came during the one before. Up to three such are in memory,
-/// several times as large as the batches: one that is written, one that waits, and one that is made.
+/// Maximum number of blocks, and approximate maximum batch bytes, per write. Each write takes the blocks that arrived
+/// during the previous one. Up to three writes are in memory, each several times the size of its batches: one in
+/// progress, one queued and one being prepared.
 const BLOCKS_PER_WRITE: usize = 300;
 const BYTES_PER_WRITE: usize = 4 << 20;
 
-/// Time between two attempts at a store that is away.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Delay before retrying an unavailable store.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Time between two rounds of what is done beside writing.
+/// Interval between maintenance rounds.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Why a projection ended.
 #[derive(Debug, thiserror::Error)]
 pub enum ProjectionError {
-    /// There are no blocks to be had.
+    /// The source cannot provide the blocks.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// The store does not take them.
+    /// The store rejected a write.
     #[error(transparent)]
     Sink(#[from] SinkError),
-    /// A part of this program failed.
+    /// A task panicked or was canceled.
     #[error("a projection task failed: {0}")]
     Panicked(#[from] JoinError),
 }
 
-/// Writes blocks into the store that `open` opens until `is_done` says so of it, or until a person has to do something. Opens it again whenever it
-/// went away.
+/// Writes blocks to the store that `open` returns, until `is_done` returns true or an error requires manual action.
+/// Reopens the store after a transient error.
 pub async fn run<S: Sink, F: Future<Output = Result<S, SinkError>>>(
     source: &Source,
     open: impl Fn() -> F,
@@ -55,17 +56,17 @@ pub async fn run<S: Sink, F: Future<Output = Result<S, SinkError>>>(
         match ended {
             Err(ProjectionError::Sink(error @ (SinkError::Unavailable(_) | SinkError::Overtaken))) => {
                 tracing::warn!("cannot write to the store, retrying: {error}");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             ended => return ended,
         }
     }
 }
 
-/// What some blocks came to, and the last of them.
+/// The rows of a run of blocks, and the last of those blocks.
 type Prepared<S> = (<S as Sink>::Rows, Tip);
 
-/// Takes the blocks that are there, as many as one write may have, and works out what they come to.
+/// Takes the available blocks, up to the limit of one write, and converts them to rows.
 async fn prepare<S: Sink>(
     chain_id: String,
     mut blocks: mpsc::Receiver<WholeBlock>,
@@ -101,7 +102,7 @@ async fn session<S: Sink>(
     let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
     let (prepared_sender, mut prepared) = mpsc::channel::<Prepared<S>>(1);
     let following = source.clone();
-    // They end with the session.
+    // Dropping the set at the end of the session aborts these tasks.
     let mut ahead: JoinSet<Result<(), ProjectionError>> = JoinSet::new();
     ahead.spawn(async move { Ok(following.follow(position, &sender).await?) });
     ahead.spawn(prepare::<S>(source.chain_id.clone(), blocks, prepared_sender));
@@ -124,7 +125,7 @@ async fn session<S: Sink>(
             }
         }
     }
-    // Nobody stopped reading, so there was an error.
+    // The channel closed while this task was still receiving, so a producer must have failed.
     while let Some(ended) = ahead.join_next().await {
         ended??;
     }

@@ -1,4 +1,4 @@
-//! What a store must be able to do.
+//! The [`Sink`] trait that every store implements, and the types that stores share.
 
 use std::future::Future;
 use std::path::Path;
@@ -20,21 +20,21 @@ impl Position {
     pub const GENESIS: Self = Self { height: 0, hash: None };
 }
 
-/// Why a store did not do what it was asked.
+/// Why a store operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SinkError {
-    /// It may do it later: connections break, servers restart.
+    /// A transient failure, such as a broken connection or a server restart. A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
-    /// Another projection wrote into the store, or took its place.
+    /// Another projection wrote to the store or replaced its tables.
     #[error("another projection is writing to the same store; resuming from its position")]
     Overtaken,
-    /// It will not do it until a person changes something.
+    /// A permanent failure that requires manual action.
     #[error("{0}")]
     Refused(String),
 }
 
-/// The events of a block. One that contradicts its record no store will ever take.
+/// Derives the events of a block. A block that is inconsistent with its record is a permanent failure for every store.
 pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
     let refused = |error| {
         SinkError::Refused(format!("block {} is inconsistent with its event record: {error:?}", whole.block.height))
@@ -42,48 +42,49 @@ pub(crate) fn events(whole: &WholeBlock) -> Result<Vec<Event>, SinkError> {
     whole.events().map_err(refused)
 }
 
-/// The file with a store's authorities, if it is there. To be asked for each connection: on Kubernetes it may come after the first.
-pub(crate) fn authorities(file: Option<&Path>) -> Option<&Path> {
+/// Returns the store's CA file if it exists. Call this for each connection: on Kubernetes, the file may appear after
+/// the first one.
+pub(crate) fn existing_ca_file(file: Option<&Path>) -> Option<&Path> {
     file.filter(|file| file.exists())
 }
 
-/// What there is to say of a block as such. Heights and times of a chain stay below 2^63.
+/// Summary data of a block. A chain's heights and times stay below 2^63.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlockFacts {
+pub struct BlockStats {
     /// Its height.
     pub height: i64,
     /// Its digest.
     pub hash: Digest,
-    /// That of the block before.
+    /// Digest of its parent.
     pub parent: Digest,
-    /// Its time, milliseconds since 1970.
+    /// Block time, in milliseconds since the Unix epoch.
     pub time_milliseconds: i64,
     /// The epoch that it belongs to.
     pub epoch: i64,
-    /// Its leader, by the index among the members of the epoch.
+    /// The proposer's index in the epoch's validator set.
     pub proposer: i32,
-    /// The view of the epoch in which it became final.
+    /// The view of the epoch in which it was proposed.
     pub view: i64,
-    /// Views given up before it; earlier versions of the node did not keep it.
+    /// Number of views skipped before it. Earlier versions of the node did not record it.
     pub skipped_views: Option<i64>,
-    /// The highest version of the protocol that its leader could go by.
+    /// Highest protocol version that the proposer supported.
     pub signalled_version: i64,
     /// Transactions that it executed, failed ones included.
     pub transactions: i32,
-    /// Those that changed nothing.
+    /// Number of failed transactions.
     pub failed: i32,
-    /// Those that were ordered again, and left out.
+    /// Number of transactions that were ordered but skipped, such as duplicates.
     pub skipped: i32,
-    /// Batches.
+    /// Number of batches.
     pub batches: i32,
-    /// Bytes of their transactions.
+    /// Total size of the batch payloads, in bytes.
     pub bytes: i64,
 }
 
-impl BlockFacts {
-    /// Of a block and its events.
+impl BlockStats {
+    /// Summarizes a block and its events.
     pub(crate) fn of(whole: &WholeBlock, events: &[Event]) -> Self {
-        // Nothing comes behind the event that counts them.
+        // `BlockFinalized`, which has the counts, is always the last event.
         let (transactions, failed, skipped) = match events.last().map(|event| &event.data) {
             Some(EventData::BlockFinalized { transactions, failed, skipped, .. }) => (*transactions, *failed, *skipped),
             _ => (0, 0, 0),
@@ -108,16 +109,16 @@ impl BlockFacts {
     }
 }
 
-/// The last of some blocks.
+/// The last block of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tip {
     /// Its height.
     pub height: u64,
     /// Its digest.
     pub hash: Digest,
-    /// Its time, milliseconds since 1970.
+    /// Block time, in milliseconds since the Unix epoch.
     pub time_milliseconds: u64,
-    /// The last finalised height when the node sent it.
+    /// The node's last finalized height when it sent the block.
     pub finalized_height: u64,
 }
 
@@ -138,7 +139,7 @@ impl From<Tip> for Position {
     }
 }
 
-/// An account's figures, as a store has added them up.
+/// An account's balance and nonce, as computed by a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
     /// The account.
@@ -151,24 +152,26 @@ pub struct Sample {
 
 /// An open store.
 pub trait Sink: Send + 'static {
-    /// What blocks come to in it.
+    /// The store's representation of a run of blocks.
     type Rows: Send + 'static;
 
     /// The last block that it holds.
     fn position(&self) -> Position;
 
-    /// What consecutive blocks of this chain come to. Worked out ahead, while others are written.
+    /// Converts consecutive blocks of this chain to rows. Runs while the previous rows are being written.
     fn rows(chain_id: &str, blocks: &[WholeBlock]) -> Result<Self::Rows, SinkError>;
 
-    /// Writes what the blocks after that position came to, and the new position with it, all or nothing. Returns how many rows that were.
+    /// Atomically writes the rows of the blocks after the current position, together with the new position. Returns the
+    /// number of rows written.
     fn write(&mut self, rows: Self::Rows, last: Tip) -> impl Future<Output = Result<u64, SinkError>> + Send;
 
-    /// What has to be done from time to time: dropping what is too old.
+    /// Performs periodic maintenance, such as dropping old data.
     fn maintain(&mut self) -> impl Future<Output = Result<(), SinkError>> + Send {
         async { Ok(()) }
     }
 
-    /// Some accounts as of the position, to be compared with what a node says; none if there are no sums in the store.
+    /// Returns some accounts as of the current position, for comparison with a node. Empty if the store has no
+    /// balances.
     fn sample(&mut self) -> impl Future<Output = Result<Vec<Sample>, SinkError>> + Send {
         async { Ok(Vec::new()) }
     }

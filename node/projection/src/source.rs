@@ -1,4 +1,4 @@
-//! Follows the finalised blocks of full nodes, from a position on.
+//! Streams finalized blocks from full nodes, starting after a position.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::sink::{Position, Sample};
 
-/// A node shows a sign of life every ten seconds.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// Idle timeout of the block stream. A node sends a heartbeat every ten seconds.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two attempts, once every node was asked.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Delay before trying the next node.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Full nodes of one chain.
 #[derive(Clone, Debug)]
@@ -27,11 +27,11 @@ pub struct Source {
     pub nodes: Vec<String>,
     /// Name of the chain.
     pub chain_id: String,
-    /// Which chain it must be.
+    /// The genesis hash that the nodes must have.
     pub genesis_hash: Digest,
 }
 
-/// Why the blocks after a position can never be had.
+/// Why the blocks after a position are permanently unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// The node belongs to another chain.
@@ -41,12 +41,12 @@ pub enum SourceError {
     AnotherGenesis {
         /// Its address.
         node: String,
-        /// What it says.
+        /// The genesis hash that the node reports.
         found: String,
         /// The hash of the genesis file.
         wanted: Digest,
     },
-    /// The chain went another way than the store says.
+    /// The chain has diverged from the blocks in the store.
     #[error("the validators' owners restarted the chain below the store's height; rebuild the store")]
     Restarted,
     /// No node keeps the blocks that are needed.
@@ -63,22 +63,23 @@ pub enum SourceError {
 
 /// How an attempt with one node ended.
 enum Ended {
-    /// Nobody reads the blocks any more.
-    Unread,
-    /// The next node may do better.
+    /// The receiver was dropped.
+    ReceiverDropped,
+    /// The attempt failed, but the next node may succeed.
     Failed(String),
-    /// It begins at this height.
+    /// The node has pruned the blocks below this height.
     Pruned(u64),
     Fatal(SourceError),
 }
 
 impl Source {
-    /// Sends the blocks after a position until nobody reads them or there can be no more. Goes from node to node as they fail.
+    /// Sends the blocks after a position until the receiver is dropped or a fatal error occurs. Fails over to the next
+    /// node on any other error.
     pub async fn follow(&self, mut last: Position, blocks: &mpsc::Sender<WholeBlock>) -> Result<(), SourceError> {
         let mut pruned = Vec::new();
         for node in self.nodes.iter().cycle() {
             match self.read(node, &mut last, blocks).await {
-                Ended::Unread => return Ok(()),
+                Ended::ReceiverDropped => return Ok(()),
                 Ended::Fatal(error) => return Err(error),
                 Ended::Failed(why) => {
                     tracing::warn!(node, height = last.height, "cannot read blocks: {why}");
@@ -89,7 +90,7 @@ impl Source {
             if let Some(oldest) = pruned.iter().min().filter(|_| pruned.len() >= self.nodes.len()) {
                 return Err(SourceError::Pruned { wanted: last.height + 1, oldest: *oldest });
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         Ok(())
     }
@@ -121,7 +122,7 @@ impl Source {
         };
         let mut assembler = Assembler::new(self.genesis_hash, last.height, last.hash);
         loop {
-            let part = match tokio::time::timeout(SILENCE_MAX, parts.message()).await {
+            let part = match tokio::time::timeout(IDLE_TIMEOUT, parts.message()).await {
                 Ok(Ok(Some(part))) => part,
                 Ok(Ok(None)) => return Ended::Failed("the node ended the stream".to_owned()),
                 Ok(Err(status)) => return Ended::Failed(status.to_string()),
@@ -132,7 +133,7 @@ impl Source {
                 Ok(Some(whole)) => {
                     let position = Position { height: whole.block.height.0, hash: Some(whole.hash) };
                     if blocks.send(whole).await.is_err() {
-                        return Ended::Unread;
+                        return Ended::ReceiverDropped;
                     }
                     *last = position;
                 }
@@ -142,28 +143,29 @@ impl Source {
         }
     }
 
-    /// The last block that a node has.
+    /// Returns the last finalized block of the first node that responds.
     pub async fn end(&self) -> Option<Position> {
         for node in &self.nodes {
             let Ok(channel) = connect(node).await else { continue };
-            let Ok(answer) = LedgerClient::new(channel).get_chain(v1::GetChainRequest {}).await else { continue };
-            let v1::GetChainResponse { finalized_height: height, finalized_hash, .. } = answer.into_inner();
+            let Ok(response) = LedgerClient::new(channel).get_chain(v1::GetChainRequest {}).await else { continue };
+            let v1::GetChainResponse { finalized_height: height, finalized_hash, .. } = response.into_inner();
             return Some(Position { height, hash: finalized_hash.try_into().ok().map(Digest) });
         }
         None
     }
 
-    /// Compares accounts with what the first node that knows the height says of them. Returns how many differ; `None` if none knows it.
+    /// Compares accounts with the first node that can serve this height. Returns the number that differ, or `None` if
+    /// no node can serve it.
     pub async fn compare(&self, height: u64, samples: &[Sample]) -> Option<usize> {
         for node in &self.nodes {
             let Ok(channel) = connect(node).await else { continue };
             let mut ledger = LedgerClient::new(channel);
-            let (mut asked, mut differing) = (0, 0);
+            let (mut compared, mut differing) = (0, 0);
             for sample in samples {
                 let request = v1::GetAccountRequest { address: sample.address.to_vec(), height };
-                let Ok(answer) = ledger.get_account(request).await else { break };
-                let account = answer.into_inner();
-                asked += 1;
+                let Ok(response) = ledger.get_account(request).await else { break };
+                let account = response.into_inner();
+                compared += 1;
                 if (account.balance, account.nonce) != (sample.balance, sample.nonce) {
                     differing += 1;
                     let address = hex::encode(sample.address);
@@ -177,7 +179,7 @@ impl Source {
                     );
                 }
             }
-            if asked == samples.len() {
+            if compared == samples.len() {
                 return Some(differing);
             }
         }
@@ -187,5 +189,5 @@ impl Source {
 
 async fn connect(node: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(node.to_owned()).map_err(|error| error.to_string())?;
-    endpoint.connect_timeout(CONNECT_MAX).connect().await.map_err(|error| format!("cannot connect: {error}"))
+    endpoint.connect_timeout(CONNECT_TIMEOUT).connect().await.map_err(|error| format!("cannot connect: {error}"))
 }

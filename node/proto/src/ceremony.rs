@@ -1,7 +1,7 @@
-//! Documents of the genesis ceremony: what a node reports of its keys, and the genesis made of those reports.
+//! Documents of the genesis ceremony: each node's key report, and the genesis that is built from those reports.
 //!
-//! A genesis is identified by the SHA-256 of its exact bytes, so whoever can read the file can name it. It is written
-//! once and never re-serialised.
+//! A genesis is identified by the SHA-256 of its exact bytes, so any reader of the file can compute its identity. It is
+//! written once and never serialized again.
 
 use ed25519_zebra::{Signature, SigningKey, VerificationKey};
 use serde::{Deserialize, Serialize};
@@ -12,16 +12,16 @@ use crate::parameters::{Parameters, ParametersError};
 /// Domain of the proof-of-possession signature.
 const PROOF_DOMAIN: &[u8] = b"bizra/v1/proof-of-possession\0";
 
-/// Longest chain id, in bytes. It travels zero-padded in every transaction.
+/// Maximum length of a chain ID, in bytes. Every transaction carries the ID, zero-padded to this length.
 pub const CHAIN_ID_MAX_BYTES: usize = 32;
 
-/// Longest name of a node, in bytes: it is a DNS label.
+/// Maximum length of a node name, in bytes. The name is a DNS label.
 pub const NODE_NAME_MAX_BYTES: usize = 63;
 
-/// Most validators a genesis may name: vote sets are kept per view, so the set bounds memory.
+/// Maximum number of validators in a genesis. Votes are kept per view, so the set's size bounds memory use.
 pub const VALIDATORS_MAX: usize = 128;
 
-/// What the `key` init container reports as its termination message, as JSON.
+/// The JSON termination message of the `key` init container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KeyReport {
@@ -48,7 +48,7 @@ pub struct Genesis {
     pub time_milliseconds: u64,
     /// In the order that gives each validator its index.
     pub validators: Vec<GenesisValidator>,
-    /// Accounts with money at height 0.
+    /// Accounts with a balance at height 0.
     #[serde(default)]
     pub accounts: Vec<GenesisAccount>,
     /// Parameters of the ledger at height 0.
@@ -68,12 +68,12 @@ pub struct GenesisValidator {
     pub proof_of_possession: String,
     /// Voting power, a positive decimal number.
     pub power: String,
-    /// Account that may change this validator on chain, lower-case hex. Without one it is the account of the consensus
-    /// key, which signs no transactions: such a validator can be jailed, but never rotated or deactivated.
+    /// Account that may change this validator on chain, in lower-case hex. It defaults to the account of the consensus
+    /// key, which signs no transactions, so such a validator can be jailed but never rotated or deactivated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// Stake the owner has reserved at height 0, base units, a decimal number. What it is worth is a part of `power`; the rest is
-    /// granted by the genesis for as long as the validator stays registered.
+    /// Stake that the owner has reserved at height 0, as a decimal number of base units. The power from this stake is
+    /// part of `power`. The genesis grants the rest for as long as the validator stays registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stake: Option<String>,
 }
@@ -88,7 +88,7 @@ pub struct GenesisAccount {
     pub balance: String,
 }
 
-/// What can be wrong with a document of the ceremony.
+/// An error in a ceremony document.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CeremonyError {
     /// Not JSON of the expected shape.
@@ -97,13 +97,13 @@ pub enum CeremonyError {
     /// A version this build does not know.
     #[error("genesis version {0} is not supported; this build reads version 1")]
     Version(u32),
-    /// The chain id has a forbidden form.
+    /// The chain ID is malformed.
     #[error("chain id {0:?} must be 1 to 32 characters of a-z, 0-9 and '-'")]
     ChainId(String),
     /// Too few or too many validators.
     #[error("a genesis needs 1 to {VALIDATORS_MAX} validators, not {0}")]
     ValidatorCount(usize),
-    /// A validator entry is wrong.
+    /// A validator entry is invalid.
     #[error("validator {name}: {what}")]
     Validator {
         /// Its name.
@@ -111,7 +111,7 @@ pub enum CeremonyError {
         /// What is wrong.
         what: String,
     },
-    /// An account entry is wrong.
+    /// An account entry is invalid.
     #[error("account {address}: {what}")]
     Account {
         /// Its address.
@@ -132,7 +132,7 @@ pub fn genesis_hash(file: &[u8]) -> [u8; 32] {
     Sha256::digest(file).into()
 }
 
-/// True if `text` may name a chain.
+/// True if `text` is a valid chain ID.
 pub fn is_chain_id(text: &str) -> bool {
     (1..=CHAIN_ID_MAX_BYTES).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
@@ -150,7 +150,7 @@ fn proof_message(chain_id: &str, public_key: [u8; 32]) -> Vec<u8> {
     [PROOF_DOMAIN, chain_id.as_bytes(), b"\0", &public_key].concat()
 }
 
-/// Signs that the holder of `key` wants to validate on `chain_id`; lower-case hex.
+/// Signs a proof that the holder of `key` intends to validate on `chain_id`. Returns lower-case hex.
 pub fn prove_possession(key: &SigningKey, chain_id: &str) -> String {
     let public_key: [u8; 32] = ed25519_zebra::VerificationKeyBytes::from(key).into();
     hex::encode(key.sign(&proof_message(chain_id, public_key)).to_bytes())
@@ -176,7 +176,8 @@ pub fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
 }
 
 impl Genesis {
-    /// Reads and checks a genesis file: form, distinct and proven keys, positive powers, and totals that fit 63 bits.
+    /// Parses and validates a genesis file: its format, distinct keys with valid proofs, positive powers, and totals
+    /// that fit 63 bits.
     pub fn parse(file: &[u8]) -> Result<Self, CeremonyError> {
         let genesis: Self =
             serde_json::from_slice(file).map_err(|error| CeremonyError::Malformed(error.to_string()))?;
@@ -247,7 +248,8 @@ impl GenesisValidator {
         self.stake.as_deref().map_or(Some(0), parse_decimal)
     }
 
-    /// The power beyond that of the stake; `None` if the stake is worth more, or something is malformed.
+    /// The power in addition to that from stake; `None` if the stake is worth more than `power`, or a field is
+    /// malformed.
     pub fn granted_power(&self, parameters: &Parameters) -> Option<u64> {
         self.power()?.checked_sub(self.stake()? / parameters.stake_per_power.max(1))
     }
@@ -305,13 +307,13 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_genesis_survives_a_round_trip() {
+    fn a_valid_genesis_survives_a_round_trip() {
         let file = serde_json::to_vec(&genesis()).unwrap();
         assert_eq!(Genesis::parse(&file), Ok(genesis()));
     }
 
     #[test]
-    fn a_proof_for_another_chain_is_refused() {
+    fn a_proof_for_another_chain_is_rejected() {
         let mut wrong = genesis();
         wrong.validators[2] = validator(3, "demo-2");
         assert!(matches!(wrong.check(), Err(CeremonyError::Proof(_))));
@@ -339,19 +341,19 @@ mod tests {
     #[test]
     fn a_stake_is_worth_no_more_than_the_power() {
         let mut genesis = genesis();
-        let spoken = |genesis: &Genesis| genesis.check().map_err(|error| error.to_string());
+        let check = |genesis: &Genesis| genesis.check().map_err(|error| error.to_string());
         genesis.validators[0].power = "2".to_owned();
         genesis.validators[0].stake = Some("1999".to_owned());
-        assert_eq!((spoken(&genesis), genesis.validators[0].granted_power(&genesis.parameters)), (Ok(()), Some(1)));
-        for (stake, told) in
+        assert_eq!((check(&genesis), genesis.validators[0].granted_power(&genesis.parameters)), (Ok(()), Some(1)));
+        for (stake, expected) in
             [("3000", "worth more"), ("01", "not a decimal number"), ("9223372036854775807", "worth more")]
         {
             genesis.validators[0].stake = Some(stake.to_owned());
-            assert!(spoken(&genesis).is_err_and(|error| error.contains(told)), "{stake}");
+            assert!(check(&genesis).is_err_and(|error| error.contains(expected)), "{stake}");
         }
         genesis.validators[0].power = i64::MAX.to_string();
         genesis.validators[1].stake = Some("1".to_owned());
-        assert!(spoken(&genesis).is_err(), "a supply of 2^63");
+        assert!(check(&genesis).is_err(), "a supply of 2^63");
     }
 
     #[test]

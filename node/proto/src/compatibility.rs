@@ -1,4 +1,4 @@
-//! Whoever was built against an interface can speak it for ever: what has a number keeps it, with its name and type.
+//! Checks that the gRPC interfaces stay backward compatible: a released field keeps its number, name and type.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +6,14 @@ use prost::Message as _;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 
-/// Everything that a client may rely on, one line each. Lines are added by `BIZRA_WRITE_GOLDEN=1 cargo test`, and never removed.
+/// Lists everything that a client may rely on, one item per line. `BIZRA_WRITE_GOLDEN=1 cargo test` adds lines. Lines
+/// are never removed.
 const FILE: &str = "src/interfaces.txt";
 
 fn field(message: &str, field: &FieldDescriptorProto) -> String {
     let kind = field.type_name.clone().unwrap_or_else(|| Type::as_str_name(&field.r#type()).to_owned());
     let repeated = if field.label() == Label::Repeated { " repeated" } else { "" };
-    // Whether the absence of a field is told of changes what clients in some languages are built of.
+    // Explicit field presence changes the generated client code in some languages.
     let optional = if field.proto3_optional() { " optional" } else { "" };
     format!("{message} {} = {}{optional}{repeated} {kind}", field.name(), field.number())
 }
@@ -42,9 +43,9 @@ fn interfaces() -> Result<BTreeSet<String>, prost::DecodeError> {
         for service in &file.service {
             lines.extend(service.method.iter().map(|method| {
                 let stream = |is_stream: bool| if is_stream { "stream " } else { "" };
-                let asked = format!("{}{}", stream(method.client_streaming()), method.input_type());
-                let told = format!("{}{}", stream(method.server_streaming()), method.output_type());
-                format!("{package}.{}/{} ({asked}) ({told})", service.name(), method.name())
+                let input = format!("{}{}", stream(method.client_streaming()), method.input_type());
+                let output = format!("{}{}", stream(method.server_streaming()), method.output_type());
+                format!("{package}.{}/{} ({input}) ({output})", service.name(), method.name())
             }));
         }
     }
@@ -63,6 +64,6 @@ fn interfaces_only_grow() -> Result<(), Box<dyn std::error::Error>> {
         return Ok(());
     }
     let added: Vec<&String> = now.difference(&noted).collect();
-    assert!(added.is_empty(), "note them with BIZRA_WRITE_GOLDEN=1, and they stay for ever: {added:#?}");
+    assert!(added.is_empty(), "record these additions permanently with BIZRA_WRITE_GOLDEN=1: {added:#?}");
     Ok(())
 }

@@ -2,26 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Reasons a node stops by itself. The number is the process exit code, the name the `reason` of the condition.
+/// Why a node exits on its own. The discriminant is the process exit code, and the name is the condition's `reason`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExitReason {
-    /// The configuration cannot be read or contradicts itself.
+    /// The configuration is unreadable or inconsistent.
     InvalidConfiguration = 10,
     /// The genesis is malformed, or is not the one this volume has pinned.
     WrongGenesis = 11,
     /// A listening address is taken or cannot be bound.
     AddressUnavailable = 12,
-    /// The database is damaged; it can be rebuilt from peers.
+    /// The database is corrupt; it can be rebuilt from peers.
     DatabaseCorrupt = 13,
-    /// The signing record is missing, damaged or bound to another volume: this key must not sign.
+    /// The signing record is missing, corrupt or bound to another volume, so this key must not sign.
     SigningRecordRefused = 14,
-    /// A write or sync failed; what was promised to be durable may not be.
+    /// A write or sync failed, so data that was reported as durable may not be.
     StorageFailed = 15,
-    /// The chain has activated rules this binary does not know.
+    /// The chain has activated a protocol version that this binary does not support.
     UpgradeRequired = 16,
-    /// A peer has seen a later signature of this key than the signing record holds: rotate the key.
+    /// A peer has seen a signature by this key that is newer than the signing record. The key must be rotated.
     SignedElsewhere = 17,
-    /// The volume is full; the node goes on once it has grown.
+    /// The volume is full. The node resumes once the volume has been expanded.
     VolumeFull = 18,
 }
 
@@ -44,7 +44,7 @@ impl ExitReason {
         self as u8
     }
 
-    /// The reason behind an exit code, if it is one of ours.
+    /// Looks up the reason for an exit code.
     pub fn from_code(code: i32) -> Option<Self> {
         Self::ALL.into_iter().find(|reason| i32::from(reason.code()) == code)
     }
@@ -56,12 +56,12 @@ impl std::fmt::Display for ExitReason {
     }
 }
 
-/// What a stopping node writes to its termination log, as JSON.
+/// The JSON message that an exiting node writes to its termination log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Termination {
     /// Why it stopped.
     pub reason: ExitReason,
-    /// What was wrong and what to do, one sentence or two.
+    /// The cause and the remedy, in one or two sentences.
     pub message: String,
 }
 
@@ -70,7 +70,7 @@ mod tests {
     use super::ExitReason;
 
     #[test]
-    fn every_code_leads_back_to_its_reason() {
+    fn every_exit_code_maps_back_to_its_reason() {
         for reason in ExitReason::ALL {
             assert_eq!(ExitReason::from_code(i32::from(reason.code())), Some(reason));
         }

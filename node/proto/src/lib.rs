@@ -1,4 +1,4 @@
-//! What a node, the operator and clients say to each other: gRPC interfaces and the documents of the genesis ceremony.
+//! Interfaces shared by nodes, the operator and clients: the gRPC services and the documents of the genesis ceremony.
 
 pub mod ceremony;
 #[cfg(test)]
@@ -17,15 +17,15 @@ pub mod v1 {
     pub const FILE_DESCRIPTOR_SET: &[u8] = tonic::include_file_descriptor_set!("bizra");
 }
 
-/// Most peers a node may have: each costs two connections and two queues.
+/// Maximum number of peers of a node. Each peer costs two connections and two queues.
 pub const PEERS_MAX: usize = 256;
 
 /// Ports a node listens on by default.
 pub mod port {
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-    /// Where to listen for this address: `[::]` is every address of the host, of both families, and `0.0.0.0` where sockets of IPv6 do not take
-    /// IPv4 too, or there is no IPv6.
+    /// Returns the address to bind. `[::]` means all IPv4 and IPv6 addresses of the host. It becomes `0.0.0.0` if the
+    /// host has no IPv6, or if its IPv6 sockets do not also accept IPv4.
     pub fn on_this_host(address: SocketAddr) -> SocketAddr {
         let has_both = || std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only").is_ok_and(|only| only.trim() == "0");
         if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) && !has_both() {
@@ -53,7 +53,7 @@ pub mod port {
         use super::*;
 
         #[test]
-        fn every_address_is_of_both_families_where_there_are_both() {
+        fn the_wildcard_address_is_dual_stack_where_supported() {
             let listener = TcpListener::bind(on_this_host("[::]:0".parse().unwrap())).unwrap();
             let port = listener.local_addr().unwrap().port();
             TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
@@ -61,7 +61,7 @@ pub mod port {
                 TcpStream::connect((Ipv6Addr::LOCALHOST, port)).unwrap();
             }
             let named = "0.0.0.0:7".parse().unwrap();
-            assert_eq!(on_this_host(named), named, "what somebody has chosen stays");
+            assert_eq!(on_this_host(named), named, "an explicit address is unchanged");
         }
     }
 }

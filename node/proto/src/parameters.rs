@@ -4,29 +4,29 @@ use serde::{Deserialize, Serialize};
 
 /// Blocks between two checkpoints of the state; a cut-off of an epoch is always a checkpoint.
 const CHECKPOINT_BLOCKS: u64 = 16;
-/// Shortest epoch, in blocks: a set must be executed and named by a header before the next cut-off.
+/// Minimum epoch length, in blocks. A cut-off must be executed, and its set recorded in a header, before the next
+/// cut-off.
 pub const EPOCH_BLOCKS_MIN: u64 = 32;
 /// Longest epoch, in blocks.
 pub const EPOCH_BLOCKS_MAX: u64 = 1 << 20;
 /// Longest unbonding period, in epochs. Bounds how many validator sets are kept.
 pub const UNBONDING_EPOCHS_MAX: u32 = 1_024;
-/// Largest price of a unit of power; a JSON number holds it exactly.
+/// Maximum stake per unit of power. A JSON number can represent it exactly.
 pub const STAKE_PER_POWER_MAX: u64 = 1 << 53;
 
-/// What the ledger lets itself be told.
+/// The configurable parameters of the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Parameters {
     /// Blocks from one cut-off to the next: a multiple of 16 between 32 and 2^20. Fixed by the genesis.
     pub epoch_blocks: u64,
-    /// Epochs from the release of a stake to its payment, and how long evidence counts; 1 to 1,024.
+    /// Epochs from the release of a stake to its payout, which is also how long evidence stays valid; 1 to 1,024.
     pub unbonding_epochs: u32,
     /// Base units of reserved stake for one unit of voting power; 1 to 2^53.
     pub stake_per_power: u64,
     /// Thousandths of its stake an equivocating validator loses; at most 1,000.
     pub slash_per_mille: u16,
-    /// Version of the protocol's rules in the first epoch, at least 1. Later ones are for validators to signal, not for
-    /// owners to vote on.
+    /// Protocol version of the first epoch, at least 1. Validators signal later versions; owners cannot vote on them.
     pub protocol_version: u32,
 }
 
@@ -46,16 +46,16 @@ impl Default for Parameters {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger parameter `{field}` is {found}; {rule}")]
 pub struct ParametersError {
-    /// Which one.
+    /// The parameter's name.
     pub field: &'static str,
     /// Its value.
     pub found: u64,
-    /// What it may be.
+    /// The rule that the value breaks.
     pub rule: &'static str,
 }
 
 impl Parameters {
-    /// Width of the encoded form.
+    /// Size of the encoded form.
     pub const ENCODED_BYTES: usize = 26;
 
     /// True for the values a genesis without parameters has.
@@ -106,7 +106,7 @@ impl Parameters {
         bytes
     }
 
-    /// Reads what [`Self::encode`] wrote; whether the values are in range is for [`Self::check`] to say.
+    /// Decodes the output of [`Self::encode`]. Use [`Self::check`] to validate the ranges.
     pub fn decode(bytes: &[u8; Self::ENCODED_BYTES]) -> Self {
         let number = |from: usize, to: usize| bytes[from..to].iter().fold(0, |sum, &byte| sum << 8 | u64::from(byte));
         Self {

@@ -1,4 +1,4 @@
-//! The signed transaction, byte by byte. One layout, one form: what decodes re-encodes to the same bytes.
+//! The encoding of a signed transaction. It is canonical: a decoded transaction encodes to the same bytes.
 //!
 //! | offset | width | field |
 //! | --- | --- | --- |
@@ -9,7 +9,7 @@
 //! | 66 | 8 | nonce |
 //! | 74 | 8 | fee, base units |
 //! | 82 | 8 | expiry height: invalid in blocks above it; never 0 |
-//! | 90 | b | body of its kind |
+//! | 90 | b | kind-specific body |
 //! | 90+b | 64 | Ed25519 signature over `bizra/v1/transaction\0` and all bytes before it |
 //!
 //! The body of a transfer:
@@ -33,16 +33,16 @@ use super::operation::Operation;
 pub(crate) const VERSION: u8 = 1;
 /// Longest memo, in bytes.
 pub const MEMO_MAX_BYTES: usize = 512;
-/// Width of an encoded transaction without a body.
+/// Size of an encoded transaction without a body.
 pub const TRANSACTION_MIN_BYTES: usize = 154;
-/// Longest encoded transaction, in bytes: a transfer with the longest memo. Bounds what is read before anything is known
-/// of the sender.
+/// Maximum size of an encoded transaction, in bytes: a transfer with the longest memo. Bounds how much is read before
+/// the sender is known.
 pub const TRANSACTION_MAX_BYTES: usize = 196 + MEMO_MAX_BYTES;
 
 const SIGNATURE_BYTES: usize = 64;
 const SIGNATURE_DOMAIN: &[u8] = b"bizra/v1/transaction\0";
 
-/// Place of a transfer among the kinds.
+/// The kind number of a transfer.
 const TRANSFER: u8 = 1;
 
 /// Why bytes are not a transaction.
@@ -72,7 +72,7 @@ pub enum DecodeError {
     /// The memo is longer than allowed.
     #[error("the memo has {0} bytes; at most {MEMO_MAX_BYTES} are allowed")]
     MemoTooLong(usize),
-    /// The body has the width of its kind, but a value no such body has.
+    /// The body has the correct size for its kind, but contains an invalid value.
     #[error("the transaction body contains an invalid value")]
     MalformedBody,
 }
@@ -97,13 +97,13 @@ impl DecodeError {
 /// A transfer before it is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transfer<'a> {
-    /// The chain it is meant for; another chain refuses it.
+    /// The target chain. Other chains reject the transaction.
     pub chain: ChainId,
-    /// The sender's nonce: how many of its transactions were applied before.
+    /// The sender's nonce: the number of nonces that its earlier transactions have consumed.
     pub nonce: u64,
     /// Paid to the fee pool, base units.
     pub fee: u64,
-    /// Highest block that may hold it; above 0.
+    /// Highest block that may include the transaction; above 0.
     pub expiry_height: u64,
     /// Receives the amount.
     pub recipient: Address,
@@ -132,16 +132,16 @@ impl Transfer<'_> {
     }
 }
 
-/// What every transaction says, whatever it does.
+/// The fields that all kinds of transactions have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// The chain it is meant for; another chain refuses it.
+    /// The target chain. Other chains reject the transaction.
     pub chain: ChainId,
-    /// The sender's nonce: how many of its transactions were applied before.
+    /// The sender's nonce: the number of nonces that its earlier transactions have consumed.
     pub nonce: u64,
     /// Paid to the fee pool, base units.
     pub fee: u64,
-    /// Highest block that may hold it; above 0.
+    /// Highest block that may include the transaction; above 0.
     pub expiry_height: u64,
 }
 
@@ -161,7 +161,7 @@ fn sign(
     if terms.expiry_height == 0 {
         return Err(DecodeError::ZeroExpiryHeight);
     }
-    // The domain is written first so that the message to sign is one slice, then cut off.
+    // The domain is written first, so that the message to sign is one slice, and is removed afterwards.
     let mut buffer = Vec::with_capacity(SIGNATURE_DOMAIN.len() + 256);
     buffer.extend_from_slice(SIGNATURE_DOMAIN);
     buffer.extend_from_slice(&[VERSION, kind]);
@@ -179,7 +179,7 @@ fn sign(
 /// What a transaction does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action<'a> {
-    /// Moves money from the sender to a recipient.
+    /// Moves funds from the sender to a recipient.
     Transfer {
         /// Receives the amount.
         recipient: Address,
@@ -193,7 +193,7 @@ pub enum Action<'a> {
 }
 
 impl Action<'_> {
-    /// The name of its kind for clients: stable.
+    /// Stable name of the kind, for clients.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Transfer { .. } => "Transfer",
@@ -217,7 +217,7 @@ pub struct Transaction<'a> {
 }
 
 impl<'a> Transaction<'a> {
-    /// Decodes one transaction that fills `bytes` exactly. Total: any bytes give an answer.
+    /// Decodes one transaction that fills `bytes` exactly. Never panics.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         if bytes.len() > TRANSACTION_MAX_BYTES {
             return Err(DecodeError::TooLarge(bytes.len()));
@@ -261,7 +261,7 @@ impl<'a> Transaction<'a> {
         Ok(Action::Transfer { recipient, amount, memo })
     }
 
-    /// What it takes from the sender's balance at once, base units; `None` beyond 64 bits.
+    /// Returns the amount debited immediately from the sender's balance, in base units; `None` on overflow.
     pub fn cost(&self) -> Option<u64> {
         let amount = match &self.action {
             Action::Transfer { amount, .. } => *amount,
@@ -305,12 +305,12 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_with_a_memo_of_60_bytes_has_256() {
+    fn a_transfer_with_a_60_byte_memo_is_256_bytes() {
         assert_eq!(transfer(&[0; 60]).sign(&SigningKey::from([1; 32])).unwrap().len(), 256);
     }
 
     #[test]
-    fn every_way_to_be_malformed_has_its_own_reason() {
+    fn each_malformation_has_a_distinct_error() {
         let good = transfer(b"hi").sign(&SigningKey::from([1; 32])).unwrap();
         let with = |offset: usize, byte: u8| {
             let mut bytes = good.to_vec();
@@ -332,12 +332,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_get_an_answer(bytes in proptest::collection::vec(any::<u8>(), 0..800)) {
+        fn decoding_arbitrary_bytes_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..800)) {
             let _ = Transaction::decode(&bytes);
         }
 
         #[test]
-        fn damaged_transactions_get_an_answer(at in 0..256_usize, byte: u8, cut in 0..256_usize) {
+        fn decoding_corrupt_transactions_never_panics(at in 0..256_usize, byte: u8, cut in 0..256_usize) {
             let mut bytes = transfer(&[3; 60]).sign(&SigningKey::from([1; 32])).unwrap().to_vec();
             bytes[at] = byte;
             let _ = Transaction::decode(&bytes);
@@ -345,7 +345,7 @@ mod tests {
         }
 
         #[test]
-        fn what_was_signed_decodes_to_the_same(
+        fn a_signed_transfer_survives_a_round_trip(
             nonce: u64, fee: u64, expiry_height in 1..=u64::MAX, recipient: [u8; 32], amount: u64,
             memo in proptest::collection::vec(any::<u8>(), 0..=MEMO_MAX_BYTES),
         ) {

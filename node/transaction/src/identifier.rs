@@ -1,4 +1,4 @@
-//! Names of things in the ledger: chains, accounts, transactions and traces, as fixed-width bytes.
+//! Fixed-size identifiers of chains, accounts, transactions and traces.
 
 use std::fmt;
 
@@ -7,9 +7,9 @@ use ring::digest::{Context, SHA256};
 
 const TRANSACTION_ID_DOMAIN: &[u8] = b"bizra/v1/transaction-id\0";
 
-/// Name of the one chain whose transactions count whatever their signature is, to measure what signatures cost. Every
-/// transaction names its chain, so none of this chain is worth anything on another; and a node of this chain starts only
-/// if nothing but its own machine can reach it.
+/// The only chain on which transaction signatures are not verified. It exists to measure the cost of signatures. Every
+/// transaction contains its chain ID, so this chain's transactions are invalid on any other. A node of this chain
+/// starts only if it is unreachable from other machines.
 pub const OPAQUE_CHAIN: &str = "devnet-opaque";
 
 macro_rules! lower_hex {
@@ -48,7 +48,7 @@ impl ChainId {
         (ceremony::is_chain_id(name) && padding.iter().all(|&byte| byte == 0)).then_some(Self(padded))
     }
 
-    /// True on every chain but [`OPAQUE_CHAIN`]: a transaction counts only with its sender's signature.
+    /// True on every chain except [`OPAQUE_CHAIN`]: a transaction is valid only with its sender's signature.
     pub fn is_signed(&self) -> bool {
         Self::new(OPAQUE_CHAIN) != Some(*self)
     }
@@ -76,7 +76,7 @@ impl fmt::Debug for ChainId {
 pub struct Address(pub [u8; 32]);
 lower_hex!(Address);
 
-/// Identifies a signed transaction: SHA-256 of all its bytes, in a domain of its own.
+/// Identifies a signed transaction: the domain-separated SHA-256 of all its bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId(pub [u8; 32]);
 lower_hex!(TransactionId);

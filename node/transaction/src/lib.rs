@@ -1,5 +1,5 @@
-//! The signed transaction of the ledger: its encoding, its identifiers, and what it can do. Whoever signs one (a client, the
-//! operator for a validator's owner) and whoever executes it read the same bytes.
+//! The ledger's signed transaction: its encoding, identifiers and operations. Signers (clients, and the operator on
+//! behalf of a validator's owner) and the nodes that execute transactions share this code.
 
 mod codec;
 mod identifier;

@@ -1,5 +1,5 @@
-//! What a transaction can do beside moving money: its body, byte by byte. Integers are big-endian; each body has one
-//! width for its kind, but for a name, and one form.
+//! The transaction kinds other than transfers, and the encoding of their bodies. Integers are big-endian, and the
+//! encoding is canonical. Each kind has a fixed size, except for the node name.
 //!
 //! | kind | body |
 //! | --- | --- |
@@ -24,7 +24,7 @@ const KEY_PROOF_DOMAIN: &[u8] = b"bizra/v1/consensus-key\0";
 /// A change of the validator registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Moves money from the sender's balance to its stake.
+    /// Moves funds from the sender's balance to its stake.
     ReserveStake {
         /// Base units, above 0.
         amount: u64,
@@ -47,13 +47,14 @@ pub enum Operation {
     DeactivateValidator,
     /// Queues a new consensus key.
     RotateConsensusKey(KeyProof),
-    /// Shows that a validator signed two conflicting votes (V6).
+    /// Proves that a validator signed two conflicting votes (V6).
     ReportEquivocation(Equivocation),
-    /// Approves these parameters; they hold from the cut-off at which more than two thirds of the power approve them.
+    /// Approves these parameters. They take effect at the first cut-off at which more than two thirds of the power
+    /// approve them.
     UpdateParameters(Parameters),
 }
 
-/// Shows that a consensus key lives on a synced node: its signature over a recent header (E3).
+/// Proves that a synced node holds a consensus key, through the key's signature over a recent header (E3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyProof {
     /// The consensus key.
@@ -62,12 +63,12 @@ pub struct KeyProof {
     pub height: u64,
     /// Digest of the block of that height.
     pub block: Digest,
-    /// By the consensus key over [`KeyProof::message`].
+    /// The consensus key's signature over [`KeyProof::message`].
     pub signature: Signature,
 }
 
 impl KeyProof {
-    /// What the consensus key signs to belong to `owner`. A block digest names its chain by itself.
+    /// Returns the message that binds the consensus key to `owner`. The block digest already identifies the chain.
     pub fn message(owner: Address, height: u64, block: Digest) -> Vec<u8> {
         [KEY_PROOF_DOMAIN, &owner.0, &height.to_be_bytes(), &block.0].concat()
     }
@@ -77,13 +78,13 @@ impl KeyProof {
         self.is_valid_by(owner, &verify)
     }
 
-    /// The same by another check of signatures.
+    /// Like [`Self::is_valid`], with a custom signature verifier.
     pub fn is_valid_by(&self, owner: Address, verify: Verify<'_>) -> bool {
         verify(self.public_key, self.signature, &Self::message(owner, self.height, self.block))
     }
 }
 
-/// Two votes of one key that no honest validator signs both.
+/// Two conflicting votes by one key. An honest validator never signs both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Equivocation {
     /// The key that signed both.
@@ -95,8 +96,8 @@ pub struct Equivocation {
 }
 
 impl Equivocation {
-    /// True if the votes conflict and the key signed both, in this domain: that of their epoch. Takes about 100 µs with
-    /// [`verify`].
+    /// True if the votes conflict and the key signed both in `domain`, the signing domain of their epoch. Takes about
+    /// 100 µs with [`verify`].
     pub fn is_valid_by(&self, domain: Digest, verify: Verify<'_>) -> bool {
         let Self { public_key, first, second } = self;
         let signed =
@@ -105,17 +106,17 @@ impl Equivocation {
     }
 }
 
-/// A check of signatures: whether this key signed these bytes.
+/// A signature verifier: returns whether the key signed the bytes.
 pub type Verify<'a> = &'a dyn Fn([u8; 32], Signature, &[u8]) -> bool;
 
-/// The check of Ed25519 signatures.
+/// Verifies an Ed25519 signature.
 pub fn verify(public_key: [u8; 32], signature: Signature, message: &[u8]) -> bool {
     let signature = Ed25519Signature::from(signature.0);
     VerificationKey::try_from(public_key).is_ok_and(|key| key.verify(&signature, message).is_ok())
 }
 
 impl Operation {
-    /// Its kind's number in the encoding.
+    /// The kind number in the encoding.
     pub fn kind(&self) -> u8 {
         match self {
             Self::ReserveStake { .. } => 2,
@@ -130,7 +131,7 @@ impl Operation {
         }
     }
 
-    /// Its name for clients: stable.
+    /// Stable name for clients.
     pub fn name(&self) -> &'static str {
         match self {
             Self::ReserveStake { .. } => "ReserveStake",

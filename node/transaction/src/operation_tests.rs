@@ -40,7 +40,7 @@ fn encoded() -> Vec<Vec<u8>> {
 #[test]
 fn version_1_of_every_kind_never_changes() {
     let lines = encoded().iter().map(hex::encode).collect::<Vec<_>>().join("\n") + "\n";
-    assert_eq!(lines, include_str!("golden/transactions.txt"), "a form that was released gets a new version");
+    assert_eq!(lines, include_str!("golden/transactions.txt"), "changing a released encoding requires a new version");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn every_operation_survives_a_round_trip_and_has_its_own_kind() {
 }
 
 #[test]
-fn values_no_body_has_are_malformed() {
+fn invalid_body_values_are_malformed() {
     let with = |operation: &Operation, offset: usize, byte: u8| {
         let mut bytes = terms().sign(operation, &SigningKey::from([1; 32])).unwrap().to_vec();
         bytes[offset] = byte;
@@ -73,7 +73,7 @@ fn values_no_body_has_are_malformed() {
 }
 
 #[test]
-fn key_proofs_and_evidence_bind_what_they_are_about() {
+fn key_proofs_and_evidence_are_bound_to_their_context() {
     let (key, owner) = (SigningKey::from([2; 32]), Address([1; 32]));
     let public_key = ed25519_zebra::VerificationKeyBytes::from(&key).into();
     let block = bizra_simplex::Block::genesis(Digest([1; 32]), 0);
@@ -98,7 +98,7 @@ fn key_proofs_and_evidence_bind_what_they_are_about() {
 
 proptest! {
     #[test]
-    fn any_body_gets_an_answer(kind: u8, body in proptest::collection::vec(any::<u8>(), 64..400)) {
+    fn decoding_an_arbitrary_body_never_panics(kind: u8, body in proptest::collection::vec(any::<u8>(), 64..400)) {
         let mut bytes = encoded().remove(0);
         bytes.truncate(90);
         bytes[1] = kind;
@@ -107,7 +107,7 @@ proptest! {
         if let Ok(transaction) = Transaction::decode(&bytes)
             && let Action::Operation(operation) = transaction.action
         {
-            // One form only: what decodes encodes to the same body.
+            // The encoding is canonical: a decoded operation encodes to the same body.
             let again = transaction.terms.sign(&operation, &SigningKey::from([1; 32])).unwrap();
             prop_assert_eq!(&again[90..again.len() - 64], &bytes[90..bytes.len() - 64]);
         }

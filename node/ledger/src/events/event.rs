@@ -1,4 +1,4 @@
-//! Events and their names.
+//! Event types, positions and filters.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use bizra_transaction::{Action, Address, Operation, TraceId, TransactionId};
 use crate::failure::Failure;
 use crate::validator::Member;
 
-/// Names an event for ever, on every node: the height of its block and its place among the block's events.
+/// Identifies an event permanently on every node, by block height and index within the block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// Height of the block; the first events are those of block 1.
@@ -27,7 +27,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// Text is not a position.
+/// The text is not a valid position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid event log position; use the form HEIGHT:INDEX, for example 1200:0")]
 pub struct PositionError(String);
@@ -36,7 +36,7 @@ impl FromStr for Position {
     type Err = PositionError;
 
     fn from_str(text: &str) -> Result<Self, PositionError> {
-        /// Longer text is no two numbers, and is not worth repeating.
+        /// Limits how much invalid input the error message repeats. No valid position is longer.
         const TEXT_MAX_BYTES: usize = 40;
         let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let read = || {
@@ -49,7 +49,7 @@ impl FromStr for Position {
 
 macro_rules! event_kinds {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// What kind of thing happened.
+        /// The type of an event.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(u8)]
         pub enum EventKind { $($(#[$doc])* $name,)* }
@@ -58,7 +58,7 @@ macro_rules! event_kinds {
             /// Every kind.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
-            /// Its name for clients: stable.
+            /// Stable name for clients.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)* }
             }
@@ -71,50 +71,50 @@ event_kinds! {
     TransactionSubmitted,
     /// A leader proposed the block.
     BlockCreated,
-    /// Validators with more than two thirds of the power hold and checked everything the block orders.
+    /// Validators with more than two thirds of the power have stored and verified everything that the block orders.
     BlockValidated,
-    /// More than two thirds of the power finalised the block or one above it.
+    /// More than two thirds of the power finalized the block or a descendant.
     ConsensusReached,
     /// A transaction took effect.
     TransactionApplied,
-    /// A transaction changed nothing.
+    /// A transaction failed.
     TransactionFailed,
-    /// Money moved between accounts.
+    /// Funds moved between accounts.
     Transferred,
-    /// Money of a balance became stake.
+    /// Funds moved from a balance to a stake.
     StakeReserved,
     /// Stake began to unbond.
     StakeReleased,
-    /// Stake that had unbonded went back to the balance.
+    /// Unbonded stake was returned to the balance.
     StakePaidOut,
     /// An account registered a validator.
     ValidatorRegistered,
     /// An account's validator is no longer registered.
     ValidatorDeregistered,
-    /// A validator wants to vote from the next epoch on.
+    /// A validator requested to join the set from the next epoch.
     ValidatorActivated,
-    /// A validator wants to leave the set.
+    /// A validator requested to leave the set.
     ValidatorDeactivated,
-    /// A validator wants to vote with another key.
+    /// A validator requested a new consensus key.
     ConsensusKeyRotated,
     /// A validator that equivocated was jailed and lost a part of its stake.
     ValidatorJailed,
     /// A block reported a validator that equivocated, and it was not jailed.
     ReportRefused,
-    /// A validator's owner approves parameters.
+    /// A validator's owner approved parameters.
     ParametersApproved,
-    /// Parameters that found their majority hold from here on.
+    /// Parameters approved by more than two thirds of the power take effect.
     ParametersUpdated,
-    /// The state at a cut-off named the validators of the next epoch.
+    /// The validator set of the next epoch was chosen at a cut-off.
     ValidatorSetChosen,
     /// This is the last block of its epoch.
     EpochEnded,
-    /// The block is executed: final for good.
+    /// The block is executed and permanently final.
     BlockFinalized,
 }
 
 impl EventKind {
-    /// The kind of a name.
+    /// Looks up a kind by name.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.name() == name)
     }
@@ -131,7 +131,7 @@ impl Default for EventFilter {
 }
 
 impl EventFilter {
-    /// Only these kinds; all of them if the list is empty.
+    /// Selects only these kinds, or all kinds if the list is empty.
     pub fn only(kinds: &[EventKind]) -> Self {
         if kinds.is_empty() {
             return Self::default();
@@ -139,9 +139,9 @@ impl EventFilter {
         Self(kinds.iter().fold(0, |set, kind| set | 1 << (*kind as u8)))
     }
 
-    /// The filter of a list of names; the error says which one no event has.
+    /// Builds a filter from a list of names. The error identifies the first unknown name.
     pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
-        /// No list of different names is longer.
+        /// Maximum length of a list of distinct names.
         const NAMES_MAX: usize = EventKind::ALL.len();
         let mut kinds = Vec::new();
         for name in names {
@@ -164,66 +164,67 @@ impl EventFilter {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Its name.
+    /// Position in the log.
     pub position: Position,
-    /// Digest of its block: other than the height it is never used again, not even after a restart by the validators' owners.
+    /// Digest of the event's block. Unlike a height, it is never reused, even after a restart by the validators'
+    /// owners.
     pub block: Digest,
-    /// Time of its block, milliseconds since 1970; monotone, informational.
+    /// Block time, in milliseconds since the Unix epoch. Monotonic and informational.
     pub time_milliseconds: u64,
-    /// The transaction it is about, if it is about one.
+    /// The transaction that the event belongs to, if any.
     pub transaction: Option<OfTransaction>,
     /// What happened.
     pub data: EventData,
 }
 
-/// The transaction that an event is about.
+/// The transaction that an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OfTransaction {
-    /// Its id. The same bytes may have been executed twice before version 3 of the protocol.
+    /// Transaction ID. Before protocol version 3, the same bytes could be executed twice.
     pub id: TransactionId,
-    /// Its place among those that the block executed.
+    /// Index among the transactions that the block executed.
     pub index: u32,
-    /// Correlation id: trace id of its submit; zeros without one.
+    /// Correlation ID: the trace ID of the submission, or zeros if there was none.
     pub trace: TraceId,
 }
 
-/// What a transaction asks for.
+/// The action that a transaction requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
     /// Name of its kind.
     pub kind: &'static str,
-    /// Whom a transfer pays.
+    /// Recipient of a transfer.
     pub recipient: Option<Address>,
-    /// What is to be moved, reserved or released, base units.
+    /// Amount to transfer, reserve or release, in base units.
     pub amount: Option<u64>,
-    /// Words of the sender's.
+    /// The sender's memo.
     pub memo: Vec<u8>,
 }
 
 impl From<&Action<'_>> for Request {
     fn from(action: &Action<'_>) -> Self {
-        let form = Self { kind: action.name(), ..Self::default() };
+        let base = Self { kind: action.name(), ..Self::default() };
         match action {
             Action::Transfer { recipient, amount, memo } => {
-                Self { recipient: Some(*recipient), amount: Some(*amount), memo: memo.to_vec(), ..form }
+                Self { recipient: Some(*recipient), amount: Some(*amount), memo: memo.to_vec(), ..base }
             }
             Action::Operation(operation) => match **operation {
                 Operation::ReserveStake { amount } | Operation::ReleaseStake { amount } => {
-                    Self { amount: Some(amount), ..form }
+                    Self { amount: Some(amount), ..base }
                 }
-                _ => form,
+                _ => base,
             },
         }
     }
 }
 
-/// What happened. Amounts are base units. `charged` is the nonce that a failed transaction used and the fee that it paid; under
-/// versions 1 and 2 of the protocol neither.
+/// The payload of an event. Amounts are in base units. `charged` holds the nonce that a failed transaction consumed and
+/// the fee that it paid. Under protocol versions 1 and 2, a failed transaction does neither.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // The fields are those of the transactions and blocks that the kinds name.
 pub enum EventData {
     TransactionSubmitted { sender: Address, nonce: u64, fee: u64, expiry_height: u64, request: Request },
-    BlockCreated { parent: Digest, epoch: Epoch, batches: u32, made: Made },
+    BlockCreated { parent: Digest, epoch: Epoch, batches: u32, made: ProposalInfo },
     BlockValidated { epoch: Epoch },
     ConsensusReached { epoch: Epoch },
     TransactionApplied { sender: Address, nonce: u64, fee: u64, kind: &'static str },
@@ -246,16 +247,16 @@ pub enum EventData {
     BlockFinalized { epoch: Epoch, transactions: u32, failed: u32, skipped: u32 },
 }
 
-/// Who made a block, and when.
+/// Which validator proposed a block, and in which view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Made {
-    /// The leader, by its index among the epoch's validators.
+pub struct ProposalInfo {
+    /// The proposer's index in the epoch's validator set.
     pub proposer: ValidatorIndex,
-    /// The view of the epoch in which it did.
+    /// The view of the epoch in which the block was proposed.
     pub view: View,
-    /// Views that were given up between the parent's and this one; earlier versions did not keep it.
+    /// Number of views skipped between the parent's view and this one. Earlier versions did not record it.
     pub skipped_views: Option<u64>,
-    /// The highest version of the protocol that the leader could go by.
+    /// Highest protocol version that the proposer supported.
     pub signals: Version,
 }
 

@@ -1,4 +1,4 @@
-//! Events as clients see them.
+//! Converts events to the protobuf messages that clients receive.
 
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
@@ -10,7 +10,7 @@ impl From<Event> for v1::Event {
     fn from(event: Event) -> Self {
         let of = event.transaction;
         let trace = of.map(|of| of.trace.0).filter(|trace| *trace != [0; 16]);
-        let form = Self {
+        let base = Self {
             height: event.position.height,
             index: event.position.index,
             r#type: event.data.kind().name().to_owned(),
@@ -27,7 +27,7 @@ impl From<Event> for v1::Event {
                 nonce: Some(nonce),
                 fee: Some(fee),
                 expiry_height: Some(expiry_height),
-                ..asking(form, request)
+                ..with_request(base, request)
             },
             EventData::BlockCreated { parent, epoch, batches, made } => Self {
                 parent_hash: parent.0.to_vec(),
@@ -37,57 +37,57 @@ impl From<Event> for v1::Event {
                 view: Some(made.view.0),
                 skipped_views: made.skipped_views,
                 signalled_version: Some(made.signals.0),
-                ..form
+                ..base
             },
             EventData::BlockValidated { epoch } | EventData::ConsensusReached { epoch } => {
-                Self { epoch: Some(epoch.0), ..form }
+                Self { epoch: Some(epoch.0), ..base }
             }
             EventData::TransactionApplied { sender, nonce, fee, kind } => {
                 let kind = kind.to_owned();
-                Self { account: sender.0.to_vec(), nonce: Some(nonce), fee: Some(fee), kind, ..form }
+                Self { account: sender.0.to_vec(), nonce: Some(nonce), fee: Some(fee), kind, ..base }
             }
             EventData::TransactionFailed { sender, failure, charged, request } => {
                 let (nonce, fee) = charged.unzip();
                 let failure = failure.reason().to_owned();
-                Self { account: sender.0.to_vec(), failure, nonce, fee, ..asking(form, request) }
+                Self { account: sender.0.to_vec(), failure, nonce, fee, ..with_request(base, request) }
             }
             EventData::Transferred { sender, recipient, amount, memo } => {
-                Self { account: sender.0.to_vec(), recipient: recipient.0.to_vec(), amount: Some(amount), memo, ..form }
+                Self { account: sender.0.to_vec(), recipient: recipient.0.to_vec(), amount: Some(amount), memo, ..base }
             }
             EventData::StakeReleased { owner, amount, matures } => {
-                Self { account: owner.0.to_vec(), amount: Some(amount), matures_in_epoch: matures, ..form }
+                Self { account: owner.0.to_vec(), amount: Some(amount), matures_in_epoch: matures, ..base }
             }
             EventData::StakeReserved { owner, amount } | EventData::StakePaidOut { owner, amount } => {
-                Self { account: owner.0.to_vec(), amount: Some(amount), ..form }
+                Self { account: owner.0.to_vec(), amount: Some(amount), ..base }
             }
             EventData::ValidatorRegistered { owner, node_name } => {
-                Self { account: owner.0.to_vec(), node_name, ..form }
+                Self { account: owner.0.to_vec(), node_name, ..base }
             }
             EventData::ValidatorDeregistered { owner } | EventData::ValidatorDeactivated { owner } => {
-                Self { account: owner.0.to_vec(), ..form }
+                Self { account: owner.0.to_vec(), ..base }
             }
             EventData::ValidatorActivated { owner, consensus_key }
             | EventData::ConsensusKeyRotated { owner, consensus_key } => {
-                Self { account: owner.0.to_vec(), consensus_key: consensus_key.to_vec(), ..form }
+                Self { account: owner.0.to_vec(), consensus_key: consensus_key.to_vec(), ..base }
             }
             EventData::ValidatorJailed { owner, consensus_key, slashed, slashed_reserved } => Self {
                 account: owner.0.to_vec(),
                 consensus_key: consensus_key.to_vec(),
                 amount: Some(slashed),
                 reserved_amount: slashed_reserved,
-                ..form
+                ..base
             },
             EventData::ReportRefused { owner, consensus_key, failure } => Self {
                 account: owner.0.to_vec(),
                 consensus_key: consensus_key.to_vec(),
                 failure: failure.reason().to_owned(),
-                ..form
+                ..base
             },
             EventData::ParametersApproved { owner, parameters } => {
-                Self { account: owner.0.to_vec(), parameters: Some(parameters_message(parameters)), ..form }
+                Self { account: owner.0.to_vec(), parameters: Some(parameters_message(parameters)), ..base }
             }
             EventData::ParametersUpdated { parameters } => {
-                Self { parameters: Some(parameters_message(parameters)), ..form }
+                Self { parameters: Some(parameters_message(parameters)), ..base }
             }
             EventData::ValidatorSetChosen { epoch, hash, members, power, waiting, named } => Self {
                 epoch: Some(epoch),
@@ -96,24 +96,24 @@ impl From<Event> for v1::Event {
                 total_power: Some(power),
                 waiting: waiting.iter().map(|owner| owner.0.to_vec()).collect(),
                 members: named.into_iter().map(v1::ValidatorSetMember::from).collect(),
-                ..form
+                ..base
             },
             EventData::EpochEnded { epoch, next_validators } => {
-                Self { epoch: Some(epoch.0), validators_hash: next_validators.0.to_vec(), ..form }
+                Self { epoch: Some(epoch.0), validators_hash: next_validators.0.to_vec(), ..base }
             }
             EventData::BlockFinalized { epoch, transactions, failed, skipped } => Self {
                 epoch: Some(epoch.0),
                 transactions: Some(transactions),
                 failed: Some(failed),
                 skipped: Some(skipped),
-                ..form
+                ..base
             },
         }
     }
 }
 
-/// An event that tells what its transaction asks for.
-fn asking(event: v1::Event, request: Request) -> v1::Event {
+/// Adds the fields of a transaction's request to an event.
+fn with_request(event: v1::Event, request: Request) -> v1::Event {
     let Request { kind, recipient, amount, memo } = request;
     let recipient = recipient.map(|recipient| recipient.0.to_vec()).unwrap_or_default();
     v1::Event { kind: kind.to_owned(), recipient, amount, memo, ..event }
@@ -134,7 +134,7 @@ impl From<Member> for v1::ValidatorSetMember {
     }
 }
 
-/// Parameters as clients see them.
+/// Converts parameters to their protobuf message.
 pub fn parameters_message(parameters: Parameters) -> v1::EventParameters {
     let Parameters { epoch_blocks, unbonding_epochs, stake_per_power, slash_per_mille, protocol_version } = parameters;
     let slash_per_mille = slash_per_mille.into();

@@ -1,16 +1,16 @@
-//! What finalised blocks brought about, as events, in one order, on every node the same (H3).
+//! The events of finalized blocks, in an order that is identical on every node (H3).
 //!
-//! Events are a pure function of the finalised chain. Nearly all of an event is in the block and its bodies already; [`BlockRecord`] is
-//! what those do not say, a few dozen bytes whatever the block's size. Whoever has all three can make the events ([`BlockEvents`]); a
-//! node hands them out as [`WholeBlock`]s.
+//! Events are a pure function of the finalized chain. Nearly all event data is already in the block and its batch
+//! bodies. [`BlockRecord`] holds the rest, which is a few dozen bytes regardless of block size. [`BlockEvents`] derives
+//! the events from these three inputs, and a node serves them together as a [`WholeBlock`].
 //!
-//! The events of a block, in this order:
-//! 1. `TransactionSubmitted` for each transaction the block executes, in its order; a duplicate has none.
-//! 2. `BlockCreated`, `BlockValidated`, `ConsensusReached`; `ValidatorJailed` or `ReportRefused` for each contradiction
-//!    that the block itself reports.
-//! 3. For each transaction `TransactionApplied` or `TransactionFailed`, and behind the former what it changed.
-//! 4. At the cut-off of an epoch `ParametersUpdated`, if they changed, and `ValidatorSetChosen`; on the last block of an
-//!    epoch `EpochEnded`.
+//! A block's events have this order:
+//! 1. `TransactionSubmitted` for each transaction that the block executes, in block order. A duplicate has no event.
+//! 2. `BlockCreated`, `BlockValidated` and `ConsensusReached`, then `ValidatorJailed` or `ReportRefused` for each
+//!    equivocation that the block itself reports.
+//! 3. For each transaction, either `TransactionApplied` followed by its changes, or `TransactionFailed`.
+//! 4. At the cut-off of an epoch, `ParametersUpdated` (if they changed) and `ValidatorSetChosen`. In the last block of
+//!    an epoch, `EpochEnded`.
 //! 5. `BlockFinalized`.
 
 mod event;
@@ -19,7 +19,9 @@ mod record;
 mod synthesis;
 mod whole;
 
-pub use event::{Event, EventData, EventFilter, EventKind, Made, OfTransaction, Position, PositionError, Request};
+pub use event::{
+    Event, EventData, EventFilter, EventKind, OfTransaction, Position, PositionError, ProposalInfo, Request,
+};
 pub use message::parameters_message;
 pub use record::{BlockRecord, Verdict};
 pub use synthesis::{BlockEvents, SynthesisError};

@@ -1,14 +1,14 @@
-//! What is stored of a block's events, byte by byte. Integers are big-endian; there is one form.
+//! The stored encoding of a block's event record. Integers are big-endian, and the encoding is canonical.
 //!
 //! | width | field |
 //! | --- | --- |
-//! | 1 | version: 3. Earlier ones: 1, or 2 if failed transactions used their nonce and paid their fee; they lack the next two fields |
+//! | 1 | version: 3. Older records have 1, or 2 if failed transactions used their nonce and paid their fee, and omit the next two fields |
 //! | 1 | 1 if failed transactions used their nonce and paid their fee |
-//! | 8 | views given up between the parent's and the block's own |
+//! | 8 | views skipped between the parent's view and the block's |
 //! | 4 | number of runs |
-//! | 5 each | verdict (1: 0 applied, 255 skipped, else the number of the failure), how many transactions in a row (4) |
+//! | 5 each | verdict (1: 0 applied, 255 skipped, else the failure code), number of consecutive transactions (4) |
 //! | 2 | number of effects |
-//! | each | when (4): 0 before the transactions, 2^32 - 1 after them, else the index of a receipt plus 1; kind (1), body |
+//! | each | moment (4): 0 before the transactions, 2^32 - 1 after them, else the index of a receipt plus 1; kind (1), body |
 //!
 //! | kind | body |
 //! | --- | --- |
@@ -16,13 +16,13 @@
 //! | 2 validator jailed, before version 3 | owner (32), consensus key (32), slashed (8) |
 //! | 3 parameters updated | parameters (26) |
 //! | 4 validator set chosen, before version 3 | epoch (8), hash (32), members (2), power (8), number of waiting owners (2), each (32) |
-//! | 5 report refused | owner (32), consensus key (32), number of the failure (1) |
+//! | 5 report refused | owner (32), consensus key (32), failure code (1) |
 //! | 6 registration displaced | owner (32) |
-//! | 7 validator jailed | as 2; of what was slashed, what was reserved (8) |
-//! | 8 validator set chosen | as 4; each member as the state holds it: owner (32), consensus key (32), power (8), reputation (2), turns led (8) and missed (8), length of the name (1), name |
+//! | 7 validator jailed | as 2, then the reserved part of the slashed amount (8) |
+//! | 8 validator set chosen | as 4, then each member in its stored form: owner (32), consensus key (32), power (8), reputation (2), turns led (8) and missed (8), length of the name (1), name |
 //! | 9 stake matures | epoch (8) |
 //!
-//! Neighbouring runs differ, no run is empty, and effects come in the order in which they happened.
+//! Adjacent runs have different verdicts, no run is empty, and effects are in the order in which they happened.
 
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
@@ -44,17 +44,17 @@ const APPLIED: u8 = 0;
 const SKIPPED: u8 = u8::MAX;
 const BEFORE: u32 = 0;
 const AFTER: u32 = u32::MAX;
-/// Most transactions a block orders.
+/// Maximum number of transactions in a block.
 const TRANSACTIONS_MAX: u32 = (BATCHES_PER_BLOCK_MAX * PAYLOAD_TRANSACTIONS_MAX) as u32;
 
-/// What became of a transaction that a block orders.
+/// The outcome of a transaction that a block orders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// It took effect.
     Applied,
-    /// It did not.
+    /// It failed.
     Failed(Failure),
-    /// It left no trace.
+    /// It was skipped without effect.
     Skipped,
 }
 
@@ -76,16 +76,16 @@ impl Verdict {
     }
 }
 
-/// What blocks and bodies do not say of a block's events.
+/// The event data of a block that cannot be derived from the block and its batch bodies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BlockRecord {
     /// Failed transactions used their nonce and paid their fee.
     pub charges_failures: bool,
-    /// Views that were given up between the parent's and the block's own. Earlier versions did not keep it.
+    /// Number of views skipped between the parent's view and the block's. Earlier versions did not record it.
     pub skipped_views: Option<u64>,
-    /// Verdicts over the transactions in the block's order: each holds for so many in a row.
+    /// Run-length encoded verdicts of the transactions, in block order.
     pub runs: Vec<(Verdict, u32)>,
-    /// Changes that no transaction spells out.
+    /// Changes that cannot be derived from the transactions alone.
     pub effects: Vec<(Moment, Effect)>,
 }
 
@@ -113,7 +113,7 @@ impl BlockRecord {
         }
     }
 
-    /// What versions before the third would have kept of this block.
+    /// Reduces the record to the data that record versions 1 and 2 stored.
     #[must_use]
     pub fn of_earlier_versions(mut self) -> Self {
         self.skipped_views = None;
@@ -141,7 +141,8 @@ impl BlockRecord {
             bytes.push(verdict.number());
             bytes.extend_from_slice(&count.to_be_bytes());
         }
-        // Fewer than 2^16: a block executes some dozen operations with effects, whose signatures it checks.
+        // The count fits 16 bits: the limit on signature checks allows only a few dozen operations with effects per
+        // block.
         bytes.extend_from_slice(&(self.effects.len() as u16).to_be_bytes());
         for (moment, effect) in &self.effects {
             let moment = match moment {
@@ -156,7 +157,7 @@ impl BlockRecord {
         bytes
     }
 
-    /// Reads the stored form. Total: any bytes give an answer, and what decodes encodes to the same bytes.
+    /// Decodes the stored form. Never panics, and a decoded record encodes to the same bytes.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(bytes);
         let (charges_failures, skipped_views) = match fields.u8()? {
@@ -218,7 +219,7 @@ fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
             bytes.extend_from_slice(&hash.0);
             bytes.extend_from_slice(&members.to_be_bytes());
             bytes.extend_from_slice(&power.to_be_bytes());
-            // No more than there are registered validators.
+            // Bounded by the number of registered validators.
             bytes.extend_from_slice(&(waiting.len() as u16).to_be_bytes());
             for owner in waiting {
                 bytes.extend_from_slice(&owner.0);

@@ -1,22 +1,23 @@
-//! Makes the events of a block from the block, the bodies of its batches, and its record. The order is the module's.
+//! Derives a block's events from the block, its batch bodies and its record, in the order that the parent module
+//! documents.
 
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Action, Address, Operation, Transaction, TransactionId};
 use bytes::Bytes;
 
-use super::event::{Event, EventData, Made, OfTransaction, Position, Request};
+use super::event::{Event, EventData, OfTransaction, Position, ProposalInfo, Request};
 use super::record::{BlockRecord, Verdict};
 use crate::effect::{Effect, Moment};
 use crate::payload::Payload;
 use crate::stored::StorageError;
 
-/// Why the next events of a block cannot be made.
+/// Why the next events of a block cannot be derived.
 #[derive(Debug)]
 pub enum SynthesisError {
-    /// A body is not there, perhaps no longer.
+    /// A batch body is missing, possibly because it was pruned.
     MissingBody(Digest),
-    /// Reading failed, or what was read contradicts itself.
+    /// A read failed, or the stored data is inconsistent.
     Storage(StorageError),
 }
 
@@ -26,14 +27,15 @@ impl From<StorageError> for SynthesisError {
     }
 }
 
-/// The events of one block, a part at a time: those of one body, or those between bodies. So no more than one body is in
-/// memory, however large the block is.
+/// Produces the events of one block in parts. A part holds the events of one batch body, or the block-level events
+/// before or after execution. At most one body is in memory, regardless of block size.
 #[derive(Debug)]
 pub struct BlockEvents {
     block: Block,
     hash: Digest,
     record: BlockRecord,
-    /// The next part: once all bodies, the block, all bodies again, the end.
+    /// Index of the next part. The parts are: each body (submissions), the block, each body again (results), and the
+    /// end.
     part: usize,
     /// Index of the next event.
     index: u32,
@@ -41,7 +43,7 @@ pub struct BlockEvents {
     failed: u32,
 }
 
-/// A walk over the transactions of a block and their verdicts.
+/// A cursor over the transactions of a block and their verdicts.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cursor {
     run: usize,
@@ -60,14 +62,14 @@ impl Cursor {
         Some(*verdict)
     }
 
-    /// The next effect, if it is of this moment.
+    /// Returns the next effect if it belongs to this moment.
     fn effect<'r>(&mut self, record: &'r BlockRecord, moment: Moment) -> Option<&'r Effect> {
         let (_, effect) = record.effects.get(self.effect).filter(|(of, _)| *of == moment)?;
         self.effect += 1;
         Some(effect)
     }
 
-    /// When the stake is paid out that was released at this moment, if that was kept.
+    /// Returns the payout epoch of the stake released at this moment, if the record has it.
     fn matures(&mut self, record: &BlockRecord, moment: Moment) -> Option<u64> {
         match record.effects.get(self.effect) {
             Some((of, Effect::StakeMatures { epoch })) if *of == moment => {
@@ -80,7 +82,7 @@ impl Cursor {
 }
 
 impl BlockEvents {
-    /// The events of a block from its first one on; `hash` is its digest.
+    /// Starts at the first event of a block. `hash` is the block's digest.
     pub fn new(block: Block, hash: Digest, record: BlockRecord) -> Self {
         Self { block, hash, record, part: 0, index: 0, cursor: Cursor::default(), failed: 0 }
     }
@@ -90,7 +92,7 @@ impl BlockEvents {
         self.block.height.0
     }
 
-    /// Index of the next event; after the last part the number of the block's events.
+    /// Index of the next event. After the last part, this is the number of events in the block.
     pub fn index(&self) -> u32 {
         self.index
     }
@@ -108,10 +110,10 @@ impl BlockEvents {
             part if part == bodies => {
                 self.finish_walk(false)?;
                 self.cursor = Cursor::default();
-                self.agreed(&mut events)?;
+                self.consensus_events(&mut events)?;
             }
             part if part <= 2 * bodies => self.executed(part - bodies - 1, body, &mut events)?,
-            part if part == 2 * bodies + 1 => self.closed(&mut events)?,
+            part if part == 2 * bodies + 1 => self.closing_events(&mut events)?,
             _ => return Ok(None),
         }
         self.part += 1;
@@ -125,7 +127,7 @@ impl BlockEvents {
         events.push(Event { position, block, time_milliseconds, transaction, data });
     }
 
-    fn contradiction(&self, what: &str) -> StorageError {
+    fn corrupt_record(&self, what: &str) -> StorageError {
         StorageError::Corrupt(format!("the event record of block {} {what}", self.block.height))
     }
 
@@ -145,7 +147,7 @@ impl BlockEvents {
             let transaction = Transaction::decode(entry.transaction).map_err(|error| invalid(&error))?;
             let verdict = self.cursor.verdict(&self.record);
             let verdict =
-                verdict.ok_or_else(|| self.contradiction("counts fewer transactions than the block orders"))?;
+                verdict.ok_or_else(|| self.corrupt_record("counts fewer transactions than the block orders"))?;
             if verdict != Verdict::Skipped {
                 let (id, index) = (TransactionId::of(entry.transaction), self.cursor.receipt);
                 self.cursor.receipt += 1;
@@ -170,9 +172,9 @@ impl BlockEvents {
         })
     }
 
-    fn agreed(&mut self, events: &mut Vec<Event>) -> Result<(), StorageError> {
+    fn consensus_events(&mut self, events: &mut Vec<Event>) -> Result<(), StorageError> {
         let Block { parent, epoch, proposer, view, signals, .. } = self.block;
-        let made = Made { proposer, view, skipped_views: self.record.skipped_views, signals };
+        let made = ProposalInfo { proposer, view, skipped_views: self.record.skipped_views, signals };
         let batches = self.block.batches.len() as u32;
         self.push(events, None, EventData::BlockCreated { parent, epoch, batches, made });
         self.push(events, None, EventData::BlockValidated { epoch });
@@ -216,36 +218,36 @@ impl BlockEvents {
         operation: Operation,
     ) -> Result<(), StorageError> {
         let moment = Moment::With(of.index);
-        let mut spelled = None;
+        let mut implied = None;
         match operation {
-            Operation::ReserveStake { amount } => spelled = Some(EventData::StakeReserved { owner, amount }),
+            Operation::ReserveStake { amount } => implied = Some(EventData::StakeReserved { owner, amount }),
             Operation::ReleaseStake { amount: 0 } | Operation::ReportEquivocation(_) => {}
             Operation::ReleaseStake { amount } => {
                 let matures = self.cursor.matures(&self.record, moment);
-                spelled = Some(EventData::StakeReleased { owner, amount, matures });
+                implied = Some(EventData::StakeReleased { owner, amount, matures });
             }
             Operation::RegisterValidator { name: node_name } => {
-                spelled = Some(EventData::ValidatorRegistered { owner, node_name });
+                implied = Some(EventData::ValidatorRegistered { owner, node_name });
             }
-            Operation::DeregisterValidator => spelled = Some(EventData::ValidatorDeregistered { owner }),
+            Operation::DeregisterValidator => implied = Some(EventData::ValidatorDeregistered { owner }),
             Operation::ActivateValidator(proof) => {
-                spelled = Some(EventData::ValidatorActivated { owner, consensus_key: proof.public_key });
+                implied = Some(EventData::ValidatorActivated { owner, consensus_key: proof.public_key });
             }
-            Operation::DeactivateValidator => spelled = Some(EventData::ValidatorDeactivated { owner }),
+            Operation::DeactivateValidator => implied = Some(EventData::ValidatorDeactivated { owner }),
             Operation::RotateConsensusKey(proof) => {
-                spelled = Some(EventData::ConsensusKeyRotated { owner, consensus_key: proof.public_key });
+                implied = Some(EventData::ConsensusKeyRotated { owner, consensus_key: proof.public_key });
             }
             Operation::UpdateParameters(parameters) => {
-                spelled = Some(EventData::ParametersApproved { owner, parameters });
+                implied = Some(EventData::ParametersApproved { owner, parameters });
             }
         }
-        if let Some(data) = spelled {
+        if let Some(data) = implied {
             self.push(events, Some(of), data);
         }
         self.effects(events, moment, Some((of, owner)))
     }
 
-    /// What changed at a moment beyond what transactions say; `of` is the transaction that it happened with, and its sender.
+    /// Emits the effects of a moment. `of` holds the transaction that caused them and its sender.
     fn effects(
         &mut self,
         events: &mut Vec<Event>,
@@ -276,7 +278,7 @@ impl BlockEvents {
                     _,
                 ) => EventData::ValidatorSetChosen { epoch, hash, members, power, waiting, named },
                 _ => {
-                    return Err(self.contradiction(match moment {
+                    return Err(self.corrupt_record(match moment {
                         BeforeTransactions => "contains an effect that cannot precede its transactions",
                         With(_) => "contains an effect that a transaction cannot have",
                         AfterTransactions => "contains an effect that cannot follow its transactions",
@@ -288,7 +290,7 @@ impl BlockEvents {
         Ok(())
     }
 
-    fn closed(&mut self, events: &mut Vec<Event>) -> Result<(), StorageError> {
+    fn closing_events(&mut self, events: &mut Vec<Event>) -> Result<(), StorageError> {
         self.effects(events, Moment::AfterTransactions, None)?;
         self.finish_walk(true)?;
         let epoch = self.block.epoch;
@@ -302,13 +304,13 @@ impl BlockEvents {
         Ok(())
     }
 
-    /// Everything the record says must have been used.
+    /// Checks that the whole record was consumed.
     fn finish_walk(&self, with_effects: bool) -> Result<(), StorageError> {
         if self.cursor.run < self.record.runs.len() {
-            return Err(self.contradiction("counts more transactions than the block orders"));
+            return Err(self.corrupt_record("counts more transactions than the block orders"));
         }
         if with_effects && self.cursor.effect < self.record.effects.len() {
-            return Err(self.contradiction("contains an effect of a transaction that was not applied"));
+            return Err(self.corrupt_record("contains an effect of a transaction that was not applied"));
         }
         Ok(())
     }

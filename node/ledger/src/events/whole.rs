@@ -1,7 +1,8 @@
-//! Finalised blocks as `Events/Blocks` sends them: made by nodes, put together and checked by readers.
+//! Finalized blocks as `Events/Blocks` streams them. Nodes split blocks into parts; readers reassemble and verify them.
 //!
-//! A reader begins at a block whose digest, or whose parent's, it knows. From there every byte is checked but the record: blocks name their
-//! parents and the digests of their batches. Who made the blocks final is for the light client to check.
+//! A reader starts at a block whose digest or parent digest it knows. From there, every byte except the record is
+//! verified, because a block contains the digests of its parent and its batches. Verifying who finalized the blocks is
+//! left to the light client.
 
 use bizra_driver::Batch;
 use bizra_driver::codec::{DecodeError, Reader, Write as _};
@@ -24,7 +25,7 @@ pub fn head_message(block: &Block, view: u64, record: Vec<u8>, finalized_height:
     v1::BlockPart { part: Some(Part::Head(v1::BlockHead { header, view, record, finalized_height })) }
 }
 
-/// The part that follows: a batch.
+/// A subsequent part of a block: one batch.
 pub fn batch_message(batch: &Batch) -> v1::BlockPart {
     let mut bytes = Vec::with_capacity(batch.payload.len() + 128);
     bytes.push(VERSION);
@@ -32,20 +33,20 @@ pub fn batch_message(batch: &Batch) -> v1::BlockPart {
     v1::BlockPart { part: Some(Part::Batch(bytes)) }
 }
 
-/// A finalised block with everything that belongs to it.
+/// A finalized block with its batches and event record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WholeBlock {
     /// The block.
     pub block: Block,
     /// Its digest.
     pub hash: Digest,
-    /// View of the certificate that finalised it or one above it.
+    /// View of the certificate that finalized the block or a descendant.
     pub view: u64,
-    /// What block and batches do not say of its events.
+    /// Event data that cannot be derived from the block and its batches.
     pub record: BlockRecord,
-    /// The batches that it orders, in its order.
+    /// The block's batches, in block order.
     pub batches: Vec<Batch>,
-    /// The last finalised height when it was sent.
+    /// The node's last finalized height when it sent the block.
     pub finalized_height: u64,
 }
 
@@ -65,46 +66,46 @@ impl WholeBlock {
     }
 }
 
-/// What was sent is no block of this chain.
+/// The received parts do not form a block of this chain.
 #[derive(Debug, thiserror::Error)]
 pub enum PartError {
-    /// It does not decode.
+    /// A part cannot be decoded.
     #[error("the node sent a part of block {0} that cannot be decoded: {1}")]
     Malformed(u64, DecodeError),
-    /// The record of events does not decode: of a later version, perhaps.
+    /// The event record cannot be decoded, possibly because it has a newer version.
     #[error("the event record of block {0} cannot be decoded; a newer node may have written it")]
     Record(u64),
-    /// Another block or batch was due.
+    /// A different block or batch was expected.
     #[error("the node sent an unexpected message instead of the next part of block {0}")]
     OutOfTurn(u64),
-    /// The block's parent is another one: the chain was restarted by the validators' owners, or it is not this chain.
+    /// The block has an unexpected parent: the validators' owners restarted the chain, or this is a different chain.
     #[error("block {height} has parent {found}, but the previously read block is {wanted}")]
     OtherChain {
         /// Its height.
         height: u64,
-        /// The parent that it names.
+        /// The parent digest in the block.
         found: Digest,
-        /// What was read before.
+        /// The digest of the previously read block.
         wanted: Digest,
     },
 }
 
-/// Puts blocks together from their parts, and checks them.
+/// Reassembles blocks from their parts and verifies them.
 #[derive(Debug)]
 pub struct Assembler {
     genesis_hash: Digest,
-    /// The block before: its height, and its digest if that is known.
+    /// Height of the previous block, and its digest if known.
     last: (u64, Option<Digest>),
     open: Option<WholeBlock>,
 }
 
 impl Assembler {
-    /// For what comes after a height; `parent` is the digest of the block there, if the reader knows it.
+    /// Expects the blocks after `height`. `parent` is the digest of the block at `height`, if known.
     pub fn new(genesis_hash: Digest, height: u64, parent: Option<Digest>) -> Self {
         Self { genesis_hash, last: (height, parent), open: None }
     }
 
-    /// Takes the next part; answers with the block that it completes.
+    /// Consumes the next part, and returns the block if it is now complete.
     pub fn take(&mut self, part: v1::BlockPart) -> Result<Option<WholeBlock>, PartError> {
         let height = self.last.0.saturating_add(1);
         match (part.part, &mut self.open) {

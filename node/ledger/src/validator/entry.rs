@@ -1,11 +1,12 @@
-//! Names of entries of the ledger's state. Accounts have a family of their own; everything else is kept under these.
+//! Keys of the ledger's state entries. Accounts have their own column family; all other state is stored under these
+//! keys.
 
 use std::collections::BTreeMap;
 
 use crate::stored::StorageError;
 use bizra_transaction::Address;
 
-/// What an entry of the state is about. The letter is its place in keys.
+/// The kind of a state entry. The letter is the first byte of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Domain {
@@ -13,19 +14,19 @@ pub enum Domain {
     Account = b'a',
     /// The set of an epoch, by number.
     ValidatorSet = b'e',
-    /// The version a consensus key signalled last, by key.
+    /// The version that a consensus key last signaled, by key.
     Signal = b'g',
     /// Digests of the last blocks.
     RecentBlocks = b'h',
-    /// Turns to lead since the last cut-off, by owner.
+    /// Leader turns since the last cut-off, by owner.
     Turns = b'l',
     /// The parameters in force.
     Parameters = b'p',
-    /// Parameters a validator's owner wants, by owner.
+    /// Parameters that a validator's owner has approved, by owner.
     Approval = b'q',
     /// The stake of an account, by address.
     Stake = b's',
-    /// Sums and clocks of the ledger.
+    /// The ledger's totals and counters.
     Totals = b't',
     /// A registered validator, by owner.
     Validator = b'v',
@@ -33,49 +34,49 @@ pub enum Domain {
     LastView = b'w',
     /// A consensus key that was punished, by key.
     Punished = b'x',
-    /// The epoch in which blocks reported a consensus key last, by key.
+    /// The last epoch in which a block reported a consensus key, by key.
     Reported = b'y',
 }
 
-/// Key of a state entry: its domain and 32 bytes. One width, so that key and value cannot run into each other.
+/// Key of a state entry: its domain and 32 bytes. The fixed size makes the boundary between key and value unambiguous.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct EntryKey(pub [u8; Self::BYTES]);
 
 impl EntryKey {
-    /// Width.
+    /// Size of a key.
     pub const BYTES: usize = 33;
 
-    /// Key of what has these 32 bytes for its name.
+    /// Key of the entry with this 32-byte ID.
     pub fn new(domain: Domain, id: [u8; 32]) -> Self {
         let mut key = [domain as u8; Self::BYTES];
         key[1..].copy_from_slice(&id);
         Self(key)
     }
 
-    /// Key of what belongs to an account.
+    /// Key of an entry that belongs to an account.
     pub fn of(domain: Domain, address: Address) -> Self {
         Self::new(domain, address.0)
     }
 
-    /// Key of what there is one of.
+    /// Key of a singleton entry.
     pub fn single(domain: Domain) -> Self {
         Self::new(domain, [0; 32])
     }
 
-    /// Key of what is counted.
+    /// Key of a numbered entry.
     pub fn numbered(domain: Domain, number: u64) -> Self {
         let mut id = [0; 32];
         id[24..].copy_from_slice(&number.to_be_bytes());
         Self::new(domain, id)
     }
 
-    /// The 32 bytes.
+    /// Returns the 32-byte ID.
     pub fn id(&self) -> [u8; 32] {
         let [_, id @ ..] = self.0;
         id
     }
 
-    /// The account this entry is, if it is one.
+    /// Returns the address if this is the key of an account.
     pub fn account(&self) -> Option<Address> {
         (self.0[0] == Domain::Account as u8).then(|| Address(self.id()))
     }
@@ -89,7 +90,7 @@ pub trait Entries {
     fn set(&mut self, key: EntryKey, value: Option<Vec<u8>>) -> Result<(), StorageError>;
 }
 
-/// In memory.
+/// An in-memory implementation.
 impl Entries for BTreeMap<EntryKey, Vec<u8>> {
     fn get(&self, key: &EntryKey) -> Result<Option<Vec<u8>>, StorageError> {
         Ok(Self::get(self, key).cloned())

@@ -1,8 +1,8 @@
-//! Validators: who may vote in which epoch, for how much money, under which parameters.
+//! The validator registry: which validators vote in each epoch, with how much stake, and under which parameters.
 //!
-//! Pure rules over entries of the ledger's state; the ledger calls them while it executes blocks and stores what they
-//! change. What enters: [`Operation`](bizra_transaction::Operation)s of owners, what blocks say of their proposers and of
-//! contradictions, and the cut-off of each epoch. What leaves: [`ValidatorSetRecord`]s.
+//! These are pure rules over the ledger's state entries. The ledger calls them while it executes blocks, and stores
+//! their changes. The inputs are owners' [`Operation`](bizra_transaction::Operation)s, the proposers and equivocation
+//! reports of blocks, and each epoch's cut-off. The outputs are [`ValidatorSetRecord`]s.
 
 mod entry;
 mod next_set;

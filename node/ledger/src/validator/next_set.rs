@@ -1,11 +1,11 @@
-//! The set of the next epoch, from the present one and what validators want (E3, E4). Pure.
+//! Computes the next epoch's validator set from the current set and the requested changes (E3, E4). Pure.
 //!
-//! Jailed members leave at once. Every other change is taken in the order it was asked for, as long as
-//! - all changes together, jailings included, stay below a third of the old and of the new total power (E3);
-//! - no member leaves a set of four or fewer, and nobody comes to hold a third of the power or more (E4).
+//! Jailed members leave immediately. Other changes are applied in request order, as long as:
+//! - all changes together, including jailings, stay below a third of both the old and the new total power (E3);
+//! - no member leaves a set of four or fewer, and no member reaches a third of the power (E4).
 //!
-//! What does not fit stays in the queue for the next epoch. A network that began with fewer than four validators, or
-//! with one that holds a third, runs on and may grow: E4 forbids changes for the worse, not the state it began with.
+//! A change that does not fit stays queued for the next epoch. A network that started with fewer than four validators,
+//! or with a validator that holds a third, keeps running and may grow: E4 forbids only changes for the worse.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use bizra_transaction::Address;
 /// No change may leave fewer validators than this (E4).
 const MEMBERS_MIN: usize = 4;
 
-/// What became of a wanted change, or who waits.
+/// The next set, and the changes that remain queued.
 pub(super) struct NextMembers {
     /// Members of the next set.
     pub(super) members: Vec<Member>,
@@ -26,8 +26,8 @@ pub(super) struct NextMembers {
     pub(super) queued: Vec<Address>,
 }
 
-/// A validator as its owner wants it in the set; `None` in place of the member means out of the set.
-pub(super) struct Wanted {
+/// The membership that an owner requests. `member` is `None` if the validator should not be in the set.
+pub(super) struct RequestedChange {
     pub(super) owner: Address,
     pub(super) queued_at: u64,
     pub(super) member: Option<Member>,
@@ -37,7 +37,7 @@ fn total(members: &[Member]) -> u128 {
     members.iter().map(|member| u128::from(member.power)).sum()
 }
 
-/// Power that changes hands: all of it with a new key, else the difference.
+/// The power that a change moves: the full power if the key changes, otherwise the difference.
 fn cost(old: Option<&Member>, new: Option<&Member>) -> u128 {
     match (old, new) {
         (None, None) => 0,
@@ -47,8 +47,8 @@ fn cost(old: Option<&Member>, new: Option<&Member>) -> u128 {
     }
 }
 
-/// E4: nobody holds a third who did not hold at least that share before.
-fn holders_are_no_stronger(before: &[Member], after: &[Member]) -> bool {
+/// E4: a member may hold a third or more only if it held at least the same share before.
+fn no_member_gains_a_third(before: &[Member], after: &[Member]) -> bool {
     let (total_before, total_after) = (total(before), total(after));
     after.iter().all(|member| {
         let power = u128::from(member.power);
@@ -60,20 +60,20 @@ fn holders_are_no_stronger(before: &[Member], after: &[Member]) -> bool {
 pub(super) fn next_members(
     current: &ValidatorSetRecord,
     jailed: &BTreeSet<Address>,
-    mut wanted: Vec<Wanted>,
+    mut wanted: Vec<RequestedChange>,
 ) -> NextMembers {
     let old_total = total(&current.members);
     let mut members = current.members.clone();
     members.retain(|member| !jailed.contains(&member.owner) || planted(Bug::JailedStays));
     if members.is_empty() {
-        // Jailing stops before a third of the power (E4), so this is a set of jailed members only: impossible, and
-        // a network without validators would be the worse answer.
+        // Every member is jailed. That cannot happen, because jailing stops before a third of the power (E4). If it
+        // did, keeping the set would be better than a network without validators.
         members.clone_from(&current.members);
     }
     let mut spent = old_total - total(&members);
     let mut queued = Vec::new();
     wanted.sort_by_key(|change| (change.queued_at, change.owner));
-    for Wanted { owner, member, .. } in wanted {
+    for RequestedChange { owner, member, .. } in wanted {
         let position = members.iter().position(|member| member.owner == owner);
         let old = position.and_then(|position| members.get(position));
         if old == member.as_ref() {
@@ -92,7 +92,7 @@ pub(super) fn next_members(
             (3 * (spent + cost) < old_total && 3 * (spent + cost) < new_total) || planted(Bug::ChangeUnbounded);
         let enough = changed.len() >= members.len() || changed.len() >= MEMBERS_MIN;
         let fits = changed.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
-        let shared = holders_are_no_stronger(&members, &changed) || planted(Bug::ThirdHeld);
+        let shared = no_member_gains_a_third(&members, &changed) || planted(Bug::ThirdHeld);
         if within_a_third && enough && fits && shared {
             spent += cost;
             members = changed;
@@ -120,15 +120,15 @@ mod tests {
         ValidatorSetRecord { epoch: 0, cutoff: 0, version: 1, members }
     }
 
-    fn join(owner: u8, queued_at: u64, power: u64) -> Wanted {
-        Wanted { owner: Address([owner; 32]), queued_at, member: Some(member(owner, owner, power)) }
+    fn join(owner: u8, queued_at: u64, power: u64) -> RequestedChange {
+        RequestedChange { owner: Address([owner; 32]), queued_at, member: Some(member(owner, owner, power)) }
     }
 
-    fn leave(owner: u8) -> Wanted {
-        Wanted { owner: Address([owner; 32]), queued_at: 0, member: None }
+    fn leave(owner: u8) -> RequestedChange {
+        RequestedChange { owner: Address([owner; 32]), queued_at: 0, member: None }
     }
 
-    fn next(current: &ValidatorSetRecord, jailed: &[u8], wanted: Vec<Wanted>) -> (Vec<u8>, Vec<u8>) {
+    fn next(current: &ValidatorSetRecord, jailed: &[u8], wanted: Vec<RequestedChange>) -> (Vec<u8>, Vec<u8>) {
         let jailed = jailed.iter().map(|&owner| Address([owner; 32])).collect();
         let NextMembers { members, queued } = next_members(current, &jailed, wanted);
         (members.iter().map(|member| member.owner.0[0]).collect(), queued.iter().map(|owner| owner.0[0]).collect())
@@ -138,19 +138,19 @@ mod tests {
     fn changes_below_a_third_happen_in_their_order_and_the_rest_queues() {
         let four = set(&[1; 4]);
         assert_eq!(next(&four, &[], vec![join(6, 8, 1), join(5, 7, 1)]), (vec![1, 2, 3, 4, 5], vec![6]));
-        // A third of the old total exactly is too much.
+        // Exactly a third of the old total is too much.
         assert_eq!(next(&set(&[1; 3]), &[], vec![join(4, 1, 1)]), (vec![1, 2, 3], vec![4]));
-        let rotated = Wanted { owner: Address([2; 32]), queued_at: 3, member: Some(member(2, 99, 1)) };
+        let rotated = RequestedChange { owner: Address([2; 32]), queued_at: 3, member: Some(member(2, 99, 1)) };
         let result = next_members(&four, &BTreeSet::new(), vec![rotated]);
         assert_eq!((result.members[1].consensus_key, result.members.len()), ([99; 32], 4));
     }
 
     #[test]
-    fn nobody_leaves_four_and_nobody_comes_to_hold_a_third() {
+    fn no_member_leaves_a_set_of_four_or_reaches_a_third() {
         assert_eq!(next(&set(&[1; 4]), &[], vec![leave(4)]), (vec![1, 2, 3, 4], vec![4]));
         assert_eq!(next(&set(&[1; 5]), &[], vec![leave(4)]), (vec![1, 2, 3, 5], vec![]));
         let five = set(&[30, 30, 30, 30, 30]);
-        let raise = |power| vec![Wanted { member: Some(member(1, 1, power)), ..join(1, 1, 0) }];
+        let raise = |power| vec![RequestedChange { member: Some(member(1, 1, power)), ..join(1, 1, 0) }];
         assert_eq!(next(&five, &[], raise(59)).1, Vec::<u8>::new());
         assert_eq!(next(&five, &[], raise(60)).1, [1]);
     }
@@ -178,7 +178,7 @@ mod tests {
             let wanted = changes.into_iter().filter(|(owner, ..)| seen.insert(*owner)).map(|(owner, power, key, at)| {
                 let key = if key { owner } else { owner + 100 };
                 let member = (power > 0).then(|| member(owner, key, power));
-                Wanted { owner: Address([owner; 32]), queued_at: at, member }
+                RequestedChange { owner: Address([owner; 32]), queued_at: at, member }
             }).collect();
             let next = next_members(&current, &BTreeSet::new(), wanted).members;
             let find = |members: &[Member], owner: u8| members.iter().find(|m| m.owner.0[0] == owner).cloned();

@@ -1,5 +1,5 @@
 //! Stored forms of stakes, validators and validator sets: a version byte, then fixed-width big-endian fields and
-//! length-prefixed names. What does not decode is corruption.
+//! length-prefixed names. A value that cannot be decoded is corrupt.
 
 use bizra_driver::{PublicKey, validators_hash};
 use bizra_simplex::types::{Digest, Epoch, Power};
@@ -11,13 +11,13 @@ use bizra_transaction::Address;
 
 const VERSION: u8 = 1;
 
-/// Whether a registered validator wants to be in the set.
+/// Whether a registered validator is a candidate for the set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ValidatorStatus {
     /// Registered, or deactivated by its owner.
     Inactive = 0,
-    /// Wants to be in the set of the next epoch.
+    /// Has requested membership in the next epoch's set.
     Active = 1,
     /// Equivocated; its owner must deregister it.
     Jailed = 2,
@@ -34,14 +34,14 @@ impl ValidatorStatus {
     }
 }
 
-/// A registered validator. It belongs to one account; an account has one at most.
+/// A registered validator. It belongs to one account, and an account owns at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator {
     /// Name of its node, as in peers' configuration and certificates.
     pub name: String,
-    /// What it wants to be.
+    /// The requested status.
     pub status: ValidatorStatus,
-    /// The consensus key it wants to vote with; `None` until its first activation.
+    /// The requested consensus key; `None` until the first activation.
     pub consensus_key: Option<[u8; 32]>,
     /// Power the genesis gave it, in addition to that of its stake.
     pub granted_power: u64,
@@ -50,18 +50,18 @@ pub struct Validator {
 }
 
 impl Validator {
-    /// The power that grant and stake give.
+    /// Returns the granted power plus the power from stake.
     pub fn power(&self, stake: &Stake, stake_per_power: u64) -> u64 {
         self.granted_power.saturating_add(stake.reserved / stake_per_power.max(1))
     }
 }
 
-/// Money of an account that answers for a validator.
+/// An account's funds that back a validator and can be slashed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stake {
     /// Base units that count as power.
     pub reserved: u64,
-    /// Released parts that still answer for what was signed; ascending epochs.
+    /// Released parts that can still be slashed for past signatures, in ascending epoch order.
     pub unbonding: Vec<Unbonding>,
 }
 
@@ -85,7 +85,7 @@ pub struct Member {
     pub consensus_key: [u8; 32],
     /// Voting power, above 0.
     pub power: u64,
-    /// What its turns to lead have led to.
+    /// The validator's reputation and leader turns.
     pub conduct: Conduct,
 }
 
@@ -94,9 +94,9 @@ pub struct Member {
 pub struct ValidatorSetRecord {
     /// The epoch they vote in.
     pub epoch: u64,
-    /// Height whose state named them; 0 for the genesis.
+    /// Height whose state determined the set; 0 for the genesis.
     pub cutoff: u64,
-    /// Version of the protocol's rules in that epoch.
+    /// Protocol version of the epoch.
     pub version: u32,
     /// 1 to 128; total power below 2^63.
     pub members: Vec<Member>,
@@ -156,7 +156,8 @@ impl Validator {
 }
 
 impl Stake {
-    /// All of it, base units. The parts of a supply below 2^63 add up.
+    /// Returns the reserved plus the unbonding amount, in base units. The sum cannot overflow, because the supply is
+    /// below 2^63.
     pub fn total(&self) -> u64 {
         self.unbonding.iter().fold(self.reserved, |sum, part| sum.saturating_add(part.amount))
     }
@@ -222,7 +223,7 @@ impl ValidatorSetRecord {
         self.members.iter().find(|member| member.owner == *owner)
     }
 
-    /// The members as consensus knows them.
+    /// Returns the members in the form that consensus uses.
     pub fn voters(&self) -> Vec<bizra_driver::Member> {
         let voter = |member: &Member| bizra_driver::Member {
             key: PublicKey(member.consensus_key),
@@ -232,7 +233,7 @@ impl ValidatorSetRecord {
         self.members.iter().map(voter).collect()
     }
 
-    /// Quorums and leaders of the epoch. What was computed is a set: an error is corruption.
+    /// Returns the epoch's quorums and leaders. A computed record is always a valid set, so an error means corruption.
     pub fn validator_set(&self) -> Result<ValidatorSet, StorageError> {
         let members = self.members.iter().map(|member| (Power(member.power), member.conduct.reputation));
         let epoch = self.epoch;
@@ -241,7 +242,7 @@ impl ValidatorSetRecord {
         })
     }
 
-    /// What a boundary header names (E1).
+    /// Returns the hash of the set that a boundary header contains (E1).
     pub fn hash(&self) -> Digest {
         validators_hash(Epoch(self.epoch), &self.voters())
     }

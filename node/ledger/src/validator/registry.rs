@@ -1,7 +1,7 @@
-//! The registry: validators, the sets of retained epochs and the parameters, in memory, and the rules that change them.
+//! The in-memory registry of validators, retained validator sets and parameters, and the rules that change them.
 //!
-//! Bounded: at most [`REGISTERED_MAX`] validators, and the sets of the unbonding period. Stakes are as many as there are
-//! owners and stay in the database.
+//! Its size is bounded: at most [`REGISTERED_MAX`] validators, and the sets of the unbonding period. Stakes grow with
+//! the number of owners, so they stay in the database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,33 +13,33 @@ use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch};
 
 use super::entry::{Domain, Entries, EntryKey};
-use super::next_set::{self, Wanted};
+use super::next_set::{self, RequestedChange};
 use super::record::{Member, Stake, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus};
-use super::reputation::TurnBook;
+use super::reputation::TurnCounts;
 use super::versions;
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation, KeyProof, Operation, Verify};
 
-/// Most registered validators: bounds the work of a cut-off.
+/// Maximum number of registered validators. Bounds the work of a cut-off.
 const REGISTERED_MAX: usize = 1_024;
 
-/// Most parts of one stake that unbond at the same time: bounds the size of a stake.
+/// Maximum number of parts of one stake that unbond at the same time. Bounds the size of a stake.
 const UNBONDING_MAX: usize = 32;
 
 /// How far back a key proof may refer (E3), in blocks.
 pub const RECENT_BLOCKS: u64 = 100;
 
-/// Signature checks one block executes at most, 50 µs each. An attacker who orders more makes the others fail.
+/// Maximum number of signature checks per block, at 50 µs each. If an attacker orders more, the excess operations fail.
 const SIGNATURE_CHECKS_MAX: u32 = 64;
 
-/// To read the stakes of all registered validators takes as long as so many signature checks.
-const STAKES_OF_ALL_CHECKS: u32 = 16;
+/// The cost of reading the stakes of all registered validators, in signature checks.
+const STAKE_SCAN_COST_CHECKS: u32 = 16;
 
 /// Why an operation has no effect.
 #[derive(Debug)]
 pub enum OperationError {
-    /// By the rules.
+    /// The operation broke a rule.
     Failed(Failure),
     /// The database failed.
     Storage(StorageError),
@@ -57,16 +57,16 @@ impl From<Failure> for OperationError {
     }
 }
 
-/// Money outside of balances and fees, base units.
+/// Funds outside balances and the fee pool, in base units.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Money {
     /// Reserved and unbonding stakes.
     pub staked: u64,
-    /// Taken from equivocating validators; belongs to nobody.
+    /// Slashed from equivocating validators. No account owns these funds.
     pub slashed: u64,
 }
 
-/// What an operation may see and change beside the registry.
+/// The context that an operation may read and change, apart from the registry.
 pub struct Turn<'a, E> {
     /// The rules of the block's epoch.
     pub rules: Rules,
@@ -74,42 +74,42 @@ pub struct Turn<'a, E> {
     pub entries: &'a mut E,
     /// Height of the block being executed.
     pub height: u64,
-    /// Digest of a block below, if it is at most [`RECENT_BLOCKS`] below.
+    /// Returns the digest of an earlier block, if it is at most [`RECENT_BLOCKS`] below this one.
     pub recent_block: &'a dyn Fn(u64) -> Option<Digest>,
-    /// What votes of an epoch are signed with: the genesis hash, unless owners have restarted the chain.
+    /// Returns the signing domain for an epoch's votes: the genesis hash, unless owners have restarted the chain.
     pub domain: &'a dyn Fn(Epoch) -> Digest,
     /// How signatures are checked.
     pub verify: Verify<'a>,
     /// Signature checks made in this block.
     pub signature_checks: &'a mut u32,
-    /// What the event log tells beyond the operation's own words.
+    /// Collects side effects for the event log.
     pub notes: &'a mut Notes,
 }
 
-/// What an operation or a report did that its own words do not say.
+/// Side effects of an operation or report that cannot be derived from its contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
-    /// Whose registration gave way to the operation's.
+    /// The owner whose registration the operation displaced.
     pub displaced: Option<Address>,
-    /// What a slash took from the reserved stake, base units; the rest was unbonding.
+    /// The part of a slashed amount that was reserved stake, in base units. The rest was unbonding.
     pub slashed_reserved: u64,
     /// The epoch from which stake that was released is paid out.
     pub matures: Option<u64>,
 }
 
-/// See the module.
+/// The registered validators, retained validator sets, parameters and parameter approvals.
 #[derive(Clone, Debug)]
 pub struct Registry {
     validators: BTreeMap<Address, Validator>,
     sets: BTreeMap<u64, Arc<ValidatorSetRecord>>,
     approvals: BTreeMap<Address, Parameters>,
     parameters: Parameters,
-    /// Epochs of the unbonding period that the genesis promises.
+    /// The unbonding period that the genesis guarantees, in epochs.
     unbonding_min: u32,
-    /// The version each consensus key signalled last.
+    /// The version that each consensus key last signaled.
     pub(super) signals: BTreeMap<[u8; 32], u32>,
-    /// Turns to lead since the last cut-off.
-    pub(super) turn_book: TurnBook,
+    /// Leader turns since the last cut-off.
+    pub(super) turn_counts: TurnCounts,
 }
 
 fn missing(what: &str) -> StorageError {
@@ -123,7 +123,7 @@ fn decode_parameters(bytes: &[u8]) -> Result<Parameters, StorageError> {
 }
 
 impl Registry {
-    /// The registry of a genesis, of members with their stakes: its entries go to `entries`.
+    /// Creates the genesis registry from members and their stakes, and writes its entries to `entries`.
     pub fn genesis(
         staked: Vec<(Member, u64)>,
         parameters: Parameters,
@@ -152,18 +152,18 @@ impl Registry {
         entries.set(EntryKey::numbered(Domain::ValidatorSet, 0), Some(set.encode()))?;
         entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
         let sets = BTreeMap::from([(0, Arc::new(set))]);
-        let (approvals, signals, turn_book) = (BTreeMap::new(), BTreeMap::new(), TurnBook::default());
+        let (approvals, signals, turn_counts) = (BTreeMap::new(), BTreeMap::new(), TurnCounts::default());
         let unbonding_min = parameters.unbonding_epochs;
-        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_book })
+        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_counts })
     }
 
-    /// The registry behind stored entries, of a chain that began with these parameters.
+    /// Loads the registry from stored entries. `genesis` holds the chain's initial parameters.
     pub fn load(
         genesis: &Parameters,
         entries: impl Iterator<Item = Result<(EntryKey, Vec<u8>), StorageError>>,
     ) -> Result<Self, StorageError> {
         let (mut validators, mut sets, mut approvals) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (mut parameters, mut signals, mut turn_book) = (None, BTreeMap::new(), TurnBook::default());
+        let (mut parameters, mut signals, mut turn_counts) = (None, BTreeMap::new(), TurnCounts::default());
         for entry in entries {
             let (key, value) = entry?;
             let owner = Address(key.id());
@@ -181,8 +181,8 @@ impl Registry {
                 domain if domain == Domain::Signal as u8 => {
                     signals.insert(key.id(), versions::decode(&value)?);
                 }
-                domain if domain == Domain::Turns as u8 => turn_book.load_turns(owner, &value)?,
-                domain if domain == Domain::LastView as u8 => turn_book.load_last(&value)?,
+                domain if domain == Domain::Turns as u8 => turn_counts.load_turns(owner, &value)?,
+                domain if domain == Domain::LastView as u8 => turn_counts.load_last(&value)?,
                 domain if domain == Domain::Parameters as u8 => parameters = Some(decode_parameters(&value)?),
                 _ => {}
             }
@@ -192,7 +192,7 @@ impl Registry {
             return Err(missing("validator set"));
         }
         let unbonding_min = genesis.unbonding_epochs;
-        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_book })
+        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_counts })
     }
 
     /// The parameters in force.
@@ -200,7 +200,7 @@ impl Registry {
         &self.parameters
     }
 
-    /// The set computed last: that of the running epoch, or of the next one if its boundary has not come yet.
+    /// Returns the most recently computed set: the current epoch's, or the next epoch's between cut-off and boundary.
     pub fn latest(&self) -> Result<&Arc<ValidatorSetRecord>, StorageError> {
         self.sets.last_key_value().map(|(_, set)| set).ok_or_else(|| missing("validator set"))
     }
@@ -214,23 +214,23 @@ impl Registry {
         self.sets.get(&epoch)?.members.get(usize::from(index))
     }
 
-    /// The consensus key behind an index of a retained set.
+    /// Returns the consensus key at an index of a retained set.
     pub(super) fn key_of(&self, epoch: u64, index: u16) -> Option<[u8; 32]> {
         self.member(epoch, index).map(|member| member.consensus_key)
     }
 
-    /// The owner of that validator.
+    /// Returns the owner at an index of a retained set.
     pub(super) fn owner_of(&self, epoch: u64, index: u16) -> Option<Address> {
         self.member(epoch, index).map(|member| member.owner)
     }
 
-    /// The retained set that the state at this height named.
+    /// Returns the retained set that was chosen at this height.
     pub fn set_at_cutoff(&self, height: u64) -> Option<&Arc<ValidatorSetRecord>> {
         self.sets.values().rev().find(|set| set.cutoff == height)
     }
 
-    /// Executes an operation of `owner`, whose balance it may change. An error leaves everything as it was, but for
-    /// entries in a failed database.
+    /// Executes an operation of `owner`, and may change the owner's balance. An error changes nothing, except that a
+    /// storage failure may leave entries partly written.
     pub fn execute<E: Entries>(
         &mut self,
         operation: &Operation,
@@ -247,14 +247,14 @@ impl Registry {
             Operation::ActivateValidator(proof) => {
                 let validator = self.validator(owner)?;
                 match validator.status {
-                    ValidatorStatus::Inactive => self.take_key(owner, proof, turn),
+                    ValidatorStatus::Inactive => self.activate_with_key(owner, proof, turn),
                     ValidatorStatus::Active => Err(Failure::AlreadyActive.into()),
                     ValidatorStatus::Jailed => Err(Failure::Jailed.into()),
                 }
             }
             Operation::RotateConsensusKey(proof) => {
                 self.active(owner)?;
-                self.take_key(owner, proof, turn)
+                self.activate_with_key(owner, proof, turn)
             }
             Operation::DeactivateValidator => {
                 let validator = self.active(owner)?;
@@ -268,11 +268,11 @@ impl Registry {
                     return Err(Failure::NotAValidator.into());
                 }
                 if parameters.protocol_version != self.parameters.protocol_version {
-                    // Owners cannot know what nodes can go by: these signal it themselves (P1).
+                    // Owners cannot know which versions nodes support, so the nodes signal it themselves (P1).
                     return Err(Failure::ProtocolVersionSignalled.into());
                 }
                 if parameters.epoch_blocks != self.parameters.epoch_blocks {
-                    // Consensus counts epochs by it, before anything is executed.
+                    // Consensus derives epochs from this length before anything is executed.
                     return Err(Failure::EpochLengthFixed.into());
                 }
                 if turn.rules.keeps_unbonding && parameters.unbonding_epochs < self.unbonding_min {
@@ -313,7 +313,7 @@ impl Registry {
         turn: &mut Turn<'_, E>,
     ) -> Result<(), OperationError> {
         let mut stake = read_stake(turn.entries, owner)?;
-        let mature = take_mature(&mut stake, self.latest()?.epoch, self.bound(owner, turn.rules)?);
+        let mature = take_mature(&mut stake, self.latest()?.epoch, self.bound_stake(owner, turn.rules)?);
         let available = balance.checked_add(mature).ok_or_else(exceeded)?;
         let rest = available.checked_sub(amount).ok_or(Failure::InsufficientBalance)?;
         stake.reserved = stake.reserved.checked_add(amount).ok_or_else(exceeded)?;
@@ -332,17 +332,17 @@ impl Registry {
     ) -> Result<(), OperationError> {
         let mut stake = read_stake(turn.entries, owner)?;
         let latest = self.latest()?;
-        let mature = take_mature(&mut stake, latest.epoch, self.bound(owner, turn.rules)?);
+        let mature = take_mature(&mut stake, latest.epoch, self.bound_stake(owner, turn.rules)?);
         stake.reserved = stake.reserved.checked_sub(amount).ok_or(Failure::InsufficientStake)?;
         if let Some(validator) = self.validators.get(&owner)
             && amount > 0
             && self.power(validator, &stake) == 0
         {
-            // A registration without power would hold a name and a place for nothing.
+            // A registration without power would occupy a name and a registry slot for free.
             return Err(Failure::StakeInUse.into());
         }
         if amount > 0 {
-            // It counts in the set computed last, so its period begins with the one after.
+            // The stake still counts in the latest set, so its unbonding period starts in the following epoch.
             let epoch = latest.epoch.saturating_add(1).saturating_add(self.parameters.unbonding_epochs.into());
             match stake.unbonding.last_mut() {
                 Some(last) if last.epoch >= epoch => {
@@ -361,9 +361,9 @@ impl Registry {
         write_stake(turn.entries, owner, &stake)
     }
 
-    /// The stake that an owner's power in the set computed last rests on. A lower power may wait for a later epoch (E3, E4), and who
-    /// still has the higher one answers for it.
-    fn bound(&self, owner: Address, rules: Rules) -> Result<u64, StorageError> {
+    /// Returns the stake that backs an owner's power in the latest set. A power reduction may be deferred to a later
+    /// epoch (E3, E4), and the stake must remain slashable while the validator has the higher power.
+    fn bound_stake(&self, owner: Address, rules: Rules) -> Result<u64, StorageError> {
         let power = self.latest()?.of_owner(&owner).map_or(0, |member| member.power);
         let granted = self.validators.get(&owner).map_or(0, |validator| validator.granted_power);
         let bound = power.saturating_sub(granted).saturating_mul(self.parameters.stake_per_power);
@@ -388,7 +388,7 @@ impl Registry {
             return Err(Failure::NameTaken.into());
         }
         let stake = read_stake(turn.entries, owner)?;
-        let displaced = self.giving_way(name, &stake, turn)?;
+        let displaced = self.registration_to_displace(name, &stake, turn)?;
         let validator = Validator {
             name: name.to_owned(),
             status: ValidatorStatus::Inactive,
@@ -407,9 +407,10 @@ impl Registry {
         self.put(owner, validator, turn.entries)
     }
 
-    /// Whose registration has to go for one of this name with this stake. A name and a place are nobody's for a small stake that is
-    /// paid back: whoever never was active keeps them from those alone who have no more at stake.
-    fn giving_way<E: Entries>(
+    /// Returns the owner whose registration must be removed for a new one with this name and stake. A small, refundable
+    /// stake must not be enough to squat on a name or a registry slot, so a validator that was never active is
+    /// displaced by a registration with more stake.
+    fn registration_to_displace<E: Entries>(
         &self,
         name: &str,
         stake: &Stake,
@@ -425,12 +426,12 @@ impl Registry {
             return Err(failure.into());
         }
         if failure == Failure::RegistryFull {
-            count_checks(turn.signature_checks, STAKES_OF_ALL_CHECKS)?;
+            count_checks(turn.signature_checks, STAKE_SCAN_COST_CHECKS)?;
         }
-        let in_the_way = |validator: &Validator| failure == Failure::RegistryFull || is_named(validator);
+        let conflicts = |validator: &Validator| failure == Failure::RegistryFull || is_named(validator);
         let mut poorest = None;
         for (&idle, validator) in &self.validators {
-            if validator.consensus_key.is_some() || !in_the_way(validator) {
+            if validator.consensus_key.is_some() || !conflicts(validator) {
                 continue;
             }
             let reserved = read_stake(turn.entries, idle)?.reserved;
@@ -441,7 +442,7 @@ impl Registry {
         poorest.map(|(_, idle)| Some(idle)).ok_or_else(|| failure.into())
     }
 
-    /// Members of the running epoch and of the one that may follow it.
+    /// Returns the members of the two latest sets, which cover the current epoch and the next one, if chosen.
     fn running_members(&self) -> Result<impl Iterator<Item = &Member>, StorageError> {
         let latest = self.latest()?;
         let before = latest.epoch.checked_sub(1).and_then(|epoch| self.sets.get(&epoch));
@@ -459,8 +460,8 @@ impl Registry {
         Ok(())
     }
 
-    /// The validator wants to vote with this key from the next epoch on.
-    fn take_key<E: Entries>(
+    /// Activates the validator with this consensus key from the next epoch.
+    fn activate_with_key<E: Entries>(
         &mut self,
         owner: Address,
         proof: &KeyProof,
@@ -494,7 +495,7 @@ impl Registry {
         self.put(owner, active, turn.entries)
     }
 
-    /// [`Bug::RotationTooEarly`].
+    /// Implements the injected bug [`Bug::RotationTooEarly`].
     fn rotate_at_once(&mut self, owner: Address, key: [u8; 32]) {
         if let Some((_, set)) = self.sets.iter_mut().next_back() {
             let members = &mut Arc::make_mut(set).members;
@@ -522,7 +523,7 @@ impl Registry {
             return Err(Failure::InvalidEvidence.into());
         }
         if !self.may_jail(owner)? {
-            tracing::error!(%owner, epoch, "equivocating validator not jailed: jailed power would reach a third of the total");
+            tracing::error!(%owner, epoch, "equivocating validator not jailed: a third of the power would be jailed");
             return Err(Failure::JailingStopped.into());
         }
         let mut stake = read_stake(turn.entries, owner)?;
@@ -556,8 +557,8 @@ impl Registry {
         Ok(3 * power < u128::from(latest.total()))
     }
 
-    /// Ends an epoch at its cut-off height: parameters that found their majority hold from here, and the next set is
-    /// computed. The block at that height is of an epoch with these rules. Returns owners whose change did not fit.
+    /// Processes an epoch's cut-off: adopts sufficiently approved parameters and computes the next set. `epoch` and
+    /// `rules` are those of the block at `height`. Returns the owners whose change did not fit.
     pub fn cut_off(
         &mut self,
         height: u64,
@@ -579,19 +580,19 @@ impl Registry {
             let conduct = latest.of_owner(&owner).map(|member| member.conduct).unwrap_or_default();
             let name = validator.name.clone();
             let member = key.map(|consensus_key| Member { owner, name, consensus_key, power, conduct });
-            wanted.push(Wanted { owner, queued_at: validator.queued_at, member });
+            wanted.push(RequestedChange { owner, queued_at: validator.queued_at, member });
         }
         let next_set::NextMembers { mut members, queued } = next_set::next_members(&latest, &jailed, wanted);
-        self.judge_turns(&mut members, entries)?;
+        self.update_reputations(&mut members, entries)?;
         let version = self.next_version(&latest, &members);
         if version != self.parameters.protocol_version {
             self.parameters.protocol_version = version;
             entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))?;
         }
-        self.forget_signals(&members, entries)?;
+        self.prune_signals(&members, entries)?;
         let set = ValidatorSetRecord { epoch: latest.epoch.saturating_add(1), cutoff: height, version, members };
         entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
-        // Evidence of an epoch counts as long as stakes that answered in it unbond.
+        // Evidence for an epoch remains valid as long as the stakes that backed that epoch are unbonding.
         let oldest = set.epoch.saturating_sub(u64::from(self.parameters.unbonding_epochs) + 2);
         let needed = epoch.0.saturating_sub(CONTRADICTION_EPOCHS);
         let oldest = if rules.keeps_running_set { oldest.min(needed) } else { oldest };
@@ -603,17 +604,17 @@ impl Registry {
         Ok(queued)
     }
 
-    /// Owners restart the chain with these validators after a block of epoch `ended` (E6). Sets of epochs that have
-    /// not begun are gone; whoever is not named is out until its owner activates it again; who is named has the power that
-    /// was named, unless the stake alone gives more by the next cut-off.
+    /// Applies the owners' restart of the chain with this validator set, after a block of epoch `ended` (E6). Sets of
+    /// epochs that have not begun are removed. A validator that is not in the set is inactive until its owner activates
+    /// it again. A member has the power given in the set, unless its stake alone gives more at the next cut-off.
     pub fn restart(
         &mut self,
         set: ValidatorSetRecord,
         ended: u64,
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
-        // Turns of an epoch that was broken off say nothing of those who lead from here.
-        self.judge_turns(&mut [], entries)?;
+        // Turns of the interrupted epoch are irrelevant to the new leaders.
+        self.update_reputations(&mut [], entries)?;
         let never_begun: Vec<u64> = self.sets.keys().copied().filter(|epoch| *epoch > ended).collect();
         for epoch in never_begun {
             entries.set(EntryKey::numbered(Domain::ValidatorSet, epoch), None)?;
@@ -630,7 +631,7 @@ impl Registry {
                 continue;
             }
             if set.members.iter().any(|member| member.name == known.name) {
-                // Somebody else's node has the name now.
+                // Another owner's node has the name now.
                 entries.set(EntryKey::of(Domain::Validator, owner), None)?;
                 continue;
             }
@@ -670,7 +671,7 @@ impl Registry {
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
         let power = |owner: &Address| latest.of_owner(owner).map_or(0, |member| u128::from(member.power));
-        // An approval may be older than the version that has been activated since, and than its rules.
+        // An approval may predate the current protocol version and its rules.
         let protocol_version = self.parameters.protocol_version;
         let unbonding_min = if rules.keeps_unbonding { self.unbonding_min } else { 0 };
         for approved in self.approvals.values_mut() {
@@ -714,7 +715,7 @@ fn write_stake(entries: &mut impl Entries, owner: Address, stake: &Stake) -> Res
     Ok(entries.set(EntryKey::of(Domain::Stake, owner), value)?)
 }
 
-/// Takes what has unbonded by this epoch out of the stake, and leaves at least what is bound.
+/// Withdraws the stake that has unbonded by `epoch`, but leaves at least `bound`.
 fn take_mature(stake: &mut Stake, epoch: u64, bound: u64) -> u64 {
     let free = stake.total().saturating_sub(bound);
     let mut taken = 0;
@@ -723,12 +724,12 @@ fn take_mature(stake: &mut Stake, epoch: u64, bound: u64) -> u64 {
         part.amount -= paid;
         taken += paid;
     }
-    // One that was slashed to nothing stays until its time, too: it is part of the state.
+    // A part that was slashed to zero also stays until its epoch, because it is part of the state.
     stake.unbonding.retain(|part| part.amount > 0 || part.epoch > epoch);
     taken
 }
 
-/// Takes this many thousandths of every part, rounded down.
+/// Slashes `per_mille` thousandths of every part, rounded down, and returns the total.
 fn slash(stake: &mut Stake, per_mille: u16) -> u64 {
     let before = stake.total();
     let keep = |amount: u64| amount - (u128::from(amount) * u128::from(per_mille.min(1_000)) / 1_000) as u64;

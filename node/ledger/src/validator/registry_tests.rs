@@ -5,7 +5,7 @@ use bizra_simplex::Protocol;
 use super::super::Conduct;
 use super::*;
 
-type Book = BTreeMap<EntryKey, Vec<u8>>;
+type MemoryEntries = BTreeMap<EntryKey, Vec<u8>>;
 
 fn address(number: u64) -> Address {
     let mut address = [0; 32];
@@ -18,24 +18,24 @@ const FIRST: u64 = 1 << 32;
 
 struct World {
     registry: Registry,
-    book: Book,
+    entries: MemoryEntries,
     rules: Rules,
     notes: Notes,
 }
 
 impl World {
     fn new(parameters: Parameters) -> Self {
-        let mut book = Book::default();
+        let mut entries = MemoryEntries::default();
         let (name, conduct) = ("first".to_owned(), Conduct::default());
         let first = Member { owner: address(FIRST), name, consensus_key: [1; 32], power: 1_000, conduct };
-        let registry = Registry::genesis(vec![(first, 0)], parameters, &mut book).unwrap();
-        Self { registry, book, rules: Protocol::LATEST.rules(), notes: Notes::default() }
+        let registry = Registry::genesis(vec![(first, 0)], parameters, &mut entries).unwrap();
+        Self { registry, entries, rules: Protocol::LATEST.rules(), notes: Notes::default() }
     }
 
     fn execute(&mut self, owner: u64, operation: &Operation) -> Option<Failure> {
         let mut turn = Turn {
             rules: self.rules,
-            entries: &mut self.book,
+            entries: &mut self.entries,
             height: 1,
             recent_block: &|_| None,
             domain: &|_| Digest::default(),
@@ -58,9 +58,9 @@ impl World {
 }
 
 #[test]
-fn a_registry_full_of_the_idle_has_room_for_whoever_has_more_at_stake() {
+fn a_larger_stake_displaces_an_idle_validator_from_a_full_registry() {
     let mut world = World::new(Parameters { stake_per_power: 1, ..Parameters::default() });
-    // One of them has less than the others.
+    // Owner 500 has the smallest stake.
     for owner in 1..REGISTERED_MAX as u64 {
         assert_eq!(world.register(owner, if owner == 500 { 7 } else { 10 }), None);
     }
@@ -72,15 +72,15 @@ fn a_registry_full_of_the_idle_has_room_for_whoever_has_more_at_stake() {
     assert_eq!(world.register(5_002, 1_000), Some(Failure::RegistryFull));
 }
 
-/// E5.
+/// Checks rule E5.
 #[test]
-fn an_approval_of_older_rules_holds_with_the_unbonding_period_that_it_may_have() {
+fn an_approval_under_older_rules_is_raised_to_the_minimum_unbonding_period() {
     let genesis = Parameters::default();
     let mut world = World::new(genesis);
     world.rules = Protocol::V2.rules();
     let wanted = Parameters { unbonding_epochs: 1, slash_per_mille: 7, ..genesis };
     assert_eq!(world.execute(FIRST, &Operation::UpdateParameters(wanted)), None);
-    world.registry.cut_off(64, (Epoch(0), Protocol::LATEST.rules()), &mut world.book).unwrap();
+    world.registry.cut_off(64, (Epoch(0), Protocol::LATEST.rules()), &mut world.entries).unwrap();
     let expected = Parameters { unbonding_epochs: genesis.unbonding_epochs, ..wanted };
     assert_eq!(*world.registry.parameters(), expected);
 }

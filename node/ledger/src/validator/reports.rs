@@ -1,5 +1,5 @@
-//! What blocks report of validators that contradicted themselves (V7). Nodes report by themselves, without an
-//! owner's account; the ledger judges as it judges a transaction of kind `ReportEquivocation`.
+//! Equivocation reports in blocks (V7). Nodes report automatically, without an owner's account. The ledger evaluates
+//! such a report like a `ReportEquivocation` transaction.
 
 use bizra_simplex::Contradiction;
 
@@ -9,35 +9,36 @@ use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation};
 
-/// What a block's report has led to.
+/// The outcome of an equivocation report in a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The validator's owner.
     pub owner: Address,
     /// The key that signed both votes.
     pub consensus_key: [u8; 32],
-    /// What its stake lost, base units.
+    /// Amount slashed from the stake, in base units.
     pub slashed: u64,
-    /// Of that, what was reserved; the rest was unbonding.
+    /// The part of `slashed` that was reserved; the rest was unbonding.
     pub slashed_reserved: u64,
     /// Why it was not jailed; `None` if it was.
     pub failure: Option<Failure>,
 }
 
 impl Registry {
-    /// Executes a report of a block of this epoch. A key that is not punished, because a third of the power would be
-    /// jailed (E4), may be reported again in a later epoch. `None` if the set of the contradiction is not retained.
+    /// Executes a report from a block of `epoch`. If the key is not punished because a third of the power would be
+    /// jailed (E4), it may be reported again in a later epoch. Returns `None` if the equivocation's validator set is
+    /// not retained.
     pub fn take_report<E: Entries>(
         &mut self,
         epoch: u64,
-        told: &Contradiction,
+        equivocation: &Contradiction,
         money: &mut Money,
         turn: &mut Turn<'_, E>,
     ) -> Result<Option<Report>, StorageError> {
-        let (of_epoch, signer) = told.of();
+        let (of_epoch, signer) = equivocation.of();
         let Some(public_key) = self.key_of(of_epoch.0, signer.0) else { return Ok(None) };
         let Some(owner) = self.owner_of(of_epoch.0, signer.0) else { return Ok(None) };
-        let Contradiction { first, second } = told;
+        let Contradiction { first, second } = equivocation;
         let evidence =
             Equivocation { public_key, first: (first.vote, first.signature), second: (second.vote, second.signature) };
         let before = money.slashed;

@@ -1,9 +1,10 @@
-//! Who had a turn to lead since the last cut-off, and what follows for the next epoch (T2).
+//! Counts leader turns since the last cut-off, and derives the next epoch's reputations from them (T2).
 //!
-//! Every block names the view it is first proposed in, so the leaders of the views between it and its parent had a turn that
-//! came to nothing, and its own maker had one that did. The state keeps both counts of every owner, with the epoch and view
-//! of the last block; at a cut-off they become the reputations of the next set, and begin anew. They follow the owner, not
-//! its key: a new key is no new start. Who leaves the set leaves its reputation behind, and an epoch without turns.
+//! Every block contains the view in which it was first proposed. The leaders of the views between the block and its
+//! parent missed their turns, and the proposer led successfully. The state stores both counts per owner, along with the
+//! epoch and view of the last block. At a cut-off, the counts determine the reputations of the next set and are reset.
+//! Counts belong to the owner, not the key, so rotating a key does not reset them. A validator that leaves the set
+//! loses its reputation, at the cost of an epoch without turns.
 
 use std::collections::BTreeMap;
 
@@ -16,22 +17,22 @@ use super::registry::Registry;
 use crate::stored::{Fields, StorageError};
 use bizra_transaction::Address;
 
-/// What a validator's turns have led to, as of the cut-off that named its set.
+/// A validator's record as a leader, as of the cut-off that chose its set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Conduct {
-    /// How much of its power counts when the epoch's turns are given out.
+    /// The share of its power that counts for leader selection in the epoch.
     pub reputation: Reputation,
-    /// Turns from the cut-off before to this one, on which it rests.
+    /// The turns between the previous cut-off and this one, which determined the reputation.
     pub turns: Turns,
 }
 
 /// Turns since the last cut-off, in memory.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TurnBook {
+pub(super) struct TurnCounts {
     turns: BTreeMap<Address, Turns>,
     /// Epoch and view of the block executed last.
     last: (u64, u64),
-    /// Who leads in an epoch: that of the block executed last.
+    /// The cached leader schedule for the epoch of the last executed block.
     leaders: Option<(u64, ValidatorSet)>,
 }
 
@@ -56,14 +57,14 @@ pub fn decode_turns(bytes: &[u8]) -> Result<Turns, StorageError> {
     Ok(Turns { led, missed })
 }
 
-impl TurnBook {
-    /// Takes a stored entry of [`Domain::Turns`].
+impl TurnCounts {
+    /// Loads a stored entry of [`Domain::Turns`].
     pub(super) fn load_turns(&mut self, owner: Address, value: &[u8]) -> Result<(), StorageError> {
         self.turns.insert(owner, decode_turns(value)?);
         Ok(())
     }
 
-    /// Takes the stored entry of [`Domain::LastView`].
+    /// Loads the stored entry of [`Domain::LastView`].
     pub(super) fn load_last(&mut self, value: &[u8]) -> Result<(), StorageError> {
         self.last = decode(value).ok_or_else(|| corrupt("the last view"))?;
         Ok(())
@@ -83,38 +84,39 @@ impl TurnBook {
 }
 
 impl Registry {
-    /// Counts the turns since the block executed last. Returns how many views were given up between the two.
+    /// Counts the turns since the last executed block. Returns the number of views skipped between the two blocks.
     pub fn note_turns(&mut self, block: &Block, entries: &mut impl Entries) -> Result<u64, StorageError> {
         let (epoch, view) = (block.epoch.0, block.view);
-        // Where nobody validates nobody leads: ledgers for tests.
+        // Test ledgers may have no validators, and therefore no leaders.
         let Some(set) = self.set(epoch).filter(|set| !set.members.is_empty()).cloned() else { return Ok(0) };
-        let book = &mut self.turn_book;
-        let leaders = match book.leaders.take() {
+        let counts = &mut self.turn_counts;
+        let leaders = match counts.leaders.take() {
             Some((of, leaders)) if of == epoch => leaders,
             _ => set.validator_set()?,
         };
-        let after = if book.last.0 == epoch { View(book.last.1) } else { View(0) };
+        let after = if counts.last.0 == epoch { View(counts.last.1) } else { View(0) };
         for (member, missed) in set.members.iter().zip(leaders.turns_between(after, view)) {
             if missed > 0 {
-                book.count(member.owner, (0, missed), entries)?;
+                counts.count(member.owner, (0, missed), entries)?;
             }
         }
-        if let Some(maker) = set.members.get(usize::from(block.proposer.0)) {
-            book.count(maker.owner, (1, 0), entries)?;
+        if let Some(proposer) = set.members.get(usize::from(block.proposer.0)) {
+            counts.count(proposer.owner, (1, 0), entries)?;
         }
-        book.last = (epoch, view.0);
-        book.leaders = Some((epoch, leaders));
-        entries.set(EntryKey::single(Domain::LastView), Some(encode(book.last)))?;
+        counts.last = (epoch, view.0);
+        counts.leaders = Some((epoch, leaders));
+        entries.set(EntryKey::single(Domain::LastView), Some(encode(counts.last)))?;
         Ok(view.0.saturating_sub(after.0).saturating_sub(1))
     }
 
-    /// At a cut-off: the reputations of the next set, from those of the present one and the turns since the cut-off before.
-    pub(super) fn judge_turns(
+    /// At a cut-off, computes the next set's reputations from the current ones and the turns since the previous
+    /// cut-off.
+    pub(super) fn update_reputations(
         &mut self,
         members: &mut [Member],
         entries: &mut impl Entries,
     ) -> Result<(), StorageError> {
-        let counted = std::mem::take(&mut self.turn_book.turns);
+        let counted = std::mem::take(&mut self.turn_counts.turns);
         for member in members {
             let turns = counted.get(&member.owner).copied().unwrap_or_default();
             member.conduct = Conduct { reputation: member.conduct.reputation.after(turns), turns };

@@ -1,9 +1,9 @@
-//! Which version of the protocol's rules the next epoch has (P1, P2).
+//! Selects the protocol version of the next epoch (P1, P2).
 //!
-//! Every block names the highest version that its proposer can go by. The state keeps the last word of each consensus key.
-//! At the cut-off the next epoch takes the highest version for which more than two thirds of the power have spoken, both
-//! of the set that ends and of the one that begins: so an epoch never begins without a quorum that knows its rules. A
-//! version never falls.
+//! Every block signals the highest version that its proposer supports, and the state stores the last signal of each
+//! consensus key. At the cut-off, the next epoch adopts the highest version signaled by more than two thirds of the
+//! power of both the outgoing and the incoming set. An epoch therefore never begins without a quorum that supports its
+//! rules. The version never decreases.
 
 use bizra_simplex::Block;
 
@@ -19,7 +19,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<u32, StorageError> {
 }
 
 impl Registry {
-    /// Takes the signal of an executed block's proposer. Blocks of one key that say the same change nothing.
+    /// Records the signal of an executed block's proposer. Repeating a key's last signal writes nothing.
     pub fn note_signal(&mut self, block: &Block, entries: &mut impl Entries) -> Result<(), StorageError> {
         let Some(key) = self.key_of(block.epoch.0, block.proposer.0) else { return Ok(()) };
         if self.signals.insert(key, block.signals.0) != Some(block.signals.0) {
@@ -28,16 +28,16 @@ impl Registry {
         Ok(())
     }
 
-    /// Power of the set computed last whose keys have signalled `version` or a higher one.
+    /// Returns the power in the latest set that has signaled `version` or higher.
     pub fn power_signalling(&self, version: u32) -> u64 {
         let latest = self.latest().map(|set| self.signalling(&set.members, version)).unwrap_or_default();
         latest.try_into().unwrap_or(u64::MAX)
     }
 
     fn signalling(&self, members: &[Member], version: u32) -> u128 {
-        let speaks =
+        let supports =
             |member: &&Member| self.signals.get(&member.consensus_key).is_some_and(|signalled| *signalled >= version);
-        members.iter().filter(speaks).map(|member| u128::from(member.power)).sum()
+        members.iter().filter(supports).map(|member| u128::from(member.power)).sum()
     }
 
     pub(super) fn next_version(&self, ending: &ValidatorSetRecord, beginning: &[Member]) -> u32 {
@@ -45,18 +45,14 @@ impl Registry {
             let total: u128 = members.iter().map(|member| u128::from(member.power)).sum();
             3 * self.signalling(members, version) > 2 * total
         };
-        // A signal may name any number; only one that was named can be the highest with a quorum.
+        // A signal may be any number. The highest version with a quorum is always one that was signaled.
         let named = self.signals.values().copied().filter(|version| *version > ending.version);
         let agreed = named.filter(|version| has_quorum(&ending.members, *version) && has_quorum(beginning, *version));
         agreed.max().unwrap_or(ending.version)
     }
 
-    /// Signals of keys that leave the set are forgotten: the state holds as many as there are validators.
-    pub(super) fn forget_signals(
-        &mut self,
-        members: &[Member],
-        entries: &mut impl Entries,
-    ) -> Result<(), StorageError> {
+    /// Removes the signals of keys that leave the set, so that the state holds at most one per validator.
+    pub(super) fn prune_signals(&mut self, members: &[Member], entries: &mut impl Entries) -> Result<(), StorageError> {
         let stays = |key: &[u8; 32]| members.iter().any(|member| member.consensus_key == *key);
         let gone: Vec<[u8; 32]> = self.signals.keys().copied().filter(|key| !stays(key)).collect();
         for key in gone {

@@ -1,8 +1,9 @@
-//! Kafka: events on topics, for whoever works with those. An export: no read model depends on it.
+//! The Kafka projection: exports events to topics for external consumers. No other projection depends on it.
 //!
-//! A record has the events of one transaction, or those of a block that belong to none, with their positions in the log. Records are sent at
-//! least once: after a crash everything since the last progress comes again. In each partition the positions of new records rise, so that
-//! whoever leaves out what is not above the last one has every event once.
+//! A record contains the events of one transaction, or the events of a block that belong to no transaction, with their
+//! log positions. Delivery is at least once: after a crash, everything since the last progress record is sent again.
+//! Within a partition, the positions of new records increase, so a consumer that ignores positions at or below the last
+//! one processes every event exactly once.
 
 mod records;
 
@@ -24,36 +25,37 @@ use rdkafka::producer::{BaseRecord, Producer as _, ProducerContext, ThreadedProd
 use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 use crate::sink::{Position, Sink, SinkError, Tip};
-use records::{Record, Records, of_progress, records};
+use records::{Record, Records, progress_record, records};
 
-/// Of the topic of transactions, for ever: they decide where a sender's records are.
+/// Partitions of the transactions topic. This must never change, because it determines each sender's partition.
 const PARTITIONS: i32 = 12;
 
-/// Of the topics that are made, if there are so many brokers.
+/// Replication factor of new topics, if there are enough brokers.
 const REPLICAS_MAX: i32 = 3;
 
 /// Seven days.
 const RETENTION_MILLISECONDS: &str = "604800000";
 
-/// Longest answer of a broker to a question.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Timeout for a request to a broker.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time between two looks at what is not delivered yet.
-const LOOK: Duration = Duration::from_millis(2);
+/// Interval for polling the producer's queue.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// How records travel if the file does not say it.
-const USUAL: [(&str, &str); 2] = [("compression.type", "lz4"), ("linger.ms", "5")];
+/// Producer defaults, which the properties file can override.
+const DEFAULT_SETTINGS: [(&str, &str); 2] = [("compression.type", "lz4"), ("linger.ms", "5")];
 
-/// What delivery depends on; no file changes that. A message that timed out would be a gap.
-const FIXED: [(&str, &str); 4] = [
+/// Producer settings that delivery depends on and the properties file cannot override. A message that timed out would
+/// leave a gap.
+const FIXED_SETTINGS: [(&str, &str); 4] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
     ("message.timeout.ms", "0"),
-    // As clients in Java have it: a sender's records are where those look.
+    // The Java client's partitioner, so that Java consumers find a sender's records in the expected partition.
     ("partitioner", "murmur2_random"),
 ];
 
-/// Brokers, and the chain that is to be on their topics.
+/// Connection settings for the brokers, and the chain that their topics must contain.
 #[derive(Clone, Debug)]
 pub struct Kafka {
     config: ClientConfig,
@@ -62,7 +64,7 @@ pub struct Kafka {
     genesis_hash: Digest,
 }
 
-/// Their names.
+/// The topic names.
 #[derive(Clone, Debug)]
 struct Topics {
     blocks: String,
@@ -70,13 +72,13 @@ struct Topics {
     progress: String,
 }
 
-/// The first message that the brokers did not take.
+/// Records the first delivery failure.
 #[derive(Clone, Debug, Default)]
-struct Failure(Arc<Mutex<Option<KafkaError>>>);
+struct DeliveryFailure(Arc<Mutex<Option<KafkaError>>>);
 
-impl ClientContext for Failure {}
+impl ClientContext for DeliveryFailure {}
 
-impl ProducerContext for Failure {
+impl ProducerContext for DeliveryFailure {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
@@ -97,7 +99,7 @@ impl From<KafkaError> for SinkError {
             RDKafkaErrorCode::PolicyViolation,
         ];
         match &error {
-            // Its value may be a password that somebody gave another name.
+            // Omit the value: it may be a password under a misspelled name.
             KafkaError::ClientConfig(_, what, name, _) => Self::Refused(format!("invalid setting `{name}`: {what}")),
             KafkaError::ClientCreation(why) => Self::Refused(format!("invalid Kafka client settings: {why}")),
             _ if error.rdkafka_error_code().is_some_and(|code| refused.contains(&code)) => {
@@ -108,14 +110,14 @@ impl From<KafkaError> for SinkError {
     }
 }
 
-/// The settings of a Kafka client, as `client.properties` has them.
+/// Parses Kafka client settings in the format of `client.properties`.
 fn read_properties(text: &str) -> Result<Vec<(&str, &str)>, String> {
     let lines = text.lines().map(str::trim);
     let settings = lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!']));
     settings
         .map(|line| {
             let (name, value) = line.split_once('=').ok_or_else(|| {
-                // It may be half of a password.
+                // Do not repeat the line: it may be part of a password.
                 format!("a line with {} characters has no `=`; write `name=value`", line.chars().count())
             })?;
             Ok((name.trim(), value.trim()))
@@ -124,12 +126,12 @@ fn read_properties(text: &str) -> Result<Vec<(&str, &str)>, String> {
 }
 
 impl Kafka {
-    /// With the settings in this file.
+    /// Configures the client from a properties file.
     pub fn new(properties: &Path, chain_id: &str, genesis_hash: Digest) -> Result<Self, String> {
         let wrong = |what: &dyn std::fmt::Display| format!("{}: {what}", properties.display());
         let text = text::read(properties).map_err(|error| wrong(&error))?;
         let mut config = ClientConfig::new();
-        // The library looks for the system's authorities where it was built.
+        // By default, librdkafka looks for the system's CA certificates at the path of the machine that built it.
         config.set("client.id", "bizra-projection").set("ssl.ca.location", "probe");
         for (name, value) in read_properties(&text).map_err(|error| wrong(&error))? {
             config.set(name, value);
@@ -143,37 +145,37 @@ impl Kafka {
         Ok(Self { config, topics, chain_id: chain_id.to_owned(), genesis_hash })
     }
 
-    /// Makes topics that are missing, and finds out how far they are.
+    /// Creates any missing topics and reads the current position.
     pub async fn open(&self) -> Result<KafkaSink, SinkError> {
-        self.make_topics().await?;
+        self.create_topics().await?;
         let position = tokio::task::block_in_place(|| self.position())?;
         let mut config = self.config.clone();
-        for (name, value) in USUAL {
+        for (name, value) in DEFAULT_SETTINGS {
             if config.get(name).is_none() {
                 config.set(name, value);
             }
         }
-        for (name, value) in FIXED {
+        for (name, value) in FIXED_SETTINGS {
             config.set(name, value);
         }
-        let failure = Failure::default();
+        let failure = DeliveryFailure::default();
         let producer = config.create_with_context(failure.clone())?;
         let (chain_id, genesis_hash) = (self.chain_id.clone(), self.genesis_hash);
         Ok(KafkaSink { producer, failure, topics: self.topics.clone(), chain_id, genesis_hash, position })
     }
 
-    async fn make_topics(&self) -> Result<(), SinkError> {
+    async fn create_topics(&self) -> Result<(), SinkError> {
         let admin: AdminClient<DefaultClientContext> = self.config.create()?;
-        let there = tokio::task::block_in_place(|| admin.inner().fetch_metadata(None, PATIENCE))?;
-        let is_there = |name: &str| there.topics().iter().any(|topic| topic.name() == name);
-        // With three replicas one broker may be away, and what was acknowledged is on two.
+        let metadata = tokio::task::block_in_place(|| admin.inner().fetch_metadata(None, REQUEST_TIMEOUT))?;
+        let exists = |name: &str| metadata.topics().iter().any(|topic| topic.name() == name);
+        // With three replicas, one broker may be down and acknowledged records are still on two.
         let replicas =
-            i32::try_from(there.brokers().len()).map_or(REPLICAS_MAX, |brokers| brokers.clamp(1, REPLICAS_MAX));
+            i32::try_from(metadata.brokers().len()).map_or(REPLICAS_MAX, |brokers| brokers.clamp(1, REPLICAS_MAX));
         let safe = if replicas > 2 { "2" } else { "1" };
         let topic = |name, partitions| {
             NewTopic::new(name, partitions, TopicReplication::Fixed(replicas)).set("min.insync.replicas", safe)
         };
-        // By the clock of the brokers: old blocks that are written now stay for as long as others.
+        // Retention uses the brokers' clock, so that old blocks written now are retained as long as new ones.
         let log = |name, partitions| {
             let topic = topic(name, partitions).set("retention.ms", RETENTION_MILLISECONDS);
             topic.set("message.timestamp.type", "LogAppendTime")
@@ -181,11 +183,11 @@ impl Kafka {
         let Topics { blocks, transactions, progress } = &self.topics;
         let wanted =
             [log(blocks, 1), log(transactions, PARTITIONS), topic(progress, 1).set("cleanup.policy", "compact")];
-        let missing: Vec<&NewTopic<'_>> = wanted.iter().filter(|topic| !is_there(topic.name)).collect();
+        let missing: Vec<&NewTopic<'_>> = wanted.iter().filter(|topic| !exists(topic.name)).collect();
         if missing.is_empty() {
             return Ok(());
         }
-        let options = AdminOptions::new().operation_timeout(Some(PATIENCE));
+        let options = AdminOptions::new().operation_timeout(Some(REQUEST_TIMEOUT));
         for made in admin.create_topics(missing, &options).await? {
             match made {
                 Ok(_) | Err((_, RDKafkaErrorCode::TopicAlreadyExists)) => {}
@@ -202,20 +204,20 @@ impl Kafka {
         Ok(())
     }
 
-    /// The last record of the topic of progress.
+    /// Reads the position from the last record of the progress topic.
     fn position(&self) -> Result<Position, SinkError> {
         let mut config = self.config.clone();
         config.set("group.id", "bizra-projection").set("enable.auto.commit", "false");
         let consumer: BaseConsumer = config.create()?;
         let topic = &self.topics.progress;
-        let (first, end) = consumer.fetch_watermarks(topic, 0, PATIENCE)?;
+        let (first, end) = consumer.fetch_watermarks(topic, 0, REQUEST_TIMEOUT)?;
         if first >= end {
             return Ok(Position::GENESIS);
         }
         let mut place = TopicPartitionList::new();
         place.add_partition_offset(topic, 0, Offset::Offset(end - 1))?;
         consumer.assign(&place)?;
-        let message = consumer.poll(PATIENCE);
+        let message = consumer.poll(REQUEST_TIMEOUT);
         let message = message.ok_or_else(|| SinkError::Unavailable(format!("cannot read the end of {topic}")))??;
         let unknown = || {
             SinkError::Refused(format!(
@@ -235,10 +237,10 @@ impl Kafka {
     }
 }
 
-/// Topics that are open for writing.
+/// An open Kafka store.
 pub struct KafkaSink {
-    producer: ThreadedProducer<Failure>,
-    failure: Failure,
+    producer: ThreadedProducer<DeliveryFailure>,
+    failure: DeliveryFailure,
     topics: Topics,
     chain_id: String,
     genesis_hash: Digest,
@@ -253,15 +255,15 @@ impl KafkaSink {
                 return Err(error.into());
             }
             message = back;
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Waits until the brokers have everything.
+    /// Waits until the brokers have acknowledged all records.
     async fn delivered(&self) -> Result<(), SinkError> {
         while self.producer.in_flight_count() > 0 {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let failure = self.failure.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         failure.map_or(Ok(()), |error| Err(error.into()))
@@ -294,8 +296,8 @@ impl Sink for KafkaSink {
             block_hash: last.hash.0.to_vec(),
             genesis_hash: self.genesis_hash.0.to_vec(),
         };
-        // The next write waits for it; if it never arrives this one comes again.
-        self.send(&self.topics.progress, of_progress(&progress, &last, &self.chain_id)).await?;
+        // The next write waits for this record. If it is never delivered, this write is repeated.
+        self.send(&self.topics.progress, progress_record(&progress, &last, &self.chain_id)).await?;
         self.position = last.into();
         Ok(written)
     }

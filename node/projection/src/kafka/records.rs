@@ -1,4 +1,4 @@
-//! Records of topics, made of the events of a block.
+//! Builds Kafka records from the events of a block.
 
 use bizra_ledger::events::{Event, EventKind, WholeBlock};
 use bizra_proto::v1;
@@ -7,7 +7,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 
 use crate::sink::{self, SinkError, Tip};
 
-/// Raised when readers have to be changed; then topics are others, too.
+/// Schema version. It increases when consumers must change, and the new version then uses new topics.
 const SCHEMA: &str = "1";
 
 /// One message, without its topic.
@@ -17,7 +17,7 @@ pub(super) struct Record {
     pub(super) headers: OwnedHeaders,
 }
 
-/// What the headers of all records of a block have in common.
+/// Header values shared by all records of a block.
 struct Origin {
     source: String,
     time: String,
@@ -31,7 +31,7 @@ impl Origin {
         Self { source: format!("/bizra/{chain}"), time: time.to_string(), block: tip.hash.to_string() }
     }
 
-    /// As `CloudEvents` name them.
+    /// Builds the headers, named as in the `CloudEvents` specification.
     fn headers(&self, kind: &str, (height, index): (u64, u32)) -> OwnedHeaders {
         let headers = [
             ("content-type", "application/protobuf"),
@@ -52,12 +52,12 @@ impl Origin {
     }
 }
 
-/// A record to which events are added.
+/// A record under construction.
 #[derive(Default)]
 struct Draft {
     key: Vec<u8>,
     payload: Vec<u8>,
-    /// That of its first event.
+    /// Position of the record's first event.
     position: (u64, u32),
     kind: &'static str,
 }
@@ -70,16 +70,16 @@ impl Draft {
         }
         let event = v1::Event::from(event);
         if self.payload.is_empty() {
-            // A sender's transactions keep their order, since they are in one partition.
+            // Keying by sender puts a sender's transactions in one partition, which preserves their order.
             (self.key, self.position) = (event.account.clone(), (event.height, event.index));
         }
-        // Messages of protobuf that stand one behind the other are one message with all their events.
+        // Concatenated protobuf messages decode as one message with all their events.
         self.payload.extend_from_slice(&v1::EventRecord { events: vec![event] }.encode_to_vec());
     }
 }
 
-/// What says that everything up to this block is there.
-pub(super) fn of_progress(progress: &v1::TopicProgress, last: &Tip, chain: &str) -> Record {
+/// Builds the record that marks the topics as complete up to this block.
+pub(super) fn progress_record(progress: &v1::TopicProgress, last: &Tip, chain: &str) -> Record {
     let headers = Origin::of(last, chain).headers("BlockExported", (progress.height, 0));
     Record { key: chain.as_bytes().to_vec(), payload: progress.encode_to_vec(), headers }
 }
@@ -90,7 +90,7 @@ pub struct Records {
     pub(super) block: Record,
 }
 
-/// Makes them.
+/// Builds the records of a block.
 pub(super) fn records(whole: &WholeBlock, chain: &str) -> Result<Records, SinkError> {
     let origin = Origin::of(&whole.into(), chain);
     let (mut transactions, mut block) = (Vec::<Draft>::new(), Draft::default());

@@ -1,4 +1,4 @@
-//! Makes tables, leads the views to them, and drops what was replaced.
+//! Manages generations of tables: creates them, switches the views to them, and drops replaced generations.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use super::number::Number;
 use super::{Generation, Postgres, PostgresSink, rows};
 use crate::sink::SinkError;
 
-/// Whoever makes, replaces or drops tables holds this advisory lock.
+/// The advisory lock that must be held to create, replace or drop tables.
 const LOCK: &str = "SELECT pg_advisory_lock(hashtext('bizra-projection'))";
 const UNLOCK: &str = "SELECT pg_advisory_unlock(hashtext('bizra-projection'))";
 
 const SCHEMA: &str = include_str!("schema.sql");
 
-/// What later versions of this program added, from the second on. They only ever add: the version before goes on with the result.
+/// Schema migrations, starting at version 2. They are additive, so the previous release keeps working on the result.
 const MIGRATIONS: [&str; 1] = [include_str!("schema-2.sql")];
 
-/// A minute's worth of attempts, while readers let nobody in.
-const LEAD_ATTEMPTS_MAX: u32 = 200;
-const LEAD_PAUSE: Duration = Duration::from_millis(100);
+/// About one minute of attempts to switch the views while readers hold locks.
+const SWITCH_ATTEMPTS_MAX: u32 = 200;
+const SWITCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// What readers see.
+/// The views that readers query.
 const VIEWS: [&str; 10] = [
     "watermark",
     "blocks",
@@ -37,7 +37,7 @@ const VIEWS: [&str; 10] = [
 ];
 
 impl Postgres {
-    /// Opens the tables, and makes them if there are none.
+    /// Opens a generation of tables, and creates it if it does not exist.
     pub async fn open(&self, generation: Generation) -> Result<PostgresSink, SinkError> {
         let mut client = self.connect().await?;
         client.batch_execute(LOCK).await?;
@@ -56,7 +56,8 @@ impl Postgres {
         let schema = schema(number);
         let is_new = client.query_one("SELECT to_regnamespace($1) IS NULL", &[&schema]).await?.get(0);
         let transaction = client.transaction().await?;
-        // Whoever reads for long is not waited for, since others would wait behind: there is another attempt.
+        // Do not wait for a long-running reader, because other readers would queue behind this lock. The caller
+        // retries.
         transaction.batch_execute("SET LOCAL lock_timeout = '1s'").await?;
         if is_new {
             transaction.batch_execute(&format!("CREATE SCHEMA {schema}")).await?;
@@ -68,7 +69,7 @@ impl Postgres {
         }
         let is_changed = migrate(&transaction).await?;
         if generation == Generation::Current && (current.is_none() || is_changed) {
-            lead(&transaction, number).await?;
+            switch_views(&transaction, number).await?;
         }
         transaction.commit().await?;
         client.batch_execute(UNLOCK).await?;
@@ -85,7 +86,7 @@ impl Postgres {
         let account = "INSERT INTO accounts (address, balance, nonce, staked, updated_height) VALUES ($1, $2, 0, $3, 0)
              ON CONFLICT (address) DO UPDATE SET staked = EXCLUDED.staked";
         let account = transaction.prepare(account).await?;
-        // A genesis that was parsed has no malformed ones.
+        // Parsing the genesis has already validated addresses and amounts.
         let of = |text: &str| decode_hex::<32>(text).map(|bytes| bytes.to_vec()).unwrap_or_default();
         let amount = |amount: Option<u64>| amount.unwrap_or_default().cast_signed();
         for entry in &genesis.accounts {
@@ -111,7 +112,7 @@ impl Postgres {
     }
 }
 
-/// Adds what the tables lack; false if that is nothing.
+/// Applies missing migrations. Returns false if there were none.
 async fn migrate(transaction: &Transaction<'_>) -> Result<bool, SinkError> {
     transaction.batch_execute("CREATE TABLE IF NOT EXISTS migrations (version integer PRIMARY KEY)").await?;
     let present = "SELECT coalesce(max(version), 1) FROM migrations";
@@ -124,7 +125,7 @@ async fn migrate(transaction: &Transaction<'_>) -> Result<bool, SinkError> {
     Ok(!missing.is_empty())
 }
 
-/// Parameters hold from a height on.
+/// Stores the parameters that take effect at a height.
 pub(super) async fn put_parameters(
     transaction: &Transaction<'_>,
     height: i64,
@@ -148,11 +149,11 @@ pub(super) async fn current(client: &impl tokio_postgres::GenericClient) -> Resu
     Ok(client.query_opt("SELECT current FROM bizra.generations", &[]).await?.map(|row| row.get(0)))
 }
 
-/// Leads readers to a generation, once the transaction is committed.
-async fn lead(transaction: &Transaction<'_>, number: i32) -> Result<(), SinkError> {
+/// Points the views at a generation. The change takes effect when the transaction commits.
+async fn switch_views(transaction: &Transaction<'_>, number: i32) -> Result<(), SinkError> {
     let schema = schema(number);
     for view in VIEWS {
-        // Not dropped: rights that were given on it stay.
+        // Replace the view instead of dropping it, which preserves its privileges.
         let sql = format!("CREATE OR REPLACE VIEW bizra.{view} AS SELECT * FROM {schema}.{view}");
         transaction.batch_execute(&sql).await?;
     }
@@ -161,13 +162,13 @@ async fn lead(transaction: &Transaction<'_>, number: i32) -> Result<(), SinkErro
     Ok(())
 }
 
-/// Leads readers to this generation, unless they would see fewer blocks than before. A reader of several views locks them in an order of
-/// its own: whoever waits long for the next one may wait for ever.
-async fn try_to_lead(client: &mut Client, number: i32, before: Option<i32>) -> Result<bool, SinkError> {
+/// Switches the views to this generation, unless readers would see fewer blocks than before. The lock timeout is short
+/// because a reader locks several views in its own order, so waiting longer could deadlock.
+async fn try_switch_views(client: &mut Client, number: i32, before: Option<i32>) -> Result<bool, SinkError> {
     let transaction = client.transaction().await?;
     transaction.batch_execute("SET LOCAL lock_timeout = '200ms'").await?;
     if let Some(before) = before {
-        // The lock stops that generation's writer, which then finds that it was replaced.
+        // The lock blocks the old generation's writer, which then detects that it was replaced.
         let (old, new) = (schema(before), schema(number));
         let sql =
             format!("SELECT old.height <= new.height FROM {old}.watermark old, {new}.watermark new FOR UPDATE OF old");
@@ -175,32 +176,32 @@ async fn try_to_lead(client: &mut Client, number: i32, before: Option<i32>) -> R
             return Ok(false);
         }
     }
-    lead(&transaction, number).await?;
+    switch_views(&transaction, number).await?;
     transaction.commit().await?;
     Ok(true)
 }
 
-/// Leads readers to this generation and drops the one before; false if that one is further.
+/// Switches the views to this generation and drops the previous one. Returns false if the previous one is ahead.
 pub(super) async fn publish(client: &mut Client, number: i32) -> Result<bool, SinkError> {
     client.batch_execute(LOCK).await?;
     let before = current(client).await?.filter(|before| *before != number);
     let mut attempts = 0;
-    let led = loop {
-        match try_to_lead(client, number, before).await {
-            Ok(led) => break led,
-            Err(error) if attempts == LEAD_ATTEMPTS_MAX => return Err(error),
+    let switched = loop {
+        match try_switch_views(client, number, before).await {
+            Ok(switched) => break switched,
+            Err(error) if attempts == SWITCH_ATTEMPTS_MAX => return Err(error),
             Err(_) => attempts += 1,
         }
-        tokio::time::sleep(LEAD_PAUSE).await;
+        tokio::time::sleep(SWITCH_RETRY_DELAY).await;
     };
-    if let Some(before) = before.filter(|_| led) {
+    if let Some(before) = before.filter(|_| switched) {
         drop_generation(client, before).await?;
     }
     client.batch_execute(UNLOCK).await?;
-    Ok(led)
+    Ok(switched)
 }
 
-/// Table by table: all at once would need more locks than a server has by default.
+/// Drops a generation table by table. Dropping all at once would need more locks than a server has by default.
 async fn drop_generation(client: &Client, number: i32) -> Result<(), SinkError> {
     let schema = schema(number);
     let partitions = "SELECT relname::text FROM pg_class WHERE relispartition AND relkind = 'r' AND relnamespace = to_regnamespace($1)";

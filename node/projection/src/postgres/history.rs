@@ -1,4 +1,4 @@
-//! Answers nodes that are asked what an account did.
+//! The `History` gRPC service, which nodes query for an account's transactions.
 
 use std::sync::Arc;
 
@@ -11,28 +11,28 @@ use tonic::{Request, Response, Status};
 use super::Postgres;
 use crate::sink::SinkError;
 
-/// Transactions of one answer.
+/// Maximum number of transactions in a response.
 const TRANSACTIONS_MAX: u32 = 100;
-const TRANSACTIONS_USUAL: u32 = 25;
+const TRANSACTIONS_DEFAULT: u32 = 25;
 
-/// Places come from the index of the account alone; the rest is read for those that are shown.
+/// Finds the positions with the account's index alone, then reads the other columns only for the returned rows.
 const TRANSACTIONS: &str =
     "SELECT height, index, id, kind, sender, recipient, amount::text, fee::text, failure, (extract(epoch FROM time) * 1000)::bigint
      FROM (SELECT height, index FROM bizra.account_transactions WHERE account = $1 AND (height, index) < ($2, $3)
            ORDER BY height DESC, index DESC LIMIT $4) places
      JOIN bizra.transactions USING (height, index) JOIN bizra.blocks USING (height) ORDER BY height DESC, index DESC";
 
-/// No reader holds up the writer for long.
+/// Session settings that keep a query from blocking the writer for long.
 const SESSION: &str = "SET default_transaction_read_only = on; SET statement_timeout = '2s'";
 
-/// Reads with a connection of its own.
+/// Serves history queries on a dedicated connection.
 pub struct Reader {
     postgres: Postgres,
     open: Mutex<Option<Arc<Client>>>,
 }
 
 impl Postgres {
-    /// What nodes ask.
+    /// Returns the gRPC service for account history.
     pub fn history(&self) -> HistoryServer<Reader> {
         HistoryServer::new(Reader { postgres: self.clone(), open: Mutex::default() })
     }
@@ -52,7 +52,7 @@ impl Reader {
 
     async fn read(&self, account: &[u8], before: (i64, i32), limit: u32) -> Result<(Vec<Row>, i64), SinkError> {
         let client = self.client().await?;
-        // First, so that the answer has everything up to there.
+        // Read the height first, so that the response is complete up to that height.
         let height = client.query_one("SELECT height FROM bizra.watermark", &[]).await?.get(0);
         let rows = client.query(TRANSACTIONS, &[&account, &before.0, &before.1, &i64::from(limit)]).await?;
         Ok((rows, height))
@@ -83,12 +83,12 @@ impl History for Reader {
         request: Request<v1::ListTransactionsRequest>,
     ) -> Result<Response<v1::ListTransactionsResponse>, Status> {
         let v1::ListTransactionsRequest { account, before, limit } = request.into_inner();
-        let limit = if limit == 0 { TRANSACTIONS_USUAL } else { limit.min(TRANSACTIONS_MAX) };
+        let limit = if limit == 0 { TRANSACTIONS_DEFAULT } else { limit.min(TRANSACTIONS_MAX) };
         let before = before.map_or((i64::MAX, 0), |before| {
             let height = i64::try_from(before.height).unwrap_or(i64::MAX);
             (height, i32::try_from(before.index).unwrap_or(i32::MAX))
         });
-        // One more than is shown tells whether there are more.
+        // Fetch one extra row to find out whether there is another page.
         let read = self.read(&account, before, limit + 1).await;
         let (rows, height) = read.map_err(|error| Status::unavailable(error.to_string()))?;
         let transactions = rows.iter().take(limit as usize).map(transaction).collect();

@@ -1,7 +1,8 @@
-//! PostgreSQL: the store that people live in.
+//! The PostgreSQL projection, the primary store for queries.
 //!
-//! The schema `bizra` has views, and rights are given on those. The tables are in `bizra_1`, `bizra_2` and so on: a rebuild fills the next one
-//! beside the present, and then leads the views there at once. The position is a row that changes in the transaction that writes the data.
+//! The schema `bizra` contains views, on which privileges are granted. The tables are in `bizra_1`, `bizra_2` and so
+//! on. A rebuild fills the next schema alongside the current one, and then switches the views atomically. The position
+//! is a row that is updated in the same transaction as the data.
 
 mod generations;
 mod history;
@@ -22,41 +23,42 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::sink::{SinkError, authorities};
+use crate::sink::{SinkError, existing_ca_file};
 pub use write::PostgresSink;
 
-const CONNECT_MAX: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Which tables are meant.
+/// Selects a generation of tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Generation {
-    /// Those that readers see.
+    /// The tables that readers see.
     Current,
-    /// Those that will take their place.
+    /// The tables that a rebuild fills to replace the current ones.
     Next,
 }
 
-/// A database, and the chain that is to be in it.
+/// Connection settings for a database, and the chain that it must contain.
 #[derive(Clone, Debug)]
 pub struct Postgres {
     config: Config,
     genesis: Arc<Genesis>,
     genesis_hash: Digest,
     keep_bytes: Option<i64>,
-    /// Authorities that are trusted besides those of the system.
+    /// File of CA certificates to trust in addition to the system's.
     ca: Option<PathBuf>,
 }
 
 impl From<tokio_postgres::Error> for SinkError {
     fn from(error: tokio_postgres::Error) -> Self {
-        let Some(told) = error.as_db_error() else {
+        let Some(db_error) = error.as_db_error() else {
             return Self::Unavailable(format!("the connection to PostgreSQL failed: {}", with_cause(&error)));
         };
-        let message = format!("PostgreSQL error: {} ({})", told.message(), told.code().code());
-        match told.code() {
+        let message = format!("PostgreSQL error: {} ({})", db_error.message(), db_error.code().code());
+        match db_error.code() {
             // A rebuild has dropped the tables that it replaced.
             code if [SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME].contains(code) => Self::Overtaken,
-            // Connection, resources, an operator's intervention, a conflict with another transaction.
+            // Transient error classes: connection, resources, administrator intervention, and conflicts between
+            // transactions.
             code if ["08", "53", "57", "40", "55"].iter().any(|class| code.code().starts_with(class)) => {
                 Self::Unavailable(message)
             }
@@ -65,7 +67,7 @@ impl From<tokio_postgres::Error> for SinkError {
     }
 }
 
-fn read_authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn read_ca_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let wrong = |what: &dyn std::fmt::Display| format!("{}: {what}", path.display());
     let found = CertificateDer::pem_file_iter(path).map_err(|error| wrong(&error))?;
     let found: Vec<_> = found.collect::<Result<_, _>>().map_err(|error| wrong(&error))?;
@@ -77,8 +79,8 @@ fn with_cause(error: &dyn std::error::Error) -> String {
 }
 
 impl Postgres {
-    /// The database at a URL. `keep_bytes` bounds what transactions take on its disk; 0 does not. The authorities in the file `ca`, if it is
-    /// there, are trusted besides those of the system.
+    /// Configures the database at a URL. `keep_bytes` limits the disk space of transactions; 0 means no limit. If the
+    /// file `ca` exists, its CA certificates are trusted in addition to the system's.
     pub fn new(
         url: &str,
         ca: Option<&Path>,
@@ -86,10 +88,10 @@ impl Postgres {
         genesis_hash: Digest,
         keep_bytes: u64,
     ) -> Result<Self, String> {
-        // The URL has a password in it: nothing of it is repeated.
+        // The URL contains a password, so the error must not repeat it.
         let mut config: Config =
             url.parse().map_err(|error| format!("invalid database URL: {}", with_cause(&error)))?;
-        config.connect_timeout(CONNECT_MAX).application_name("bizra-projection");
+        config.connect_timeout(CONNECT_TIMEOUT).application_name("bizra-projection");
         let keep_bytes = (keep_bytes > 0).then_some(keep_bytes.cast_signed());
         Ok(Self { config, genesis: Arc::new(genesis), genesis_hash, keep_bytes, ca: ca.map(Path::to_owned) })
     }
@@ -99,7 +101,7 @@ impl Postgres {
         let mut roots = rustls::RootCertStore::empty();
         if self.config.get_ssl_mode() != SslMode::Disable {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            let own = authorities(self.ca.as_deref()).map(read_authorities).transpose();
+            let own = existing_ca_file(self.ca.as_deref()).map(read_ca_certificates).transpose();
             roots.add_parsable_certificates(own.map_err(SinkError::Refused)?.unwrap_or_default());
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -109,7 +111,7 @@ impl Postgres {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let (client, connection) = self.config.connect(MakeRustlsConnect::new(tls)).await?;
-        // Ends with the client, or tells it of the error.
+        // The task ends when the client is dropped, and passes any error to the client.
         tokio::spawn(connection);
         Ok(client)
     }

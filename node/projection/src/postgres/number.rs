@@ -1,11 +1,11 @@
-//! Numbers of 64 bits without a sign: PostgreSQL has none but `numeric`.
+//! Encodes unsigned 64-bit integers as `numeric`, the only PostgreSQL type that can hold them.
 
 use std::error::Error;
 
 use bytes::{BufMut as _, BytesMut};
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
-/// Written as `numeric`, whole.
+/// A `u64` that is written as `numeric` without loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Number(pub(super) u64);
 
@@ -20,7 +20,7 @@ impl ToSql for Number {
             rest /= BASE;
         }
         out.put_u16(digits.len() as u16);
-        // The first digit stands for this power of the base; then sign and scale.
+        // The weight (the first digit's power of the base), followed by sign and scale.
         out.put_u16(digits.len().saturating_sub(1) as u16);
         out.put_u32(0);
         digits.iter().rev().for_each(|digit| out.put_u16(*digit));

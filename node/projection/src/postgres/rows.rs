@@ -1,4 +1,5 @@
-//! What blocks come to in tables. Balances are sums over events; nothing is asked of a node, which knows later heights only.
+//! Converts blocks to table rows. Balances are sums over events, not queried from a node, which may have only later
+//! heights.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,7 +9,7 @@ use bizra_proto::parameters::Parameters;
 use bizra_transaction::Address;
 
 use super::number::Number;
-use crate::sink::{self, BlockFacts, SinkError};
+use crate::sink::{self, BlockStats, SinkError};
 
 #[derive(Debug)]
 pub(super) struct TransactionRow {
@@ -35,7 +36,7 @@ pub(super) struct HistoryRow {
     pub(super) incoming: bool,
 }
 
-/// How an account's figures change. Each is a difference of two figures below 2^63, as is every sum on the way there.
+/// The change to an account. Each delta, like every intermediate sum, is a difference of two values below 2^63.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) balance: i64,
@@ -44,10 +45,10 @@ pub(super) struct Change {
     pub(super) height: i64,
 }
 
-/// What happens seldom, in its order.
+/// An infrequent update. These are written one at a time, in order.
 #[derive(Debug)]
-pub(super) enum Seldom {
-    /// Of stakes and validators.
+pub(super) enum RareUpdate {
+    /// An event about stakes or validators.
     Registry {
         height: i64,
         index: i32,
@@ -71,14 +72,14 @@ pub(super) enum Seldom {
     },
 }
 
-/// Rows of some consecutive blocks.
+/// The rows for a run of consecutive blocks.
 #[derive(Debug, Default)]
 pub struct Rows {
-    pub(super) blocks: Vec<BlockFacts>,
+    pub(super) blocks: Vec<BlockStats>,
     pub(super) transactions: Vec<TransactionRow>,
     pub(super) history: Vec<HistoryRow>,
     pub(super) accounts: BTreeMap<Address, Change>,
-    pub(super) seldom: Vec<Seldom>,
+    pub(super) rare_updates: Vec<RareUpdate>,
 }
 
 /// The time of a block.
@@ -98,9 +99,9 @@ impl Rows {
     fn add(&mut self, whole: &WholeBlock) -> Result<(), SinkError> {
         let events = sink::events(whole)?;
         let (height, first) = (whole.block.height.0.cast_signed(), self.transactions.len());
-        let block = BlockFacts::of(whole, &events);
+        let block = BlockStats::of(whole, &events);
         if self.blocks.last().is_none_or(|last| last.epoch != block.epoch) {
-            self.seldom.push(Seldom::Begun { epoch: block.epoch, height });
+            self.rare_updates.push(RareUpdate::Begun { epoch: block.epoch, height });
         }
         self.blocks.push(block);
         for event in events {
@@ -115,7 +116,7 @@ impl Rows {
         change(entry);
     }
 
-    /// `first` is where the transactions of the block begin.
+    /// Adds the rows of one event. `first` is the index of the block's first row in `self.transactions`.
     fn event(&mut self, height: i64, first: usize, event: Event) {
         let place = event.transaction.map_or(0, |of| of.index);
         let index = place.cast_signed();
@@ -161,11 +162,11 @@ impl Rows {
             | EventData::ConsensusReached { .. }
             | EventData::BlockFinalized { .. } => {}
             EventData::ParametersUpdated { parameters } => {
-                self.seldom.push(Seldom::Parameters { height: height + 1, parameters });
+                self.rare_updates.push(RareUpdate::Parameters { height: height + 1, parameters });
             }
-            data @ EventData::ValidatorSetChosen { .. } => self.seldom.push(Seldom::Chosen { height, data }),
+            data @ EventData::ValidatorSetChosen { .. } => self.rare_updates.push(RareUpdate::Chosen { height, data }),
             EventData::EpochEnded { epoch, .. } => {
-                self.seldom.push(Seldom::Ended { epoch: epoch.0.cast_signed(), height });
+                self.rare_updates.push(RareUpdate::Ended { epoch: epoch.0.cast_signed(), height });
             }
             data => {
                 match data {
@@ -176,12 +177,16 @@ impl Rows {
                     }
                     _ => {}
                 }
-                self.seldom.push(Seldom::Registry { height, index: event.position.index.cast_signed(), data });
+                self.rare_updates.push(RareUpdate::Registry {
+                    height,
+                    index: event.position.index.cast_signed(),
+                    data,
+                });
             }
         }
     }
 
-    /// A transaction was included.
+    /// Charges the fee and consumes the nonce of an included transaction.
     fn pay(&mut self, sender: Address, height: i64, fee: u64) {
         self.change(sender, height, |account| {
             account.balance -= fee.cast_signed();
@@ -189,7 +194,7 @@ impl Rows {
         });
     }
 
-    /// Moves money from the balance to the stake, or back.
+    /// Moves funds from the balance to the stake, or back if `amount` is negative.
     fn stake(&mut self, owner: Address, height: i64, amount: i64) {
         self.change(owner, height, |account| {
             account.balance -= amount;

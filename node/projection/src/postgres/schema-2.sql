@@ -1,2 +1,3 @@
--- Which version of the protocol the leader's node could go by: who keeps an upgrade waiting. Unknown for blocks that were written before.
+-- The highest protocol version that the proposer supported, which shows the validators that delay an upgrade. Null for
+-- blocks written before this migration.
 ALTER TABLE blocks ADD COLUMN signalled_version bigint;

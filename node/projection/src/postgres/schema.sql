@@ -1,13 +1,13 @@
--- Version 1. Never changed once released: later versions add to it.
+-- Schema version 1. It never changes once released; migrations add to it.
 CREATE TABLE watermark (
     one boolean PRIMARY KEY DEFAULT true CHECK (one),
     chain_id text NOT NULL,
     genesis_hash bytea NOT NULL,
-    -- The last block that is here, whole.
+    -- The last block that is completely stored.
     height bigint NOT NULL,
     block_hash bytea,
     block_time timestamptz NOT NULL,
-    -- Transactions of blocks below were dropped.
+    -- Transactions below this height were dropped.
     oldest_height bigint NOT NULL DEFAULT 0,
     updated_at timestamptz NOT NULL DEFAULT now()
 );
@@ -21,11 +21,11 @@ CREATE TABLE blocks (
     -- Index among the members of the epoch.
     proposer integer NOT NULL,
     view bigint NOT NULL,
-    -- Unknown for blocks that an earlier version of the node executed.
+    -- Null for blocks that an earlier version of the node executed.
     skipped_views bigint,
     transactions integer NOT NULL,
     failed integer NOT NULL,
-    -- Ordered again, and left out.
+    -- Transactions that were ordered but skipped, such as duplicates.
     skipped integer NOT NULL,
     batches integer NOT NULL,
     bytes bigint NOT NULL
@@ -38,11 +38,11 @@ CREATE TABLE transactions (
     sender bytea NOT NULL,
     nonce numeric(20) NOT NULL,
     kind text NOT NULL,
-    -- Why it changed nothing; null if it was applied.
+    -- Why the transaction failed; null if it was applied.
     failure text,
     recipient bytea,
     amount numeric(20),
-    -- What was paid.
+    -- The fee that was paid.
     fee numeric(20) NOT NULL,
     memo bytea,
     expiry_height numeric(20) NOT NULL,
@@ -59,7 +59,7 @@ CREATE TABLE account_transactions (
     PRIMARY KEY (account, height, index)
 ) PARTITION BY RANGE (height);
 
--- No index on the balance: updates stay cheap.
+-- The balance has no index, which keeps updates cheap.
 CREATE TABLE accounts (
     address bytea PRIMARY KEY,
     balance bigint NOT NULL,
@@ -79,7 +79,7 @@ CREATE TABLE validators (
 
 CREATE TABLE epochs (
     epoch bigint PRIMARY KEY,
-    -- The block whose state named the members.
+    -- The block whose state determined the members.
     chosen_height bigint NOT NULL,
     first_height bigint,
     last_height bigint,
@@ -95,7 +95,7 @@ CREATE TABLE epoch_members (
     consensus_key bytea NOT NULL,
     power bigint NOT NULL,
     reputation integer NOT NULL,
-    -- Since the cut-off before the one that named the members.
+    -- Leader turns between the previous cut-off and the one that chose the members.
     turns_led bigint NOT NULL,
     turns_missed bigint NOT NULL,
     PRIMARY KEY (epoch, index)
@@ -110,10 +110,10 @@ CREATE TABLE parameters (
     protocol_version bigint NOT NULL
 );
 
--- What happened to stakes and validators.
+-- Events about stakes and validators.
 CREATE TABLE registry_events (
     height bigint NOT NULL,
-    -- Place in the event log, not among transactions.
+    -- The event's index within its block, not a transaction index.
     index integer NOT NULL,
     type text NOT NULL,
     owner bytea NOT NULL,

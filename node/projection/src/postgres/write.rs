@@ -1,4 +1,4 @@
-//! Writes blocks, and drops what is too old.
+//! Writes blocks to PostgreSQL, and drops old partitions.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -12,22 +12,22 @@ use tokio_postgres::{Client, Transaction};
 
 use super::generations::{self, put_parameters};
 use super::number::Number;
-use super::rows::{Rows, Seldom, time};
+use super::rows::{RareUpdate, Rows, time};
 use crate::sink::{Position, Sample, Sink, SinkError, Tip};
 
-/// Heights of one partition.
+/// Number of heights per partition.
 const PARTITION_BLOCKS: i64 = 100_000;
 
-/// Accounts compared with a node's in one round.
+/// Maximum number of accounts compared with a node's state per round.
 const SAMPLES_MAX: usize = 16;
 
-/// Tables that are open for writing.
+/// An open PostgreSQL store.
 pub struct PostgresSink {
     client: Client,
     generation: i32,
     is_current: bool,
     position: Position,
-    /// Partitions that are there.
+    /// Partitions that are known to exist.
     partitions: BTreeSet<i64>,
     keep_bytes: Option<i64>,
     touched: Vec<Vec<u8>>,
@@ -35,8 +35,8 @@ pub struct PostgresSink {
 
 type Value<'a> = &'a (dyn ToSql + Sync);
 
-/// Copies rows into the columns of a table, which are named: a later version may have added some. A macro, since a row's values are borrowed
-/// for one call only.
+/// Copies rows into a table. The columns are listed by name, because a later version may have added some. This is a
+/// macro because a row's values are borrowed for one call only.
 macro_rules! copy {
     ($transaction:expr, $target:expr, [$($kind:ident),*], $rows:expr, $row:ident => [$($value:expr),* $(,)?]) => {{
         let sink = $transaction.copy_in(&format!("COPY {} FROM STDIN BINARY", $target)).await?;
@@ -68,12 +68,13 @@ impl PostgresSink {
         Ok(Self { client, generation, is_current, position, partitions, keep_bytes, touched })
     }
 
-    /// Lets readers see what was rebuilt; false if they see more blocks now.
+    /// Switches readers to the rebuilt tables. Returns false if the current tables have more blocks.
     pub async fn publish(mut self) -> Result<bool, SinkError> {
         generations::publish(&mut self.client, self.generation).await
     }
 
-    /// Makes the partitions of these heights, and the next, so that no reader waits for that at their border.
+    /// Creates the partitions for these heights and the following partition, so that readers do not wait for its
+    /// creation at the boundary.
     async fn partition(&mut self, first: i64, last: i64) -> Result<(), SinkError> {
         for number in partition(first)..=partition(last) + 1 {
             if self.partitions.contains(&number) {
@@ -81,7 +82,8 @@ impl PostgresSink {
             }
             let (from, to) = (number * PARTITION_BLOCKS, (number + 1) * PARTITION_BLOCKS);
             for table in ["transactions", "account_transactions"] {
-                // Of two that make a table at once one fails, also with `IF NOT EXISTS`. This lock is in no reader's way.
+                // If two sessions create a table concurrently, one fails, even with `IF NOT EXISTS`. This lock blocks
+                // no reader.
                 let sql = format!(
                     "SELECT pg_advisory_xact_lock(hashtext('bizra-partitions'), hashtext(current_schema()));
                      CREATE TABLE IF NOT EXISTS {table}_{number} PARTITION OF {table} FOR VALUES FROM ({from}) TO ({to})"
@@ -129,7 +131,7 @@ impl Sink for PostgresSink {
                 row.signalled_version,
             ]
         );
-        // Straight into the partition: through the parent each row would be routed.
+        // Copy directly into the partition, which avoids routing each row through the parent table.
         for rows in rows.transactions.chunk_by(|left, right| partition(left.height) == partition(right.height)) {
             let Some(first) = rows.first() else { continue };
             let columns = "height, index, id, sender, nonce, kind, failure, recipient, amount, fee, memo, expiry_height, trace_id";
@@ -153,8 +155,8 @@ impl Sink for PostgresSink {
             );
         }
         written += put_accounts(&transaction, &rows).await?;
-        for seldom in &rows.seldom {
-            put_seldom(&transaction, seldom).await?;
+        for update in &rows.rare_updates {
+            put_rare_update(&transaction, update).await?;
         }
         transaction.commit().await?;
         self.position = last.into();
@@ -162,7 +164,7 @@ impl Sink for PostgresSink {
         Ok(written)
     }
 
-    /// What is to go is marked in one round and dropped in the next, so that whoever reads it can end.
+    /// Marks expired partitions in one round and drops them in the next, so that running queries can finish.
     async fn maintain(&mut self) -> Result<(), SinkError> {
         let Some(keep_bytes) = self.keep_bytes else { return Ok(()) };
         let oldest: i64 = self.client.query_one("SELECT oldest_height FROM watermark", &[]).await?.get(0);
@@ -175,7 +177,7 @@ impl Sink for PostgresSink {
             for table in ["account_transactions", "transactions"] {
                 let sql = format!("SET lock_timeout = '1s'; DROP TABLE IF EXISTS {table}_{number}; RESET lock_timeout");
                 match self.client.batch_execute(&sql).await {
-                    // Somebody still reads it: then in the next round.
+                    // A query is still reading the partition; retry in the next round.
                     Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => return Ok(()),
                     dropped => dropped?,
                 }
@@ -204,8 +206,9 @@ fn partition(height: i64) -> i64 {
     height / PARTITION_BLOCKS
 }
 
-/// Of partitions with their sizes, the oldest first: those below the oldest height that readers know of, which are dropped now, and the height
-/// below which others are to go in the next round, if the rest takes too much. The one that is written stays, however large.
+/// Applies the retention limit to partitions, given with their sizes, oldest first. Returns the partitions below the
+/// published oldest height, which are dropped now. If the rest exceeds `keep_bytes`, also returns the height below
+/// which partitions are dropped in the next round. The partition being written is kept, whatever its size.
 fn expired(sizes: &[(i64, i64)], keep_bytes: i64, oldest: i64, present: i64) -> (Vec<i64>, Option<i64>) {
     let mut total: i64 = sizes.iter().map(|(_, bytes)| bytes).sum();
     let (mut dropped, mut next) = (Vec::new(), None);
@@ -220,7 +223,7 @@ fn expired(sizes: &[(i64, i64)], keep_bytes: i64, oldest: i64, present: i64) -> 
     (dropped, next)
 }
 
-/// One row for each account that changed, however often it did.
+/// Upserts one row per changed account, regardless of how often it changed.
 async fn put_accounts(transaction: &Transaction<'_>, rows: &Rows) -> Result<u64, SinkError> {
     let addresses: Vec<&[u8]> = rows.accounts.keys().map(|address| address.0.as_slice()).collect();
     let column = |of: fn(&super::rows::Change) -> i64| rows.accounts.values().map(of).collect::<Vec<i64>>();
@@ -233,18 +236,18 @@ async fn put_accounts(transaction: &Transaction<'_>, rows: &Rows) -> Result<u64,
     Ok(transaction.execute(sql, &[&addresses, &balances, &nonces, &stakes, &heights]).await?)
 }
 
-async fn put_seldom(transaction: &Transaction<'_>, seldom: &Seldom) -> Result<(), SinkError> {
-    match seldom {
-        Seldom::Begun { epoch, height } => {
+async fn put_rare_update(transaction: &Transaction<'_>, update: &RareUpdate) -> Result<(), SinkError> {
+    match update {
+        RareUpdate::Begun { epoch, height } => {
             let sql = "UPDATE epochs SET first_height = $2 WHERE epoch = $1 AND first_height IS NULL";
             transaction.execute(sql, &[epoch, height]).await?;
         }
-        Seldom::Ended { epoch, height } => {
+        RareUpdate::Ended { epoch, height } => {
             transaction.execute("UPDATE epochs SET last_height = $2 WHERE epoch = $1", &[epoch, height]).await?;
         }
-        Seldom::Parameters { height, parameters } => put_parameters(transaction, *height, parameters).await?,
-        Seldom::Chosen { height, data } => put_set(transaction, *height, data).await?,
-        Seldom::Registry { height, index, data } => put_registry(transaction, (*height, *index), data).await?,
+        RareUpdate::Parameters { height, parameters } => put_parameters(transaction, *height, parameters).await?,
+        RareUpdate::Chosen { height, data } => put_set(transaction, *height, data).await?,
+        RareUpdate::Registry { height, index, data } => put_registry(transaction, (*height, *index), data).await?,
     }
     Ok(())
 }
@@ -308,7 +311,7 @@ async fn put_registry(
     };
     let owner = owner.0.as_slice();
     if let Some(status) = change {
-        // Who is jailed keeps the key that it wants to vote with.
+        // Jailing does not change the validator's requested key.
         let key = key.filter(|_| status == "Active");
         let sql = "UPDATE validators SET status = $2, consensus_key = coalesce($3, consensus_key), updated_height = $4 WHERE owner = $1";
         transaction.execute(sql, &[&owner, &status, &key, &height]).await?;
@@ -324,11 +327,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_partitions_go_a_round_after_readers_were_told() {
+    fn old_partitions_are_dropped_one_round_after_they_are_marked() {
         let sizes = [(0, 40), (1, 40), (2, 40)];
         assert_eq!(expired(&sizes, 120, 0, 2), (vec![], None));
         assert_eq!(expired(&sizes, 60, 0, 2), (vec![], Some(2 * PARTITION_BLOCKS)));
         assert_eq!(expired(&sizes, 60, 2 * PARTITION_BLOCKS, 2), (vec![0, 1], None));
-        assert_eq!(expired(&[(2, 900)], 60, 2 * PARTITION_BLOCKS, 2), (vec![], None), "it is written");
+        assert_eq!(expired(&[(2, 900)], 60, 2 * PARTITION_BLOCKS, 2), (vec![], None), "the current partition is kept");
     }
 }
