@@ -6,7 +6,7 @@ use super::{NodeMetrics, NodeSample, Picture, Power, Verdict};
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
 
-/// Placeholder for an unknown sample.
+/// Placeholder for an unknown value.
 const UNKNOWN: &str = "?";
 
 /// Formats a two-line summary, the problems, and a table with one row per node.

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tonic::codegen::http::Request;
 
 /// Returns the fields of these CRDs that the API server does not know, such as `Network.spec.retention`. The CRDs share
-/// one group and version, so one OpenAPI document covers them. Any user of the API server may read that document.
+/// one group and version, so one schema document covers them. Any user of the API server may read that document.
 pub async fn unknown_fields(
     client: &Client,
     definitions: &[CustomResourceDefinition],
