@@ -1,4 +1,4 @@
-//! Metrics of the operator. Of labels only those of troubles hold names of objects.
+//! The operator's metrics. Only `bizra_operator_trouble` has object names in its labels.
 
 use bizra_monitoring::Registry;
 use prometheus::{
@@ -20,21 +20,21 @@ pub struct Metrics {
     pub queue_depth: IntGaugeVec,
     /// Objects in the caches, by kind.
     pub cached_objects: IntGaugeVec,
-    /// Reads of controllers: answered by a cache, or by the API server.
+    /// Controller reads by source: a cache or the API server.
     pub cache_reads: IntCounterVec,
     /// Requests to the API server by verb, resource and result.
     pub api_calls: IntCounterVec,
     /// Writes by verb and result.
     pub writes: IntCounterVec,
-    /// Questions to nodes by result.
+    /// Status requests to nodes, by result.
     pub probes: IntCounterVec,
-    /// Evictions for a planned change, by what they needed and whether it stood.
+    /// Evictions for planned changes, by the result of their permit check.
     pub permits: IntCounterVec,
     /// Pods replaced to repair their node, by cause and action.
     pub repairs: IntCounterVec,
-    /// Troubles of nodes that were told, by reason of the condition `Degraded`.
+    /// Reported node faults, by reason of the `Degraded` condition.
     pub troubles: IntCounterVec,
-    /// 1 for each condition of an object that says of a trouble that it is there.
+    /// 1 for each condition of an object that currently reports a fault.
     pub trouble: IntGaugeVec,
     /// 1 if the API server knows every field that this operator writes.
     pub definitions_current: IntGauge,
@@ -50,28 +50,25 @@ impl Metrics {
             reconciliations: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_reconciliations_total", "Reconciliations."),
+                    Opts::new("bizra_operator_reconciliations_total", "Completed reconciles, by kind and outcome."),
                     &["kind", "outcome"],
                 )?,
             )?,
             reconcile_seconds: register(
                 &registry,
-                HistogramVec::new(
-                    seconds("bizra_operator_reconcile_seconds", "Time of a reconciliation.")?,
-                    &["kind"],
-                )?,
+                HistogramVec::new(seconds("bizra_operator_reconcile_seconds", "Duration of a reconcile.")?, &["kind"])?,
             )?,
             queue_seconds: register(
                 &registry,
                 HistogramVec::new(
-                    seconds("bizra_operator_queue_seconds", "Time an object was due before a worker took it.")?,
+                    seconds("bizra_operator_queue_seconds", "Time that a due object waited for a worker.")?,
                     &["kind"],
                 )?,
             )?,
             queue_depth: register(
                 &registry,
                 IntGaugeVec::new(
-                    Opts::new("bizra_operator_queue_depth", "Objects that are due and wait for a worker."),
+                    Opts::new("bizra_operator_queue_depth", "Objects that are due and waiting for a worker."),
                     &["kind"],
                 )?,
             )?,
@@ -82,10 +79,7 @@ impl Metrics {
             cache_reads: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new(
-                        "bizra_operator_reads_total",
-                        "Reads of controllers, by who answered: a cache, or the API server.",
-                    ),
+                    Opts::new("bizra_operator_reads_total", "Controller reads, by source: a cache or the API server."),
                     &["source"],
                 )?,
             )?,
@@ -106,7 +100,7 @@ impl Metrics {
             probes: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_probes_total", "Questions to nodes' admin ports."),
+                    Opts::new("bizra_operator_probes_total", "Status requests to the admin ports of nodes."),
                     &["result"],
                 )?,
             )?,
@@ -127,7 +121,7 @@ impl Metrics {
             troubles: register(
                 &registry,
                 IntCounterVec::new(
-                    Opts::new("bizra_operator_troubles_total", "Troubles of nodes, when they begin."),
+                    Opts::new("bizra_operator_troubles_total", "Node faults, counted when they begin."),
                     &["reason"],
                 )?,
             )?,
@@ -136,7 +130,7 @@ impl Metrics {
                 IntGaugeVec::new(
                     Opts::new(
                         "bizra_operator_trouble",
-                        "1 while an object's condition says of a trouble: QuorumSafe is false, or Stalled, Degraded or JailedValidator is true.",
+                        "1 while a condition of an object reports a fault: QuorumSafe is false, or Stalled, Degraded or JailedValidator is true.",
                     ),
                     &["namespace", "kind", "name", "condition", "reason"],
                 )?,
@@ -145,24 +139,27 @@ impl Metrics {
                 &registry,
                 IntGauge::new(
                     "bizra_operator_definitions_current",
-                    "1 if the custom resource definitions have every field of this version.",
+                    "1 if the installed CRDs have every field of this operator version.",
                 )?,
             )?,
-            leader: register(&registry, IntGauge::new("bizra_operator_leader", "1 while this process leads.")?)?,
+            leader: register(
+                &registry,
+                IntGauge::new("bizra_operator_leader", "1 while this replica is the leader.")?,
+            )?,
             registry,
         };
-        let build = Opts::new("bizra_operator_build_info", "1 for the version of the binary.");
+        let build = Opts::new("bizra_operator_build_info", "Always 1; the label gives the version of the binary.");
         let build = register(&metrics.registry, IntGaugeVec::new(build, &["version"])?)?;
         build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         Ok(metrics)
     }
 
-    /// The text format of Prometheus.
+    /// Renders the metrics in the Prometheus text format.
     pub fn render(&self) -> Result<String, prometheus::Error> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
 
-    /// A row of Markdown for each.
+    /// Renders a Markdown table row for each metric.
     pub fn table(&self) -> String {
         self.registry.table()
     }

@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line of `bizra-projection`: parses arguments, selects a store and runs the projection.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,9 +20,16 @@ use crate::source::Source;
 #[cfg(feature = "all-stores")]
 use crate::{cassandra::Cassandra, mongodb::MongoDb, redis::Redis};
 
-/// Keep databases at the end of a BIZRA chain.
+const EXAMPLES: &str = "\
+Examples:
+  export BIZRA_DATABASE=postgres://user:password@host/database
+  bizra-projection postgres --node http://full-node:7200 --genesis genesis.json
+  bizra-projection rebuild --node http://full-node:7200 --genesis genesis.json --monitoring 127.0.0.1:7501
+  bizra-projection kafka --node http://full-node:7200 --genesis genesis.json --properties client.properties";
+
+/// Write the finalized blocks of a BIZRA chain to a database, and keep it up to date.
 #[derive(Parser, Clone, Debug)]
-#[command(version)]
+#[command(version, after_help = EXAMPLES)]
 pub struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -30,32 +37,32 @@ pub struct CommandLine {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// Write blocks, transactions, accounts and validators into PostgreSQL, and go on as the chain does.
+    /// Continuously write blocks, transactions, accounts and validators to PostgreSQL.
     Postgres(PostgresArgs),
-    /// Fill PostgreSQL anew beside what it holds, and let readers see it once it has caught up.
+    /// Rebuild the PostgreSQL tables in a new schema, and switch readers to it once it has caught up.
     Rebuild(PostgresArgs),
-    /// Write all events to topics of Kafka, and go on as the chain does.
+    /// Continuously write all events to Kafka topics.
     Kafka(KafkaArgs),
-    /// Write what there is to say of blocks into Cassandra, and go on as the chain does.
+    /// Continuously write block statistics to Cassandra.
     Cassandra(StoreArgs),
-    /// Keep a document for each validator in MongoDB, and go on as the chain does.
+    /// Continuously update one document per validator in MongoDB.
     #[command(name = "mongodb")]
     MongoDb(StoreArgs),
-    /// Keep the last hour's blocks and receipts in Redis, and go on as the chain does.
+    /// Continuously cache the last hour of blocks and receipts in Redis.
     Redis(StoreArgs),
-    /// List the metrics of a projection, as a table in Markdown.
+    /// Print the projection's metrics as a Markdown table.
     Metrics,
 }
 
 #[derive(Args, Clone, Debug)]
 struct ChainArgs {
-    /// gRPC address of a full node that keeps everything; may be repeated.
+    /// gRPC address of an archive full node. May be repeated.
     #[arg(long = "node", value_name = "URL", required = true, env = "BIZRA_NODES", value_delimiter = ',')]
     nodes: Vec<String>,
-    /// The chain's genesis file.
+    /// Path to the chain's genesis file.
     #[arg(long, value_name = "FILE", env = "BIZRA_GENESIS")]
     genesis: PathBuf,
-    /// Where `/livez`, `/readyz` and `/metrics` are served.
+    /// Address on which to serve `/livez`, `/readyz` and `/metrics`.
     #[arg(long, value_name = "ADDRESS", env = "BIZRA_MONITORING", default_value = "127.0.0.1:7500")]
     monitoring: SocketAddr,
 }
@@ -64,12 +71,13 @@ struct ChainArgs {
 struct StoreArgs {
     #[command(flatten)]
     chain: ChainArgs,
-    /// Where the store is: `postgres://user:password@host/database?sslmode=require`, `cassandra://user:password@host,host/keyspace`,
-    /// `mongodb://user:password@host/database?tls=true` or `rediss://user:password@host`.
+    /// Connection URL: `postgres://user:password@host/database?sslmode=require`,
+    /// `cassandra://user:password@host,host/keyspace`, `mongodb://user:password@host/database?tls=true` or
+    /// `rediss://user:password@host`.
     #[arg(long, value_name = "URL", env = "BIZRA_DATABASE", hide_env_values = true)]
     database: String,
-    /// Certificates of authorities, PEM, that are trusted besides those of the system, if the file is there. With one Cassandra is spoken to
-    /// over TLS.
+    /// PEM file of CA certificates to trust in addition to the system's. Ignored if the file does not exist. For
+    /// Cassandra, an existing file also enables TLS.
     #[arg(long, value_name = "FILE", env = "BIZRA_CA")]
     ca: Option<PathBuf>,
 }
@@ -78,10 +86,10 @@ struct StoreArgs {
 struct PostgresArgs {
     #[command(flatten)]
     store: StoreArgs,
-    /// Answer nodes that are asked for the history of accounts, over gRPC. They need this address as `--history`.
+    /// Serve account history to nodes over gRPC on this address. Pass the address to the nodes as `--history`.
     #[arg(long, value_name = "ADDRESS", env = "BIZRA_LISTEN")]
     listen: Option<SocketAddr>,
-    /// Drop the oldest transactions when all take more than this on the database's disk; 0 keeps them for ever.
+    /// Drop the oldest transactions when transactions use more than this much database disk space. 0 keeps them all.
     #[arg(long, value_name = "GIB", env = "BIZRA_KEEP_GIB", default_value_t = 50)]
     keep_gib: u32,
 }
@@ -90,20 +98,20 @@ struct PostgresArgs {
 struct KafkaArgs {
     #[command(flatten)]
     chain: ChainArgs,
-    /// Settings of the client, as librdkafka names them: `bootstrap.servers=kafka-0:9092`, and what TLS and SASL need.
+    /// File of librdkafka client properties: `bootstrap.servers=kafka-0:9092`, and any TLS and SASL settings.
     #[arg(long, value_name = "FILE", env = "BIZRA_PROPERTIES")]
     properties: PathBuf,
 }
 
 impl CommandLine {
-    /// Runs it; ends with an error, or when it is stopped.
+    /// Runs the command until it completes, fails or receives a termination signal.
     pub fn run(self) -> ExitCode {
         logging::start(LogFormat::Json);
         let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => return failed(&error),
         };
-        // A write that is cut off did not happen: the next start goes on behind the last one that did.
+        // Interrupting a write is safe: the next start resumes after the last completed write.
         match runtime.block_on(async {
             tokio::select! {
                 result = self.command.run() => result,
@@ -116,14 +124,14 @@ impl CommandLine {
     }
 }
 
-/// Where Kubernetes looks for the last words of a container; the operator shows them.
-const LAST_WORDS: &str = "/dev/termination-log";
+/// Kubernetes reads a container's termination message from this file, and the operator reports it.
+const TERMINATION_LOG: &str = "/dev/termination-log";
 
 fn failed(error: &(impl std::fmt::Display + ?Sized)) -> ExitCode {
     tracing::error!("stopped: {error}");
-    if Path::new(LAST_WORDS).exists() {
-        // They are in the log as well.
-        let _ = std::fs::write(LAST_WORDS, error.to_string());
+    if Path::new(TERMINATION_LOG).exists() {
+        // A failed write is harmless, because the message is also in the log.
+        let _ = std::fs::write(TERMINATION_LOG, error.to_string());
     }
     ExitCode::FAILURE
 }
@@ -144,18 +152,18 @@ const STORE_NOT_BUILT: &str = "this development build has no Cassandra, MongoDB 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl ChainArgs {
-    /// The genesis, and where its blocks are.
+    /// Reads the genesis and builds the block source.
     fn source(&self) -> Result<(Genesis, Source), String> {
         let path = self.genesis.display();
-        let file = std::fs::read(&self.genesis).map_err(|error| format!("{path} cannot be read: {error}"))?;
+        let file = std::fs::read(&self.genesis).map_err(|error| format!("cannot read {path}: {error}"))?;
         let genesis = Genesis::parse(&file).map_err(|error| format!("{path}: {error}"))?;
         let (nodes, chain_id) = (self.nodes.clone(), genesis.chain_id.clone());
         Ok((genesis, Source { nodes, chain_id, genesis_hash: Digest(genesis_hash(&file)) }))
     }
 }
 
-/// Serves metrics while `project` works.
-async fn watched(
+/// Serves the monitoring endpoints while `project` runs.
+async fn with_monitoring(
     listen: SocketAddr,
     project: impl AsyncFnOnce(Metrics) -> Result<(), AnyError>,
 ) -> Result<(), AnyError> {
@@ -167,13 +175,13 @@ async fn watched(
     }
 }
 
-/// Keeps a store at the end of the chain for as long as there is one.
-async fn keep<S: Sink, F: Future<Output = Result<S, SinkError>>>(
+/// Keeps a store up to date with the chain until a fatal error occurs.
+async fn follow_chain<S: Sink, F: Future<Output = Result<S, SinkError>>>(
     chain: &ChainArgs,
     source: &Source,
     open: impl Fn() -> F,
 ) -> Result<(), AnyError> {
-    watched(chain.monitoring, async |metrics| {
+    with_monitoring(chain.monitoring, async |metrics| {
         run(source, open, &metrics, |_, _| false).await?;
         Ok(())
     })
@@ -188,25 +196,25 @@ impl Command {
             Self::Kafka(KafkaArgs { chain, properties }) => {
                 let (genesis, source) = chain.source()?;
                 let kafka = Kafka::new(&properties, &genesis.chain_id, source.genesis_hash)?;
-                keep(&chain, &source, || kafka.open()).await
+                follow_chain(&chain, &source, || kafka.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::Cassandra(StoreArgs { chain, database, ca }) => {
                 let (_, source) = chain.source()?;
                 let cassandra = Cassandra::new(&database, ca.as_deref(), source.genesis_hash);
-                keep(&chain, &source, || cassandra.open()).await
+                follow_chain(&chain, &source, || cassandra.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::MongoDb(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let mongodb = MongoDb::new(&database, ca.as_deref(), genesis, source.genesis_hash);
-                keep(&chain, &source, || mongodb.open()).await
+                follow_chain(&chain, &source, || mongodb.open()).await
             }
             #[cfg(feature = "all-stores")]
             Self::Redis(StoreArgs { chain, database, ca }) => {
                 let (genesis, source) = chain.source()?;
                 let redis = Redis::new(&database, ca.as_deref(), &genesis.chain_id, source.genesis_hash);
-                keep(&chain, &source, || redis.open(&source)).await
+                follow_chain(&chain, &source, || redis.open(&source)).await
             }
             #[cfg(not(feature = "all-stores"))]
             Self::Cassandra(_) | Self::MongoDb(_) | Self::Redis(_) => Err(STORE_NOT_BUILT.into()),
@@ -224,13 +232,13 @@ impl PostgresArgs {
         let (genesis, source) = store.chain.source()?;
         let keep_bytes = u64::from(keep_gib) << 30;
         let postgres = Postgres::new(&store.database, store.ca.as_deref(), genesis, source.genesis_hash, keep_bytes)?;
-        let answering = async {
+        let history_server = async {
             match listen.filter(|_| generation == Generation::Current) {
                 Some(listen) => Server::builder().add_service(postgres.history()).serve(on_this_host(listen)).await,
                 None => std::future::pending().await,
             }
         };
-        let writing = watched(store.chain.monitoring, async |metrics| {
+        let writing = with_monitoring(store.chain.monitoring, async |metrics| {
             let open = || postgres.open(generation);
             let is_done = |sink: &PostgresSink, finalized: u64| {
                 generation == Generation::Next && sink.position().height >= finalized
@@ -240,7 +248,7 @@ impl PostgresArgs {
         });
         tokio::select! {
             result = writing => result,
-            answered = answering => Ok(answered?),
+            served = history_server => Ok(served?),
         }
     }
 }

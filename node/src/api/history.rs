@@ -1,4 +1,5 @@
-//! What an account did. Nodes keep no index of it; a read model in PostgreSQL does, and a node that was told of one asks it.
+//! Account history. Nodes do not index transactions by account; a node configured with a PostgreSQL read model forwards
+//! these queries to it.
 
 use std::time::Duration;
 
@@ -18,17 +19,18 @@ use super::problem::Problem;
 use super::queries::QueryError;
 use crate::event_store::Position;
 
-/// A client waits no longer than this for any answer of a node.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Timeout for the read model, so that a client never waits longer than this for the node's response.
+const READ_MODEL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A way to the read model at an address, which is used once somebody asks.
+/// Returns a client for the read model at `address`. It connects on first use.
 pub fn history_client(address: &str) -> Result<HistoryClient<Channel>, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(address.to_owned())?.connect_timeout(PATIENCE).timeout(PATIENCE);
+    let endpoint =
+        Endpoint::from_shared(address.to_owned())?.connect_timeout(READ_MODEL_TIMEOUT).timeout(READ_MODEL_TIMEOUT);
     Ok(HistoryClient::new(endpoint.connect_lazy()))
 }
 
 impl Gateway {
-    /// Transactions of an account before a place, the newest first.
+    /// Returns an account's transactions before a position, newest first.
     pub(super) async fn history(
         &self,
         account: &Address,
@@ -39,15 +41,15 @@ impl Gateway {
         let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
         let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
         client.list_transactions(request).await.map(tonic::Response::into_inner).map_err(|status| {
-            tracing::warn!(%status, "the read model with the history of accounts does not answer");
+            tracing::warn!(%status, "the account history read model is not responding");
             QueryError::HistoryAway
         })
     }
 }
 
-/// Place of a transaction as clients write it.
+/// Parses a transaction position, `HEIGHT:INDEX`.
 pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
-    let wrong = |_| Problem::bad_request("before is the place of a transaction, HEIGHT:INDEX");
+    let wrong = |_| Problem::bad_request("before must be a transaction position, HEIGHT:INDEX");
     text.map(str::parse).transpose().map_err(wrong)
 }
 
@@ -56,9 +58,9 @@ pub(super) fn place(text: Option<&str>) -> Result<Option<Position>, Problem> {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HistoryQuery {
-    /// Only what came before this place, `HEIGHT:INDEX`.
+    /// Return only transactions before this position, `HEIGHT:INDEX`.
     before: Option<String>,
-    /// At most 100; 25 by default.
+    /// Maximum number of transactions to return, at most 100. Defaults to 25.
     #[serde(default)]
     limit: u32,
 }
@@ -66,11 +68,11 @@ pub(super) struct HistoryQuery {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HistoryBody {
-    /// The last block that the answer takes into account.
+    /// Height of the last block that the response covers.
     height: u64,
-    /// The newest first.
+    /// The transactions, newest first.
     transactions: Vec<AccountTransactionBody>,
-    /// What to ask for next; left out at the end.
+    /// The `before` value for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<String>,
 }
@@ -112,18 +114,18 @@ impl From<v1::AccountTransaction> for AccountTransactionBody {
     }
 }
 
-/// Where the next page of a list ends, if there is one.
+/// Returns the `before` value for the next page, if there is one.
 pub(super) fn next(page: &v1::ListTransactionsResponse) -> Option<String> {
     let last = page.transactions.last().filter(|_| page.has_more)?.place?;
     Some(format!("{}:{}", last.height, last.index))
 }
 
-/// Transactions that an account sent, or that paid it. Of nodes that know of a read model in PostgreSQL.
+/// List the transactions that an account sent or received. Requires a node with a PostgreSQL read model.
 #[utoipa::path(
     get,
     path = "/v1/accounts/{address}/transactions",
     params(("address" = String, Path, description = "64 hex digits"), HistoryQuery),
-    responses((status = 200, description = "Transactions, the newest first", body = HistoryBody), Problem),
+    responses((status = 200, description = "The transactions, newest first", body = HistoryBody), Problem),
 )]
 pub(super) async fn transactions(
     State(gateway): State<Gateway>,

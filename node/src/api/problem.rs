@@ -14,7 +14,7 @@ use crate::mempool::Rejection;
 
 const CONTENT_TYPE: &str = "application/problem+json";
 
-/// An `application/problem+json` answer.
+/// An `application/problem+json` response.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Problem {
     #[serde(rename = "type")]
@@ -22,9 +22,9 @@ pub(super) struct Problem {
     /// Stable CamelCase reason.
     title: &'static str,
     status: u16,
-    /// A sentence for the reader.
+    /// Human-readable explanation.
     detail: String,
-    /// Whether the same request may succeed in a moment.
+    /// Whether the same request may succeed if retried shortly.
     retry: bool,
 }
 
@@ -49,7 +49,7 @@ impl IntoResponses for Problem {
         let content = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).build();
         let described =
             |what| RefOr::T(ResponseBuilder::new().description(what).content(CONTENT_TYPE, content.clone()).build());
-        [("4XX", "The request cannot be answered."), ("5XX", "The node cannot answer now.")]
+        [("4XX", "The request was rejected."), ("5XX", "The node cannot serve the request now.")]
             .map(|(status, what)| (status.to_owned(), described(what)))
             .into()
     }
@@ -86,9 +86,9 @@ impl From<QueryError> for Problem {
             QueryError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
             QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
-            // Not 503, for which proxies would put the node out: any client can ask for any height.
+            // Not 503, which would make proxies eject the node: any client can request any height.
             QueryError::Behind { .. } => (StatusCode::PRECONDITION_FAILED, "Behind"),
-            // Nor here: the node is well.
+            // Not 503 either, because the node itself is healthy.
             QueryError::HistoryAway => (StatusCode::FAILED_DEPENDENCY, "HistoryAway"),
             QueryError::NoHistory => (StatusCode::NOT_FOUND, "NoHistory"),
             QueryError::Busy => (StatusCode::TOO_MANY_REQUESTS, "Busy"),

@@ -1,5 +1,5 @@
-//! Checks everything the store holds beside the chain itself: that each key names what is stored under it, and that
-//! nothing is there that should not be.
+//! Verifies the block store's entries other than the chain itself: each key must match its value, and no unexpected
+//! entry may exist.
 
 use bizra_driver::light::Link;
 use bizra_driver::{PublicKey, Restarts};
@@ -22,9 +22,9 @@ use crate::storage::{Family, StorageError};
 pub struct IndexReport {
     /// Blocks, digests and certificates of the chain.
     pub blocks: u64,
-    /// Batches and what orders them.
+    /// Batches and their ordering indexes.
     pub batches: u64,
-    /// Votes, certificates, proposals and evidence above the last finalised block.
+    /// Votes, certificates, proposals and evidence above the last finalized block.
     pub consensus: u64,
 }
 
@@ -32,8 +32,8 @@ fn wrong(family: Family, key: &[u8], what: &str) -> VerifyError {
     VerifyError::Index(format!("the entry {} of {family:?} {what}", hex::encode(key)))
 }
 
-/// Follows the links between epochs from the genesis; returns how many there are. All up to the epoch of the block above
-/// `executed` must be there.
+/// Follows the epoch links from the genesis and returns their number. All links up to the epoch of the block after
+/// `executed` must exist.
 fn check_links(
     store: &BlockStore,
     genesis: &LoadedGenesis,
@@ -41,7 +41,7 @@ fn check_links(
     executed: Height,
 ) -> Result<u64, VerifyError> {
     let wrong = |epoch: Epoch, what: &dyn std::fmt::Display| {
-        VerifyError::Index(format!("the link from epoch {epoch} to the next is wrong: {what}"))
+        VerifyError::Index(format!("the link from epoch {epoch} to the next is invalid: {what}"))
     };
     let last = store.get(executed)?.map(|stored| stored.block);
     let ended = last.map_or(0, |block| block.epoch.0 + u64::from(block.boundary.is_some()));
@@ -56,15 +56,15 @@ fn check_links(
         let link = Link::decode(link).map_err(|error| wrong(epoch, &error))?;
         let stored = store.get(link.block.height)?;
         if stored.is_some_and(|stored| stored.block != link.block) {
-            return Err(wrong(epoch, &"it is of another block than is stored"));
+            return Err(wrong(epoch, &"it refers to a block other than the stored one"));
         }
         trusted = trusted.advance(&link, verify_signatures).map_err(|error| wrong(epoch, &error))?;
     }
     Ok(ended)
 }
 
-/// Checks every entry of the store's families against its key. Blocks from `oldest` up to the last finalised one were
-/// checked as a chain before; below, only the last blocks of epochs are kept.
+/// Checks every entry of the store's families against its key. The blocks from `oldest` to the last finalized one must
+/// already be verified as a chain. Below `oldest`, only the last block of each epoch is retained.
 pub fn verify_indexes(
     store: &BlockStore,
     genesis: &LoadedGenesis,
@@ -101,12 +101,12 @@ pub fn verify_indexes(
     Ok(report)
 }
 
-/// The outer error is one of reading, the inner one says what is wrong.
+/// The outer error is a read failure. The inner error describes an invalid entry.
 type Checked = Result<Result<(), String>, StorageError>;
 
-// Wrapped, because every check ends with it.
+// Wrapped because every check returns this value directly.
 #[allow(clippy::unnecessary_wraps)]
-fn refuse(what: &str) -> Checked {
+fn invalid(what: &str) -> Checked {
     Ok(Err(what.to_owned()))
 }
 
@@ -120,8 +120,8 @@ fn digest_in(key: &[u8]) -> Option<Digest> {
     Some(Digest(digest.try_into().ok()?))
 }
 
-/// True if the block is the one at the cut-off of the snapshot that the database began at: the first block that is kept names
-/// it as its parent.
+/// True if this is the cut-off block of the snapshot that the database started from, that is, the parent of the first
+/// retained block.
 fn is_base(store: &BlockStore, block: &Block, oldest: Height) -> Result<bool, StorageError> {
     let first = store.get(oldest)?.filter(|_| block.height.next() == oldest);
     Ok(first.is_some_and(|first| first.block.parent == block.digest()))
@@ -135,31 +135,31 @@ fn check_block_entry(store: &BlockStore, key: &[u8], oldest: Height, links: u64)
         (Some(&(keys::BLOCK | keys::FINALIZATION)), Some(height), _) => height,
         (Some(&keys::HEIGHT_OF), _, Some(digest)) => match store.height_of(digest)? {
             Some(height) => height,
-            None => return refuse("has no height"),
+            None => return invalid("has no height"),
         },
         (Some(&keys::LINK), Some(Height(epoch)), _) if epoch < links => return Ok(Ok(())),
-        _ => return refuse("has a key of no kind"),
+        _ => return invalid("has an unknown key type"),
     };
     if height > store.finalized().0 || height == Height(0) {
-        return refuse("is of a block that is not finalised");
+        return invalid("belongs to a block that is not finalized");
     }
-    let Some(stored) = store.get(height)? else { return refuse("is of a block that is missing") };
+    let Some(stored) = store.get(height)? else { return invalid("belongs to a missing block") };
     let digest = stored.block.digest();
     if key.first() == Some(&keys::HEIGHT_OF) && digest_in(key) != Some(digest) {
-        return refuse("names a height that has another block");
+        return invalid("points to the height of a different block");
     }
     if height < oldest {
-        // Not walked as part of the chain: kept for light clients, or because a snapshot begins there.
+        // Not verified as part of the chain. It is retained for light clients or as the base of a snapshot.
         let certificate = store.finalization(height)?;
         let fits = match stored.block.boundary {
             Some(_) => certificate.is_some_and(|certificate| certificate.vote.digest == digest),
             None => is_base(store, &stored.block, oldest)?,
         };
         if stored.block.height != height || !fits {
-            return refuse("is neither of the last block of an epoch nor where a snapshot begins, and was not pruned");
+            return invalid("should have been pruned: its block neither ends an epoch nor is a snapshot's base");
         }
         if store.height_of(digest)? != Some(height) {
-            return refuse("is of a block whose digest is not indexed");
+            return invalid("belongs to a block whose digest is not indexed");
         }
     }
     Ok(Ok(()))
@@ -174,32 +174,32 @@ fn check_batch_entry(
     payloads: &mut PayloadVerifier,
     sets: Sets<'_>,
 ) -> Checked {
-    let Some(digest) = digest_in(key) else { return refuse("has a key of no kind") };
+    let Some(digest) = digest_in(key) else { return invalid("has an unknown key type") };
     let ordered = store.ordered_at(digest)?;
     match key.first() {
         Some(&keys::BLOCK) => {
-            let Some(batch) = store.batch(digest)? else { return refuse("is missing") };
+            let Some(batch) = store.batch(digest)? else { return invalid("is missing") };
             if batch.digest(checks.genesis_hash()) != digest {
-                return refuse("is another batch");
+                return invalid("holds a batch with a different digest");
             }
             if ordered.is_none() && !store.is_listed_unordered(digest)? {
-                return refuse("is neither ordered nor listed as unordered");
+                return invalid("is neither ordered nor listed as unordered");
             }
         }
         Some(&keys::ORDERED) => {
             let block = ordered.map_or(Ok(None), |height| store.get(height))?.map(|stored| stored.block);
             let Some(block) = block.filter(|block| block.batches.contains(&digest)) else {
-                return refuse("names a block that does not order it");
+                return invalid("names a block that does not order it");
             };
             if block.height < oldest && !is_base(store, &block, oldest)? {
-                return refuse("is of a block that was pruned");
+                return invalid("belongs to a pruned block");
             }
         }
         Some(&keys::UNORDERED) => {
             if ordered.is_some() || !value.is_empty() {
-                return refuse("is ordered by a block");
+                return invalid("is ordered by a block");
             }
-            let Some(batch) = store.batch(digest)? else { return refuse("names a batch that is missing") };
+            let Some(batch) = store.batch(digest)? else { return invalid("names a batch that is missing") };
             if let Err(what) = checks.batch(digest, &batch, sets) {
                 return Ok(Err(what));
             }
@@ -207,7 +207,7 @@ fn check_batch_entry(
                 return Ok(Err(error.to_string()));
             }
         }
-        _ => return refuse("has a key of no kind"),
+        _ => return invalid("has an unknown key type"),
     }
     Ok(Ok(()))
 }
@@ -229,18 +229,18 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
     match key.first() {
         Some(&keys::BLOCK) => {
             let Record::Block(block) = super::store::decode_record(keys::BLOCK, value)? else {
-                return refuse("is no block");
+                return invalid("is not a block");
             };
             if keys::candidate(block.digest()) != key {
-                return refuse("is another block");
+                return invalid("holds a block with a different digest");
             }
         }
         Some(&keys::CERTIFICATE) => {
             let Record::Certificate(certificate) = super::store::decode_record(keys::CERTIFICATE, value)? else {
-                return refuse("is no certificate");
+                return invalid("is not a certificate");
             };
             if keys::certificate(certificate.view(), certificate.vote.kind) != key {
-                return refuse("is another certificate");
+                return invalid("holds a certificate of a different view or kind");
             }
             if let Err(what) = checks.certificate(&certificate, sets) {
                 return Ok(Err(what));
@@ -252,20 +252,20 @@ fn check_consensus_entry(key: &[u8], value: Vec<u8>, checks: &mut Keys, sets: Se
                 || !signed_by_key(public, &vote, checks.domain(vote.vote.epoch))
                 || !is_of(public, &vote)
             {
-                return refuse("is not a vote signed by its key");
+                return invalid("is not a vote signed by its key");
             }
         }
         Some(&keys::EVIDENCE) => {
-            let (public, told) = super::store::decode_evidence(value)?;
-            let domain = checks.domain(told.of().0);
-            let sound = [&told.first, &told.second]
+            let (public, evidence) = super::store::decode_evidence(value)?;
+            let domain = checks.domain(evidence.of().0);
+            let valid = [&evidence.first, &evidence.second]
                 .into_iter()
                 .all(|vote| signed_by_key(public, vote, domain) && is_of(public, vote));
-            if keys::evidence(public, told.of().0) != key || !sound || !told.is_well_formed() {
-                return refuse("is not a contradiction signed by its key");
+            if keys::evidence(public, evidence.of().0) != key || !valid || !evidence.is_well_formed() {
+                return invalid("is not equivocation evidence signed by its key");
             }
         }
-        _ => return refuse("has a key of no kind"),
+        _ => return invalid("has an unknown key type"),
     }
     Ok(Ok(()))
 }

@@ -17,13 +17,13 @@ use crate::configuration::LoadedGenesis;
 use crate::mempool::PayloadVerifier;
 use crate::storage::StorageError;
 
-/// Payloads checked at one time; their signatures are verified together.
+/// Number of payloads whose signatures are verified together.
 const PAYLOADS_AT_ONCE: usize = 16;
 
-/// What was checked.
+/// Counts of the verified items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChainReport {
-    /// Finalised blocks.
+    /// Finalized blocks.
     pub blocks: u64,
     /// Certificates, with every signature.
     pub certificates: u64,
@@ -31,13 +31,13 @@ pub struct ChainReport {
     pub batches: u64,
 }
 
-/// The first thing that is wrong.
+/// The first problem that verification found.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// A value cannot be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// A block is not what the chain says it is.
+    /// A block is inconsistent with the chain.
     #[error("block {height}: {what}")]
     Block {
         /// Its height.
@@ -45,18 +45,18 @@ pub enum VerifyError {
         /// What is wrong.
         what: String,
     },
-    /// Something beside the chain is not what its key says.
+    /// An entry outside the chain does not match its key.
     #[error("{0}")]
     Index(String),
-    /// The chain id of the genesis names no chain.
+    /// The chain id in the genesis is invalid.
     #[error("the genesis has no valid chain id")]
     ChainId,
 }
 
-/// The validators of any epoch that the caller knows.
+/// Looks up the validator set of an epoch, if the caller knows it.
 pub type Sets<'a> = &'a dyn Fn(Epoch) -> Option<Arc<ValidatorSetRecord>>;
 
-/// The keys of epochs, made from their validators once.
+/// Caches the verification keys of each epoch's validators.
 pub(super) struct Keys {
     genesis_hash: Digest,
     restarts: Restarts,
@@ -73,7 +73,7 @@ impl Keys {
         Self { genesis_hash, restarts, epochs: BTreeMap::new() }
     }
 
-    /// What votes of an epoch are signed with.
+    /// The signing domain of an epoch's votes.
     pub(super) fn domain(&self, epoch: Epoch) -> Digest {
         self.restarts.domain(self.genesis_hash, epoch)
     }
@@ -90,7 +90,7 @@ impl Keys {
         })
     }
 
-    /// True if the block's maker led in its view.
+    /// True if the block's proposer was the leader of its view.
     fn led(&mut self, block: &Block, sets: Sets<'_>) -> Result<bool, String> {
         Ok(self.of(block.epoch, sets)?.set.leader(block.view) == block.proposer)
     }
@@ -123,10 +123,10 @@ impl Keys {
         Ok(())
     }
 
-    /// Checks that a batch is the one its digest names, and signed by its origin.
+    /// Checks that a batch matches its digest and is signed by its origin.
     pub(super) fn batch(&mut self, digest: Digest, batch: &Batch, sets: Sets<'_>) -> Result<(), String> {
         if batch.digest(self.genesis_hash) != digest {
-            return Err(format!("its batch {digest} is another one"));
+            return Err(format!("its batch {digest} has a different digest"));
         }
         if !self.signed(batch.epoch, batch.origin, &digest.0, batch.signature, sets)? {
             return Err(format!("its batch {digest} is not signed by its origin"));
@@ -139,24 +139,24 @@ impl Keys {
     }
 }
 
-/// Walks a chain upwards, from the genesis or from the oldest block that is kept.
+/// Verifies a chain in height order, from the genesis or from the oldest retained block.
 pub struct ChainCheck<'a> {
     store: &'a BlockStore,
     epoch_blocks: u64,
     keys: Keys,
     payloads: PayloadVerifier,
     parent: Option<Block>,
-    /// Above it, bodies and the validators of the next epoch may be missing.
+    /// The executed height. Above it, bodies and the next epoch's validators may be missing.
     executed: Height,
-    /// Blocks that the next certificate finalises, and the view they were stored with.
+    /// Blocks that the next certificate finalizes, and the view they were stored with.
     uncertified: Vec<(Height, View)>,
     waiting: Vec<(Height, Batch)>,
     report: ChainReport,
 }
 
 impl<'a> ChainCheck<'a> {
-    /// Begins above `parent`; without one, at a block whose parent is not kept. Blocks up to `executed` must have
-    /// their bodies; of those above, a node that was stopped while it caught up may lack some.
+    /// Starts above `parent`, or at a block whose parent is not retained if `parent` is `None`. Blocks up to `executed`
+    /// must have their bodies. Later blocks may lack some if the node was stopped while catching up.
     pub fn new(
         store: &'a BlockStore,
         genesis: &LoadedGenesis,
@@ -190,18 +190,18 @@ impl<'a> ChainCheck<'a> {
         self.report.blocks += 1;
         self.uncertified.push((height, view));
         if let Some(certificate) = self.store.finalization(height)? {
-            // E6: the owners' word makes the last block before a restart final, with its notarization.
+            // E6: the owners' signatures finalize the last block before a restart, together with its notarization.
             let restarted = self.keys.restarts.at(height, digest).is_some();
             if !(certificate.vote.kind == VoteKind::Finalize
                 || (restarted && certificate.vote.kind == VoteKind::Notarize))
                 || certificate.vote.digest != digest
                 || certificate.vote.epoch != block.epoch
             {
-                return Err(wrong("its certificate finalises another block".to_owned()));
+                return Err(wrong("its certificate finalizes a different block".to_owned()));
             }
             self.keys.certificate(&certificate, sets).map_err(wrong)?;
             if let Some((height, _)) = self.uncertified.drain(..).find(|(_, view)| *view != certificate.view()) {
-                let what = "it is stored with another view than that of its certificate".to_owned();
+                let what = "its stored view differs from the view of its certificate".to_owned();
                 return Err(VerifyError::Block { height, what });
             }
             self.report.certificates += 1;
@@ -215,11 +215,11 @@ impl<'a> ChainCheck<'a> {
                 return Err(wrong(format!("its batch {digest} is missing")));
             };
             if !batch.fits(block.epoch) {
-                return Err(wrong(format!("its batch {digest} is of another epoch")));
+                return Err(wrong(format!("its batch {digest} belongs to a different epoch")));
             }
             self.keys.batch(*digest, &batch, sets).map_err(wrong)?;
             if self.store.ordered_at(*digest)? != Some(height) {
-                return Err(wrong(format!("its batch {digest} is not noted as ordered by it")));
+                return Err(wrong(format!("its batch {digest} is not indexed as ordered by this block")));
             }
             self.waiting.push((height, batch.clone()));
             batches.push(batch);
@@ -233,31 +233,33 @@ impl<'a> ChainCheck<'a> {
 
     fn header(&mut self, height: Height, block: &Block, sets: Sets<'_>) -> Result<(), String> {
         if block.height != height {
-            return Err(format!("block {} is in its place", block.height));
+            return Err(format!("block {} is stored at this height", block.height));
         }
         if let Some(parent) = &self.parent {
             let epoch = self.keys.restarts.after(parent).unwrap_or(parent.epoch);
             if block.parent != parent.digest() || !block.follows(parent) || block.epoch != epoch {
-                return Err("it does not follow the block below".to_owned());
+                return Err("it does not follow the previous block".to_owned());
             }
         }
         let cutoff = Height(block.epoch.next().0.saturating_mul(self.epoch_blocks));
         let set = sets(block.epoch).ok_or("the validators of its epoch are not known")?;
         let protocol = Protocol::known(Version(set.version)).ok_or_else(|| {
-            format!("its epoch has version {} of the protocol, which this build does not know", set.version)
+            format!("its epoch uses protocol version {}, which this build does not support", set.version)
         })?;
         if !block.is_well_formed(cutoff, protocol) {
-            return Err("its header contradicts itself".to_owned());
+            return Err("its header is malformed".to_owned());
         }
         if !self.keys.led(block, sets)? {
-            return Err(format!("its maker {} does not lead in its view {}", block.proposer, block.view));
+            return Err(format!("its proposer {} does not lead in its view {}", block.proposer, block.view));
         }
         if let Some(boundary) = &block.boundary {
             match sets(block.epoch.next()) {
                 Some(next) if (next.hash(), next.version) != (boundary.validators, boundary.version.0) => {
-                    return Err("it names other validators or another version for the next epoch".to_owned());
+                    return Err("it names the wrong validator set or version for the next epoch".to_owned());
                 }
-                None if height <= self.executed => return Err("the validators after it are not known".to_owned()),
+                None if height <= self.executed => {
+                    return Err("the validators of the next epoch are not known".to_owned());
+                }
                 _ => {}
             }
         }
@@ -274,11 +276,11 @@ impl<'a> ChainCheck<'a> {
         Ok(())
     }
 
-    /// The end of the chain was reached.
+    /// Completes the verification at the end of the chain.
     pub fn finish(mut self) -> Result<ChainReport, VerifyError> {
         self.check_payloads()?;
         if let Some((height, _)) = self.uncertified.last() {
-            let what = "no certificate finalises the end of the chain".to_owned();
+            let what = "no certificate finalizes the end of the chain".to_owned();
             return Err(VerifyError::Block { height: *height, what });
         }
         Ok(self.report)

@@ -1,7 +1,8 @@
-//! `devnet`: a whole network on this machine, in one process tree, without Kubernetes.
+//! `devnet`: runs a whole network on this machine as one process tree, without Kubernetes.
 //!
-//! Everything lives in one folder, and a second start in the same folder continues the same chain. Nodes listen on
-//! loopback only. They stop with this process, however it ends: each has a pipe as standard input that closes with it.
+//! All files are in one directory, and a second start in the same directory continues the same chain. Nodes listen on
+//! loopback only. They stop whenever this process exits, because the standard input of each is a pipe that closes with
+//! it.
 
 mod children;
 mod layout;
@@ -22,47 +23,47 @@ use super::termination::CliError;
 use children::{Load, Nodes};
 use layout::Layout;
 
-/// A node that is not ready by then will not be.
+/// Time allowed for all nodes to become ready.
 const READY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Run a whole network of validators on this machine.
 #[derive(Args, Clone, Debug)]
 pub struct Devnet {
-    /// Number of validators, each with power 1; four are the least that survive one fault.
+    /// Number of validators, each with power 1. At least four are needed to tolerate one fault.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=32))]
     pub validators: u16,
-    /// Nodes beside them that vote for nothing: they keep the chain, and take transactions and questions.
+    /// Number of additional full nodes. They store the chain and serve transactions and queries, but do not vote.
     #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=32))]
     pub full_nodes: u16,
-    /// Folder for keys, configuration, databases and logs; continued if it holds a devnet already.
-    #[arg(long, value_name = "FOLDER", default_value = "devnet")]
+    /// Directory for keys, configuration, databases and logs. An existing devnet in it is continued.
+    #[arg(long, value_name = "DIR", default_value = "devnet")]
     pub dir: PathBuf,
-    /// Stop after this many seconds; runs until Ctrl-C without it.
+    /// Stop after this many seconds. By default, run until Ctrl-C.
     #[arg(long, value_name = "SECONDS")]
     pub duration: Option<NonZeroU32>,
-    /// Submit this many signed transfers a second, for the given duration, or ten seconds of an endless devnet.
+    /// Submit this many signed transfers per second, for `--duration` or, if that is unset, for ten seconds.
     #[arg(long, value_name = "COUNT")]
     pub rate: Option<NonZeroU32>,
-    /// Accounts with money in a new devnet's genesis: the first ones of `load`.
+    /// Number of funded accounts in the genesis of a new devnet. They are the first accounts that `load` uses.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub accounts: u32,
-    /// Blocks of an epoch in a new devnet: a multiple of 16 between 32 and 1048576.
+    /// Blocks per epoch in a new devnet: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
-    /// Keep this many of the last blocks, never fewer than two epochs, and forget what is older; without it nothing is
-    /// forgotten.
+    /// Keep this many recent blocks and prune older ones. At least three epochs and 256 blocks are always kept. By
+    /// default, nothing is pruned.
     #[arg(long, value_name = "COUNT")]
     pub keep_blocks: Option<u64>,
-    /// Version of the protocol that a new devnet begins with; its nodes activate the latest one at the end of an epoch.
+    /// Initial protocol version of a new devnet. Its nodes activate the latest version at the end of an epoch.
     #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = clap::value_parser!(u32).range(1..=i64::from(Protocol::LATEST.version().0)))]
     pub protocol_version: u32,
-    /// First port; each node takes five of the ten from here on.
+    /// First port. Each node is assigned the next ten ports and uses five of them.
     #[arg(long, value_name = "PORT", default_value_t = 27100, value_parser = clap::value_parser!(u16).range(1024..=65000))]
     pub base_port: u16,
-    /// Let transactions count without a valid signature, to measure what signatures cost. A chain of its own name.
+    /// Accept transactions without a valid signature, to measure the cost of signatures. Uses a separate chain ID.
     #[arg(long)]
     pub opaque: bool,
-    /// Stop when standard input is closed, as it is when the parent process is gone.
+    /// Stop when standard input is closed, for example because the parent process exited.
     #[arg(long)]
     pub stop_on_stdin_close: bool,
 }
@@ -75,7 +76,7 @@ impl Devnet {
     /// Runs the command.
     pub async fn run(self) -> Result<(), CliError> {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
-        // Asked only when they are needed: a devnet that is continued has its accounts.
+        // Only a new devnet needs the accounts. An existing one has them in its genesis.
         let accounts =
             if Layout::is_new(&self.dir) { children::load_accounts(self.accounts).await? } else { Vec::new() };
         let layout = Layout::prepare(&self, accounts)?;
@@ -83,18 +84,18 @@ impl Devnet {
         let result = tokio::select! {
             result = self.supervise(&layout, &mut nodes) => result,
             () = signals.wait_for(self.stop_on_stdin_close) => {
-                say("stopping");
+                print_line("stopping");
                 Ok(())
             }
         };
-        // Only nodes that are still there answer; what they say is the summary.
+        // Only nodes that are still running contribute to the summary.
         for summary in nodes.summaries().await {
-            say(summary);
+            print_line(summary);
         }
         let killed = nodes.stop().await;
         result?;
         if killed.is_empty() {
-            say(format_args!("stopped; `--dir {}` continues this chain", self.dir.display()));
+            print_line(format_args!("stopped; `--dir {}` continues this chain", self.dir.display()));
             return Ok(());
         }
         Err(CliError::Failed(format!("{} did not stop in time and had to be killed", killed.join(", "))))
@@ -106,21 +107,21 @@ impl Devnet {
             let logs = layout.dir.display();
             Err(CliError::Failed(format!("{} not ready in time; see the logs in {logs}", nodes.unready())))
         })?;
-        say(format_args!("{} validators are ready, chain {}", self.validators, layout.genesis_hash));
+        print_line(format_args!("{} validators are ready, chain {}", self.validators, layout.genesis_hash));
         for node in &layout.nodes {
             let listen = &node.configuration.listen;
-            say(format_args!(
+            print_line(format_args!(
                 "  {}  REST http://{}  gRPC {}  metrics http://{}/metrics",
                 node.configuration.node_name, listen.http, listen.grpc, listen.monitoring
             ));
         }
-        say(format_args!("  logs and databases in {}", layout.dir.display()));
+        print_line(format_args!("  logs and databases in {}", layout.dir.display()));
         let account = layout.dir.join(layout::ACCOUNT_FILE);
         if account.exists() {
-            say(format_args!("  an account with money: --key {}", account.display()));
+            print_line(format_args!("  an account with money: --key {}", account.display()));
         }
         if self.duration.is_none() {
-            say("  Ctrl-C stops them");
+            print_line("  Ctrl-C stops them");
         }
 
         let load = self.rate.map(|rate| Load::start(layout, rate, self.duration)).transpose()?;
@@ -130,7 +131,8 @@ impl Devnet {
         }
     }
 
-    /// Until the time is over and the load has ended; a devnet without an end runs on after its load.
+    /// Waits until the duration has elapsed and the load has finished. Without a duration, the devnet keeps running
+    /// after the load.
     async fn wait(&self, load: Option<Load>) -> Result<(), CliError> {
         let time = async {
             match self.duration {
@@ -149,7 +151,7 @@ impl Devnet {
     }
 }
 
-/// Prints a line; if nobody listens any more, the network runs on all the same.
-fn say(line: impl Display) {
+/// Prints a line. Write errors are ignored, so that the network keeps running if standard output is closed.
+fn print_line(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }

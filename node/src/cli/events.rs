@@ -1,4 +1,4 @@
-//! `events`: the event log of a node, as it was and as it grows.
+//! `events`: prints a node's event log, and optionally follows it.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -13,23 +13,23 @@ use super::termination::CliError;
 use crate::api::event_json;
 use crate::event_store::{Position, PositionError};
 
-/// Print the events of finalised blocks, each once, in order.
+/// Print the events of finalized blocks, in order and exactly once.
 #[derive(Args, Clone, Debug)]
 pub struct EventsCommand {
-    /// The first event, as HEIGHT:INDEX, or HEIGHT for the first of a block; 1 is the very first. By default the next that
-    /// happens, which needs --follow.
+    /// First event to print, as HEIGHT:INDEX, or HEIGHT for the first event of a block. Use 1 for the start of the
+    /// chain. Defaults to the next new event, which requires --follow.
     #[arg(long, value_name = "HEIGHT:INDEX", required_unless_present = "follow", value_parser = position)]
     pub from: Option<Position>,
-    /// Go on with events as they happen, until Ctrl-C.
+    /// Keep printing new events until Ctrl-C.
     #[arg(long)]
     pub follow: bool,
-    /// Print events of this type only; may be repeated.
+    /// Print only events of this type. May be repeated.
     #[arg(long = "type", value_name = "TYPE")]
     pub types: Vec<String>,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print: as lines of text, or as JSON, one event a line.
+    /// Output options: text or JSON, with one event per line.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -47,7 +47,7 @@ impl EventsCommand {
         let mut events = client.subscribe(request).await.map_err(refused)?.into_inner();
         let mut out = std::io::BufWriter::new(std::io::stdout().lock());
         loop {
-            // What was printed is shown before the next one is waited for.
+            // Flush the output before waiting for the next event.
             let next = tokio::select! {
                 biased;
                 next = events.message() => next,
@@ -75,7 +75,7 @@ fn position(text: &str) -> Result<Position, PositionError> {
     text.parse().or_else(|error| format!("{text}:0").parse().map_err(|_| error))
 }
 
-/// Position, type, and the other fields in the order of their names.
+/// Formats an event as its position, its type, and the other fields sorted by name.
 fn line(event: &v1::Event) -> String {
     let mut text = format!("{:>12}  {:<21}", format!("{}:{}", event.height, event.index), event.r#type);
     if let serde_json::Value::Object(fields) = event_json(event) {

@@ -16,52 +16,53 @@ use super::files;
 use super::output::{OutputArgs, progress};
 use super::termination::CliError;
 
-/// Numbers that are a time of this century in seconds, and one of early 1970 in milliseconds.
+/// Values that are a date in this century if read as seconds, but early 1970 if read as milliseconds.
 const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
-/// A chain may be made for a day to come, but not for one that nobody plans for.
+/// How far in the future the genesis time may be.
 const AHEAD_MAX: Duration = Duration::from_hours(365 * 24);
-/// What two clocks may differ by without a word.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(10);
+/// Clock skew that is tolerated without a warning.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 
-/// Compose a genesis file from the key reports of `init-key`.
+/// Create a genesis file from the key reports of `init-key`.
 #[derive(Args, Clone, Debug)]
 pub struct GenesisCommand {
-    /// Name of the chain: 1 to 32 of a-z, 0-9 and '-'.
+    /// Chain ID: 1 to 32 characters of a-z, 0-9 and '-'.
     #[arg(long, value_name = "ID")]
     pub chain_id: String,
-    /// A validator, named as its key report's file without the ending. May be repeated; the order gives the indices.
+    /// Key report and power of a validator, which is named after the file without its extension. May be repeated; the
+    /// order determines the validator indices.
     #[arg(long = "validator", value_name = "REPORT.json:POWER", required = true)]
     pub validators: Vec<String>,
-    /// An account with money: public key in hex and balance. May be repeated.
+    /// A funded account: its public key in hex and its balance. May be repeated.
     #[arg(long = "account", value_name = "ADDRESS:BALANCE")]
     pub accounts: Vec<String>,
-    /// Owner of a validator, who may change it on chain: its name and an account. May be repeated.
+    /// Name of a validator and the account that owns it and may change it on chain. May be repeated.
     #[arg(long = "owner", value_name = "NAME:ADDRESS")]
     pub owners: Vec<String>,
-    /// Blocks of an epoch: a multiple of 16 between 32 and 1048576.
+    /// Blocks per epoch: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
-    /// Milliseconds since 1970 of the genesis block; now by default.
+    /// Time of the genesis block, in milliseconds since 1970. Defaults to now.
     #[arg(long, value_name = "MILLISECONDS")]
     pub time: Option<u64>,
-    /// Where to write it; an existing file is not overwritten.
+    /// Output file. An existing file is not overwritten.
     #[arg(long, value_name = "FILE", default_value = "genesis.json")]
     pub out: PathBuf,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Made {
+struct Created {
     chain_id: String,
     genesis_hash: String,
     file: PathBuf,
 }
 
 impl GenesisCommand {
-    /// Runs the command and prints the hash that names the chain.
+    /// Runs the command and prints the genesis hash, which identifies the chain.
     pub fn run(self) -> Result<(), CliError> {
         let mut validators: Vec<GenesisValidator> =
             self.validators.iter().map(|text| read_validator(text)).collect::<Result<_, _>>()?;
@@ -74,19 +75,20 @@ impl GenesisCommand {
         let genesis =
             Genesis { version: 1, chain_id: self.chain_id, time_milliseconds, validators, accounts, parameters };
         let genesis_hash = write_genesis(&genesis, &self.out)?;
-        let made = Made { chain_id: genesis.chain_id, genesis_hash, file: self.out };
+        let made = Created { chain_id: genesis.chain_id, genesis_hash, file: self.out };
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
     }
 }
 
-/// The time of the genesis block. No block is earlier than its parent, so with a time to come all blocks have that one until it
-/// is there: for ever if the unit is wrong.
+/// Validates the time of the genesis block. A block is never earlier than its parent, so with a future genesis time all
+/// blocks carry that time until it is reached. With the wrong unit, it never is.
 fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     let Some(time) = given else { return Ok(now) };
     let ahead = Duration::from_millis(time.saturating_sub(now));
     let wrong = |what: &str| {
         CliError::Failed(format!(
-            "--time {time} {what}; it takes milliseconds since 1970, as `date +%s%3N` prints them; without the option it is now"
+            "--time {time} {what}; expected milliseconds since 1970, as printed by `date +%s%3N`; omit the option \
+             to use the current time"
         ))
     };
     if SECONDS.contains(&time) {
@@ -95,7 +97,7 @@ fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
     if ahead > AHEAD_MAX {
         return Err(wrong("is more than a year from now"));
     }
-    if ahead > CLOCKS_DIFFER {
+    if ahead > CLOCK_SKEW_MAX {
         progress(format_args!(
             "warning: --time is {} s from now; until then every block has this time",
             ahead.as_secs()
@@ -118,13 +120,13 @@ pub(super) fn write_genesis(genesis: &Genesis, out: &Path) -> Result<String, Cli
     Ok(hex::encode(genesis_hash(&file)))
 }
 
-/// Milliseconds since 1970; a clock before that counts as 1970.
+/// Returns the milliseconds since 1970, or 0 if the clock is earlier.
 pub(super) fn now_milliseconds() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The validator of a key report.
+/// Builds a genesis validator from a key report.
 pub(super) fn validator(name: &str, report: KeyReport, power: &str) -> GenesisValidator {
     let KeyReport { public_key, proof_of_possession, certificate_request: _, genesis_hash: _ } = report;
     GenesisValidator {
@@ -141,16 +143,16 @@ fn read_validator(text: &str) -> Result<GenesisValidator, CliError> {
     let (report, validator) = read_key_report(text)?;
     if let Some(pinned) = &report.genesis_hash {
         return Err(CliError::Failed(format!(
-            "--validator {text}: this node has pinned genesis {pinned} already; a new chain needs a new volume"
+            "--validator {text}: this node has already pinned genesis {pinned}; a new chain needs a new volume"
         )));
     }
     Ok(validator)
 }
 
-/// Reads `REPORT.json:POWER`; the file's name is the node's.
+/// Reads `REPORT.json:POWER`. The file stem is the node's name.
 pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator), CliError> {
     let failed = |what: String| CliError::Failed(format!("--validator {text}: {what}"));
-    let (path, power) = text.rsplit_once(':').ok_or_else(|| failed("write REPORT.json:POWER".to_owned()))?;
+    let (path, power) = text.rsplit_once(':').ok_or_else(|| failed("expected REPORT.json:POWER".to_owned()))?;
     let path = Path::new(path);
     let name = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let report: KeyReport =
@@ -159,10 +161,10 @@ pub(super) fn read_key_report(text: &str) -> Result<(KeyReport, GenesisValidator
     Ok((report, validator))
 }
 
-/// Sets what `NAME:ADDRESS` says.
+/// Sets a validator's owner from `NAME:ADDRESS`.
 pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Result<(), CliError> {
     let failed = |what: &str| CliError::Failed(format!("--owner {text}: {what}"));
-    let (name, owner) = text.split_once(':').ok_or_else(|| failed("write NAME:ADDRESS"))?;
+    let (name, owner) = text.split_once(':').ok_or_else(|| failed("expected NAME:ADDRESS"))?;
     let mut named = validators.iter_mut().filter(|validator| validator.name == name);
     named.next().ok_or_else(|| failed("no --validator has this name"))?.owner = Some(parse_address(owner)?.to_string());
     Ok(())
@@ -170,7 +172,7 @@ pub(super) fn set_owner(validators: &mut [GenesisValidator], text: &str) -> Resu
 
 fn read_account(text: &str) -> Result<GenesisAccount, CliError> {
     let (address, balance) =
-        text.split_once(':').ok_or_else(|| CliError::Failed(format!("--account {text}: write ADDRESS:BALANCE")))?;
+        text.split_once(':').ok_or_else(|| CliError::Failed(format!("--account {text}: expected ADDRESS:BALANCE")))?;
     Ok(GenesisAccount { address: parse_address(address)?.to_string(), balance: balance.trim().to_owned() })
 }
 
@@ -180,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_in_another_unit_never_gets_into_a_genesis() {
+    fn a_genesis_time_in_the_wrong_unit_is_rejected() {
         let now = 1_790_000_000_123;
         assert_eq!(genesis_time(None, now).unwrap(), now);
         for time in [0, 1, now - 1, now, now + 3_600_000] {

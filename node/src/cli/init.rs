@@ -1,5 +1,5 @@
-//! The two init containers of a node's Pod: one makes or finds its keys and reports them, one waits until the network's
-//! genesis and the node's certificates are there.
+//! The two init containers of a node's Pod. `init-key` creates or loads the node's keys and reports them.
+//! `init-genesis` waits for the network's genesis and the node's certificates.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,32 +15,32 @@ use crate::configuration::LoadedGenesis;
 use crate::consensus::{self, ConsensusError};
 use crate::identity::{CertificateFiles, Certificates, ConsensusKey, IdentityError, SignerFolder, TlsKey};
 
-/// How often the mounts are looked at.
+/// How often the mounted files are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often waiting is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Make or find the node's keys and report them, as JSON, on standard output and as termination message; to the file in
-/// `BIZRA_TERMINATION_LOG` alone if that is set.
+/// Create or load the node's keys and report them as JSON, on standard output and as the termination message. If
+/// `BIZRA_TERMINATION_LOG` is set, write the report only to that file.
 #[derive(Args, Clone, Debug)]
 pub struct InitKey {
-    /// Folder of the node's data; keys go to `signer/` inside.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node. Keys are stored in its `signer/` subdirectory.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Chain the key is to validate on.
+    /// ID of the chain that the key will validate.
     #[arg(long, value_name = "ID")]
     pub chain_id: String,
     /// Name of the node.
     #[arg(long, value_name = "NAME")]
     pub node_name: String,
-    /// Identity of the volume; keys made on another volume are refused.
+    /// ID of the volume. Keys that were created on another volume are rejected.
     #[arg(long, value_name = "UID")]
     pub volume_id: String,
-    /// Set `signer/` aside and make new keys if no node can sign with what is in it: for this order, at most once, however
-    /// often the command is run with it.
+    /// If `signer/` cannot be used for signing, move it aside and create new keys. The value is an idempotency key: the
+    /// replacement runs at most once for each value.
     #[arg(long, value_name = "ORDER")]
     pub replace_refused: Option<String>,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -49,18 +49,23 @@ impl InitKey {
     /// Runs the command.
     pub fn run(self) -> Result<(), CliError> {
         if !is_chain_id(&self.chain_id) {
-            return Err(invalid(format!("--chain-id {:?}: 1 to 32 characters of a-z, 0-9 and '-'", self.chain_id)));
+            return Err(invalid(format!(
+                "--chain-id {:?}: expected 1 to 32 characters of a-z, 0-9 and '-'",
+                self.chain_id
+            )));
         }
         check_node_name(&self.node_name)?;
         if self.volume_id.is_empty() {
-            return Err(invalid("--volume-id is empty; give the uid of the volume claim".to_owned()));
+            return Err(invalid("--volume-id is empty; use the UID of the PVC".to_owned()));
         }
         if let Some(order) = &self.replace_refused {
             if !is_node_name(order) {
-                return Err(invalid(format!("--replace-refused {order:?}: 1 to 63 characters of a-z, 0-9 and '-'")));
+                return Err(invalid(format!(
+                    "--replace-refused {order:?}: expected 1 to 63 characters of a-z, 0-9 and '-'"
+                )));
             }
             if self.is_refused()? && SignerFolder::set_aside(&self.data_dir, order).map_err(CliError::stopped)? {
-                tracing::warn!(order, "the former keys are refused and set aside; the node gets new ones");
+                tracing::warn!(order, "the previous keys were rejected and moved aside; creating new keys");
             }
         }
         let folder = SignerFolder::open_or_create(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
@@ -75,17 +80,18 @@ impl InitKey {
                 message: format!("cannot write the key report to the termination log: {error}"),
             })
         })?;
-        // Every container has a termination log, also one in which a person runs this and redirects its output.
+        // Every container has a termination log, so its existence must not suppress the output: a user may run this
+        // command in a container and redirect standard output.
         if termination::chosen_file().is_none() {
             output::line(serde_json::to_string(&report).map_err(CliError::failed)?)?;
         }
         Ok(())
     }
 
-    /// True if the folder is there and refuses for good (S1, S3). One that could be signed with is never set aside,
-    /// whoever orders it.
+    /// Returns true if the signer directory exists and is permanently unusable (S1, S3). A usable directory is never
+    /// moved aside, even on request.
     fn is_refused(&self) -> Result<bool, CliError> {
-        let judge = || -> Result<bool, ConsensusError> {
+        let check = || -> Result<bool, ConsensusError> {
             let folder = SignerFolder::open(&self.data_dir, &self.volume_id)?;
             let key = folder.consensus_key()?;
             folder.tls_key()?;
@@ -93,25 +99,25 @@ impl InitKey {
             let binding = consensus::binding(genesis, &self.volume_id, key.public_key());
             consensus::is_record_refused(&folder, &binding)
         };
-        match judge() {
+        match check() {
             Err(ConsensusError::Identity(IdentityError::Missing(_))) => Ok(false),
             Err(ConsensusError::Identity(error)) if error.reason() == ExitReason::SigningRecordRefused => Ok(true),
-            judged => judged.map_err(CliError::stopped),
+            checked => checked.map_err(CliError::stopped),
         }
     }
 }
 
-/// Wait for genesis and certificates, check them and pin the genesis.
+/// Wait for the genesis and certificates, check them, and pin the genesis.
 #[derive(Args, Clone, Debug)]
 pub struct InitGenesis {
-    /// Folder of the node's data.
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the node.
+    #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
-    /// Folder where `genesis.json` appears.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to wait for `genesis.json`.
+    #[arg(long, value_name = "DIR")]
     pub genesis_dir: PathBuf,
-    /// Folder where `<node-name>.crt`, `ca.crt` and `operator-ca.crt` appear.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory in which to wait for `<node-name>.crt`, `ca.crt` and `operator-ca.crt`.
+    #[arg(long, value_name = "DIR")]
     pub certificates_dir: PathBuf,
     /// Name of the node.
     #[arg(long, value_name = "NAME")]
@@ -119,7 +125,7 @@ pub struct InitGenesis {
 }
 
 impl InitGenesis {
-    /// Runs the command: waits as long as it takes, or until SIGTERM.
+    /// Runs the command. Waits indefinitely, or until SIGTERM.
     pub async fn run(self) -> Result<(), CliError> {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
         tokio::select! {
@@ -137,7 +143,7 @@ impl InitGenesis {
         let genesis_file = self.genesis_dir.join("genesis.json");
         let mut progress = Progress::new();
         while !is_filled(&genesis_file) {
-            progress.report(&format!("{} is not there yet", genesis_file.display()));
+            progress.report(&format!("{} does not exist yet", genesis_file.display()));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::stopped)?;
@@ -154,7 +160,8 @@ impl InitGenesis {
         Ok(())
     }
 
-    /// A node whose key is not in the genesis is a full node; nothing is wrong with that, but it is worth a line.
+    /// Logs whether the node is a validator. A node whose key is not in the genesis is a full node, which is not an
+    /// error.
     fn report_membership(&self, genesis: &LoadedGenesis, key: &ConsensusKey) {
         let by_key = genesis.index_of_key(&key.public_key());
         let by_name = genesis.index_of_name(&self.node_name);
@@ -171,7 +178,7 @@ impl InitGenesis {
         }
     }
 
-    /// Everything that can be wrong here may be put right by the next version of the `ConfigMap`, so it is waited for.
+    /// Loads the certificates. The caller retries on any error, because the next version of the `ConfigMap` may fix it.
     fn certificates(&self, tls: &TlsKey) -> Result<Certificates, IdentityError> {
         let file = |name: &str| self.certificates_dir.join(name);
         let files = CertificateFiles {
@@ -183,7 +190,7 @@ impl InitGenesis {
     }
 }
 
-/// An optional `ConfigMap` mount appears whole, but copies made by other tools may not.
+/// An optional `ConfigMap` mount appears atomically, but a file copied by another tool may still be empty.
 fn is_filled(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0)
 }
@@ -192,14 +199,14 @@ fn check_node_name(name: &str) -> Result<(), CliError> {
     if is_node_name(name) {
         return Ok(());
     }
-    Err(invalid(format!("--node-name {name:?}: a DNS label of 1 to 63 characters of a-z, 0-9 and '-'")))
+    Err(invalid(format!("--node-name {name:?}: expected a DNS label of 1 to 63 characters of a-z, 0-9 and '-'")))
 }
 
 fn invalid(message: String) -> CliError {
     CliError::Stopped(Termination { reason: ExitReason::InvalidConfiguration, message })
 }
 
-/// Logs what is waited for, at once and when it changes, then every fifteen seconds.
+/// Logs what the command is waiting for: immediately, on every change, and every fifteen seconds.
 struct Progress {
     since: Instant,
     last: Option<(Instant, String)>,

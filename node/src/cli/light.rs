@@ -1,4 +1,4 @@
-//! `light`: what the chain is, from nodes that are not trusted.
+//! `light`: verifies the chain with data from untrusted nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -20,33 +20,33 @@ use crate::hexadecimal;
 use crate::light::{Head, LightClient, LightClientError, Proven, Source, Trust, shortest_unbonding};
 use crate::recovery::{PinnedRestarts, RecoveryError, RestartDocument};
 
-/// Most nodes to ask.
+/// Maximum number of nodes to query.
 const NODES_MAX: usize = 16;
 
-const FIRST_BLOCK_PATIENCE: Duration = Duration::from_secs(10);
+const FIRST_BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_BLOCK_POLL: Duration = Duration::from_millis(100);
 
-/// Verify the end of the chain, and a transaction if asked to, trusting the genesis file and no node.
+/// Verify the head of the chain, and optionally a transaction, trusting only the genesis file.
 #[derive(Args, Clone, Debug)]
 pub struct LightCommand {
     /// The genesis file of the chain.
     #[arg(long, value_name = "FILE")]
     pub genesis: PathBuf,
-    /// Whom to ask, and where to start.
+    /// The nodes to query and the starting point.
     #[command(flatten)]
     pub light: LightArgs,
-    /// Prove that this transaction was executed, 64 hex digits.
+    /// Also prove that the transaction with this ID (64 hex digits) was executed.
     #[arg(long, value_name = "ID")]
     pub transaction: Option<String>,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// Whom a light client asks, and what it trusts beside the genesis.
+/// The nodes that a light client queries, and what it trusts in addition to the genesis.
 #[derive(Args, Clone, Debug)]
 pub struct LightArgs {
-    /// gRPC address of a node; give several, and one that lies or is behind is passed by.
+    /// gRPC address of a node. If several are given, nodes that are behind or return invalid data are skipped.
     #[arg(
         long = "node",
         env = "BIZRA_NODE",
@@ -55,16 +55,17 @@ pub struct LightArgs {
         default_value = "http://127.0.0.1:7200"
     )]
     pub nodes: Vec<String>,
-    /// File to keep what was verified in; the next run goes on from there.
+    /// File that stores the verified state. The next run resumes from it.
     #[arg(long, value_name = "FILE")]
     pub trust: Option<PathBuf>,
-    /// Start from the boundary block with this digest, the last of this epoch, which somebody you trust says is recent.
+    /// Start from the last block of this epoch, which must have this digest. Get a recent one from a source you trust.
     #[arg(long, value_name = "EPOCH:DIGEST", value_parser = parse_anchor)]
     pub anchor: Option<(u64, [u8; 32])>,
-    /// The document of a restart by the owners of the network, trusted as the genesis is; of several, the oldest first.
+    /// A restart document from the network's owners, trusted like the genesis. May be repeated, oldest first.
     #[arg(long = "restart", value_name = "FILE")]
     pub restarts: Vec<PathBuf>,
-    /// How many seconds the unbonding period of this chain lasts at the least; by default as short as blocks can be.
+    /// Minimum duration of this chain's unbonding period, in seconds. The default assumes the fastest possible block
+    /// rate.
     #[arg(long, value_name = "SECONDS")]
     pub trust_period: Option<u64>,
 }
@@ -74,7 +75,7 @@ fn parse_anchor(text: &str) -> Result<(u64, [u8; 32]), String> {
         let (epoch, digest) = text.split_once(':')?;
         Some((epoch.trim().parse().ok()?, hexadecimal::parse(digest)?))
     };
-    read().ok_or_else(|| "an anchor is an epoch, a colon, and 64 hex digits".to_owned())
+    read().ok_or_else(|| "expected an epoch, a colon, and 64 hex digits".to_owned())
 }
 
 #[derive(Serialize)]
@@ -85,12 +86,12 @@ struct Shown {
     height: u64,
     hash: String,
     time_milliseconds: u64,
-    /// How far behind this machine's clock the header's time is.
+    /// Age of the header according to the local clock.
     age_seconds: u64,
-    /// The executed state that the header vouches for.
+    /// The executed state that the header commits to.
     checkpoint: ShownCheckpoint,
     validators: usize,
-    /// Give this to others as `--anchor`; absent in epoch 0, and in the first epoch after a restart.
+    /// The value that others can pass as `--anchor`. Absent in epoch 0 and in the first epoch after a restart.
     anchor: Option<String>,
     node: String,
     nodes: Vec<ShownNode>,
@@ -144,13 +145,14 @@ impl LightArgs {
         Ok(restarts.consensus())
     }
 
-    /// A chain that has only just begun has no header for a moment. False if it has some, or no node tells.
-    async fn has_waited_for_the_first_block(&self) -> bool {
+    /// Waits for the first block of a chain that has just started. Returns false if the chain already has blocks or no
+    /// node responds.
+    async fn wait_for_first_block(&self) -> bool {
         let Ok(mut client) = client::connect(&self.nodes.join(","), None).await else { return false };
         let start = Instant::now();
         let mut has_waited = false;
         while client::chain(&mut client).await.is_ok_and(|chain| chain.finalized_height == 0)
-            && start.elapsed() < FIRST_BLOCK_PATIENCE
+            && start.elapsed() < FIRST_BLOCK_TIMEOUT
         {
             has_waited = true;
             tokio::time::sleep(FIRST_BLOCK_POLL).await;
@@ -158,11 +160,11 @@ impl LightArgs {
         has_waited
     }
 
-    /// Opens the client, walks to the end of the chain, and keeps what was verified.
+    /// Creates the client, syncs to the head of the chain, and stores the verified state.
     pub(super) async fn sync(&self, genesis: &Path) -> Result<(LightClient, Head), CliError> {
         let genesis = LoadedGenesis::load(genesis).map_err(CliError::failed)?;
         if self.nodes.len() > NODES_MAX {
-            return Err(CliError::Failed(format!("at most {NODES_MAX} nodes can be asked")));
+            return Err(CliError::Failed(format!("at most {NODES_MAX} nodes can be queried")));
         }
         let sources = self.nodes.iter().map(|address| Source::new(&client::url(address)?).map_err(CliError::Failed));
         let sources = sources.collect::<Result<Vec<_>, _>>()?;
@@ -183,10 +185,10 @@ impl LightArgs {
         };
         let mut client = client.with_restarts(restarts);
         let mut synced = client.sync(now).await;
-        if matches!(synced, Err(LightClientError::NoHelp(_))) && self.has_waited_for_the_first_block().await {
+        if matches!(synced, Err(LightClientError::NoHelp(_))) && self.wait_for_first_block().await {
             synced = client.sync(now).await;
         }
-        // An error that nobody helped lists them itself.
+        // The `NoHelp` error already lists the faults.
         let faults = client.sources().iter().filter(|_| !matches!(synced, Err(LightClientError::NoHelp(_))));
         for (url, fault) in faults.filter_map(|source| Some((source.url(), source.fault()?))) {
             progress(format_args!("{url} {fault}"));
@@ -206,7 +208,7 @@ impl LightCommand {
         if let Some(id) = id
             && let Ok(mut client) = client::connect(&self.light.nodes.join(","), None).await
         {
-            // Only to wait for it: what this node says is not believed, and another may have the transaction.
+            // This call only waits. Its result is not trusted, and another node may have the transaction.
             let _ = when_provable(&mut client, id).await;
         }
         let (mut client, head) = self.light.sync(&self.genesis).await?;

@@ -1,4 +1,4 @@
-//! `proof`: shows that a transaction was executed, to somebody who trusts a header and nobody else.
+//! `proof`: fetches and checks the proof that a transaction was executed. The verifier trusts only a header.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -21,35 +21,35 @@ use crate::hexadecimal;
 use crate::light::{Remote, inclusion_proof};
 use crate::state::{Failure, InclusionProof};
 
-const CHECKPOINT_PATIENCE: Duration = Duration::from_mins(1);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
 const CHECKPOINT_POLL: Duration = Duration::from_millis(250);
 
 /// Fetch or check the proof that a transaction was executed.
 #[derive(Args, Clone, Debug)]
 pub struct ProofCommand {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub action: ProofAction,
 }
 
-/// What to do with proofs.
+/// Subcommands of `proof`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ProofAction {
-    /// Print the proof of a finalised transaction, as JSON.
+    /// Print the proof of a finalized transaction, as JSON.
     Get(GetArgs),
-    /// Check a proof: against a header that is verified from the genesis, or, without a node, against a receipts root.
+    /// Check a proof against a header verified from the genesis, or offline against a receipts root.
     Check(CheckArgs),
 }
 
 /// Arguments of `proof get`.
 #[derive(Args, Clone, Debug)]
 pub struct GetArgs {
-    /// The transaction, 64 hex digits.
+    /// Transaction ID, 64 hex digits.
     pub id: String,
-    /// Where to ask.
+    /// The node to query.
     #[command(flatten)]
     pub node: NodeArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -57,23 +57,23 @@ pub struct GetArgs {
 /// Arguments of `proof check`.
 #[derive(Args, Clone, Debug)]
 pub struct CheckArgs {
-    /// The proof, as `proof get` prints it.
+    /// Proof file, as printed by `proof get`.
     pub file: PathBuf,
     /// Receipts root of the proof's checkpoint, 64 hex digits, from a header you trust.
     #[arg(long, value_name = "DIGEST", conflicts_with = "genesis", required_unless_present = "genesis")]
     pub receipts: Option<String>,
-    /// The genesis file of the chain: the header is fetched and verified from there.
+    /// Genesis file of the chain. The header is fetched and verified starting from it.
     #[arg(long, value_name = "FILE")]
     pub genesis: Option<PathBuf>,
-    /// Whom to ask for the header.
+    /// The nodes to query for the header.
     #[command(flatten)]
     pub light: LightArgs,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// What a proof says.
+/// The statement of a verified proof.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Checked {
@@ -86,7 +86,7 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    /// Of a proof that is verified, and the failure that the verification gave.
+    /// Builds it from a verified proof and the transaction failure that the verification returned.
     pub(super) fn new(proof: InclusionProof, failure: Option<Failure>) -> Self {
         Self {
             id: proof.transaction_id,
@@ -126,8 +126,8 @@ impl GetArgs {
     }
 }
 
-/// The proof of a finalised transaction, once it can be checked: a final header must name the checkpoint that it leads to, up to 16
-/// blocks later, which are as many seconds on an idle chain.
+/// Returns the proof of a finalized transaction once it can be checked, which requires a final header that names the
+/// proof's checkpoint. That takes up to 16 blocks, or 16 seconds on an idle chain.
 pub(super) async fn when_provable(
     client: &mut LedgerClient<Remote>,
     id: TransactionId,
@@ -144,7 +144,7 @@ pub(super) async fn when_provable(
             Err(_) => false,
         };
         let is_pruned = client::chain(client).await?.oldest_height > height;
-        if is_named || is_pruned || start.elapsed() > CHECKPOINT_PATIENCE {
+        if is_named || is_pruned || start.elapsed() > CHECKPOINT_TIMEOUT {
             return proof.map(tonic::Response::into_inner).map_err(refused);
         }
         tokio::time::sleep(CHECKPOINT_POLL).await;
@@ -161,14 +161,16 @@ impl CheckArgs {
     async fn run(self) -> Result<(), CliError> {
         let proof: InclusionProof = files::read_json(&self.file, "a proof of `proof get`")?;
         let Some(receipts) = self.receipts else {
-            let genesis = self.genesis.ok_or_else(|| CliError::Failed("give --genesis or --receipts".to_owned()))?;
+            let genesis = self
+                .genesis
+                .ok_or_else(|| CliError::Failed("either --genesis or --receipts is required".to_owned()))?;
             let (mut client, _) = self.light.sync(&genesis).await?;
             let proven = ShownTransaction::from(client.check(proof).await.map_err(CliError::failed)?);
             return self.output.print(&proven, ToString::to_string);
         };
         let receipts = hexadecimal::parse(&receipts)
             .map(Digest)
-            .ok_or_else(|| CliError::Failed("--receipts has 64 hex digits".to_owned()))?;
+            .ok_or_else(|| CliError::Failed("--receipts must be 64 hex digits".to_owned()))?;
         let failure = proof.verify(receipts).map_err(CliError::failed)?;
         self.output.print(&Checked::new(proof, failure), ToString::to_string)
     }

@@ -1,4 +1,4 @@
-//! What the node is told at its start: `node.toml` and the genesis file, parsed into types that cannot be wrong later.
+//! The node's startup configuration: `node.toml` and the genesis file, parsed into validated types.
 
 pub mod genesis;
 
@@ -18,7 +18,7 @@ pub use genesis::{LoadedGenesis, Member};
 
 use crate::identity::{CertificateFiles, EXACT_GENESIS};
 
-/// A chunk of a snapshot, 1 MiB, must come within the patience of who asks for it.
+/// Minimum serving rate at which a 1 MiB snapshot chunk arrives before the requester times out.
 const SERVE_BYTES_MIN: u64 = 256 << 10;
 
 /// The certificate files that section `[tls]` names.
@@ -27,7 +27,7 @@ pub fn certificate_files(tls: &TlsConfiguration) -> CertificateFiles {
     CertificateFiles { certificate_file, ca_file, operator_ca_file }
 }
 
-/// What can be wrong with what the node is told.
+/// An error in the node's configuration or genesis file.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigurationError {
     /// The file cannot be read.
@@ -35,7 +35,7 @@ pub enum ConfigurationError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// Not TOML, an unknown or a missing field, or a value of another type.
@@ -43,7 +43,7 @@ pub enum ConfigurationError {
     Malformed {
         /// The file.
         path: PathBuf,
-        /// Where and why, in the parser's words.
+        /// The parser's message, with the location.
         reason: String,
     },
     /// A value that contradicts the rules or another value.
@@ -51,7 +51,7 @@ pub enum ConfigurationError {
     Field {
         /// Which field.
         field: String,
-        /// What is wrong and what helps.
+        /// The problem and its remedy.
         what: String,
     },
     /// The genesis file cannot be read.
@@ -59,21 +59,21 @@ pub enum ConfigurationError {
     GenesisUnreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The genesis is not one.
-    #[error("the genesis file {path} is refused: {source}. {}", EXACT_GENESIS)]
+    /// The genesis file is invalid.
+    #[error("the genesis file {path} is invalid: {source}. {}", EXACT_GENESIS)]
     Genesis {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: bizra_proto::ceremony::CeremonyError,
     },
 }
 
 impl ConfigurationError {
-    /// The exit code of a node that stops for this.
+    /// Returns the exit reason for this error.
     pub fn reason(&self) -> ExitReason {
         match self {
             Self::Unreadable { .. } | Self::Malformed { .. } | Self::Field { .. } | Self::GenesisUnreadable { .. } => {
@@ -112,13 +112,13 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
         return field("node_name", node_name_rule(&configuration.node_name));
     }
     if configuration.volume_id.is_empty() {
-        return field("volume_id", "is empty; give the uid of the volume claim, or any fixed text".to_owned());
+        return field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
     }
     check_listen(&configuration.listen)?;
     if let Some(origin) = configuration.allowed_origins.iter().find(|origin| !is_origin(origin)) {
         return field(
             "allowed_origins",
-            format!("lists {origin:?}; write `https://wallet.example`, without a path, or `*`"),
+            format!("lists {origin:?}; use an origin such as `https://wallet.example`, without a path, or `*`"),
         );
     }
     if configuration.sync.serve_bytes_per_second < SERVE_BYTES_MIN {
@@ -144,7 +144,7 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
             return field(&name, format!("repeats {:?}; list each peer once", peer.name));
         }
         if !is_host_and_port(&peer.address) {
-            let what = format!("is {:?}; write host:port, as in demo-v1.demo-nodes:7100", peer.address);
+            let what = format!("is {:?}; expected host:port, as in demo-v1.demo-nodes:7100", peer.address);
             return field(&format!("peers[{index}].address"), what);
         }
     }
@@ -157,7 +157,7 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
     for (name, address) in
         [("peer", peer), ("grpc", grpc), ("http", http), ("admin", admin), ("monitoring", monitoring)]
     {
-        // Whoever listens everywhere leaves no address of that port to others.
+        // A wildcard address conflicts with every other address on the same port.
         let meet = |other: &SocketAddr| {
             let everywhere = other.ip().is_unspecified() || address.ip().is_unspecified();
             other.port() == address.port() && address.port() != 0 && (everywhere || other.ip() == address.ip())
@@ -165,7 +165,7 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
         if let Some((other, _)) = taken.iter().find(|(_, other)| meet(other)) {
             return Err(ConfigurationError::Field {
                 field: format!("listen.{name}"),
-                what: format!("is {address}, whose port listen.{other} has already; give each its own port"),
+                what: format!("is {address}, but listen.{other} already uses that port; use a different port for each"),
             });
         }
         taken.push((name, address));
@@ -174,10 +174,13 @@ fn check_listen(listen: &ListenConfiguration) -> Result<(), ConfigurationError> 
 }
 
 fn node_name_rule(name: &str) -> String {
-    format!("is {name:?}; a node name has 1 to {NODE_NAME_MAX_BYTES} characters of a-z, 0-9 and '-', not '-' at an end")
+    format!(
+        "is {name:?}; a node name has 1 to {NODE_NAME_MAX_BYTES} characters of a-z, 0-9 and '-', and \
+        does not start or end with '-'"
+    )
 }
 
-/// As browsers send it: scheme, host and port.
+/// Returns true for `*`, or for an origin as browsers send it: scheme, host and port.
 fn is_origin(text: &str) -> bool {
     let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     text == "*"
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_contradict_are_refused_by_field() {
+    fn invalid_values_are_rejected_with_the_field_name() {
         let peer = |name: &str, address: &str| format!("\n[[peers]]\nname = \"{name}\"\naddress = \"{address}\"\n");
         for (text, field) in [
             (SMALLEST.replace("demo-v0\"\n        data", "Demo\"\n        data"), "node_name"),

@@ -1,19 +1,19 @@
-//! How many admitted transactions may wait for finality. More than the chain finalises within a moment would only wait
-//! longer: their clients are better told at once.
+//! Limits the number of admitted transactions that wait for finality. Admitting more than the chain can finalize soon
+//! would only add latency, so it is better to reject them immediately.
 
 use std::time::{Duration, Instant};
 
-/// How long the last of the backlog should wait for its finality, about.
-const WAIT_AIM: Duration = Duration::from_secs(2);
+/// Target wait for finality of the last transaction in the backlog.
+const WAIT_TARGET: Duration = Duration::from_secs(2);
 
-/// So many may always wait: a burst after silence, or while the chain stands still for a moment.
+/// Minimum limit, which absorbs a burst after an idle period or during a short stall of the chain.
 const BACKLOG_MIN: usize = 8_192;
 
-/// More never wait, whatever the rate; about 200 bytes each.
+/// Maximum limit at any rate. Each transaction takes about 200 bytes.
 const BACKLOG_MAX: usize = 262_144;
 
-/// Counts what became final of the transactions admitted here, in windows of [`WAIT_AIM`]: a backlog of as many takes about
-/// that long (Little's law).
+/// Counts the locally admitted transactions that were finalized, in windows of [`WAIT_TARGET`]. A backlog of that size
+/// takes about one window to drain (Little's law).
 pub(super) struct Backlog {
     window_start: Instant,
     in_this_window: usize,
@@ -25,13 +25,13 @@ impl Backlog {
         Self { window_start: now, in_this_window: 0, in_last_window: 0 }
     }
 
-    /// One of them is final.
-    pub(super) fn finalised(&mut self, now: Instant) {
+    /// Counts one finalized transaction.
+    pub(super) fn record_finalized(&mut self, now: Instant) {
         self.turn(now);
         self.in_this_window = self.in_this_window.saturating_add(1);
     }
 
-    /// How many may wait now.
+    /// The current backlog limit.
     pub(super) fn limit(&mut self, now: Instant) -> usize {
         self.turn(now);
         self.in_this_window.max(self.in_last_window).clamp(BACKLOG_MIN, BACKLOG_MAX)
@@ -39,13 +39,13 @@ impl Backlog {
 
     fn turn(&mut self, now: Instant) {
         let elapsed = now.saturating_duration_since(self.window_start);
-        if elapsed < WAIT_AIM {
+        if elapsed < WAIT_TARGET {
             return;
         }
-        let next_is_over = elapsed >= WAIT_AIM * 2;
+        let next_is_over = elapsed >= WAIT_TARGET * 2;
         self.in_last_window = if next_is_over { 0 } else { self.in_this_window };
         self.in_this_window = 0;
-        self.window_start = if next_is_over { now } else { self.window_start + WAIT_AIM };
+        self.window_start = if next_is_over { now } else { self.window_start + WAIT_TARGET };
     }
 }
 
@@ -53,8 +53,8 @@ impl Backlog {
 mod tests {
     use super::*;
 
-    fn finalise(backlog: &mut Backlog, count: usize, now: Instant) {
-        (0..count).for_each(|_| backlog.finalised(now));
+    fn finalize(backlog: &mut Backlog, count: usize, now: Instant) {
+        (0..count).for_each(|_| backlog.record_finalized(now));
     }
 
     #[test]
@@ -62,20 +62,20 @@ mod tests {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
         assert_eq!(backlog.limit(start), BACKLOG_MIN);
-        finalise(&mut backlog, 20_000, start + WAIT_AIM / 2);
-        assert_eq!(backlog.limit(start + WAIT_AIM / 2), 20_000);
-        finalise(&mut backlog, 100, start + WAIT_AIM);
-        assert_eq!(backlog.limit(start + WAIT_AIM), 20_000, "the last full window counts");
-        assert_eq!(backlog.limit(start + WAIT_AIM * 2), BACKLOG_MIN, "a slow window, then the limit follows");
-        finalise(&mut backlog, BACKLOG_MAX + 1, start + WAIT_AIM * 2);
-        assert_eq!(backlog.limit(start + WAIT_AIM * 2), BACKLOG_MAX);
+        finalize(&mut backlog, 20_000, start + WAIT_TARGET / 2);
+        assert_eq!(backlog.limit(start + WAIT_TARGET / 2), 20_000);
+        finalize(&mut backlog, 100, start + WAIT_TARGET);
+        assert_eq!(backlog.limit(start + WAIT_TARGET), 20_000, "the last full window counts");
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MIN, "a slow window, then the limit follows");
+        finalize(&mut backlog, BACKLOG_MAX + 1, start + WAIT_TARGET * 2);
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MAX);
     }
 
     #[test]
-    fn a_chain_that_stands_still_takes_a_burst_and_no_more() {
+    fn a_stalled_chain_admits_only_one_burst() {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
-        finalise(&mut backlog, 20_000, start);
-        assert_eq!(backlog.limit(start + WAIT_AIM * 3), BACKLOG_MIN);
+        finalize(&mut backlog, 20_000, start);
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 3), BACKLOG_MIN);
     }
 }

@@ -1,5 +1,5 @@
-//! Admits each sender's transactions in the order of their nonces. What comes early is held back for a moment and follows what it
-//! waits for: a transaction that is ordered before its turn fails for good, and all that was signed after it with it.
+//! Admits each sender's transactions in nonce order. An early transaction is held briefly and admitted after its
+//! predecessor. A transaction that is ordered too early fails permanently, along with all that were signed after it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use ahash::HashMap;
 use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 
-use super::admission::{Admission, Rejection, Sound};
+use super::admission::{Admission, Rejection, Validated};
 use super::answers::{AnswerTo, Answers};
 use super::pending::PendingSet;
 use super::relaying::Outgoing;
@@ -17,41 +17,42 @@ use crate::state::Account;
 /// How long a transaction waits for the ones before it.
 pub(super) const HELD_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Most transactions held back of one sender, and of all, at most 708 bytes each.
+/// Maximum held transactions per sender and in total, at most 708 bytes each.
 const HELD_PER_SENDER_MAX: usize = 1_024;
 const HELD_MAX: usize = 16_384;
 
-/// A transaction that needs nothing but its turn.
+/// A valid transaction that awaits the nonce order check.
 pub(super) struct Submission {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
     pub(super) answer: AnswerTo,
-    pub(super) sound: Sound,
+    pub(super) validated: Validated,
 }
 
 struct Held {
     submission: Submission,
-    /// The nonce that was next when it came.
+    /// The sender's next nonce when the transaction arrived.
     expected: u64,
     since: Instant,
 }
 
-/// What one round works on.
+/// The context and output of one sequencing round.
 pub(super) struct Round<'a> {
     pub(super) now: Instant,
     pub(super) pending: &'a mut PendingSet,
     pub(super) answers: &'a mut Answers,
-    /// Whether validators have the last word.
+    /// True if this node relays, so that validators decide on admission.
     pub(super) relays: bool,
-    /// What is admitted, in the order in which it leaves.
+    /// The admitted transactions, in sending order.
     pub(super) admitted: Vec<(TraceId, Bytes)>,
-    /// What a validator has to admit, in the same order.
+    /// The transactions to relay to a validator, in the same order.
     pub(super) outgoing: Vec<Outgoing>,
-    /// What is too late by its nonce. It may have become final itself since it was checked, here or through another node.
+    /// Transactions whose nonce is too low. Each may itself have been finalized since it was checked, through this node
+    /// or another.
     pub(super) late: Vec<(TransactionId, AnswerTo, Rejection)>,
 }
 
-/// See the module.
+/// Holds early transactions until their nonce is next.
 #[derive(Default)]
 pub(super) struct Sequencer {
     /// By sender, nonce and arrival.
@@ -66,24 +67,24 @@ impl Sequencer {
         self.held.is_empty()
     }
 
-    /// The senders of what is held back.
+    /// The senders of the held transactions.
     pub(super) fn senders(&self) -> Vec<Address> {
         self.held.keys().copied().collect()
     }
 
-    /// Admits, holds back or refuses a transaction, and then admits what waited for it.
+    /// Admits, holds or rejects a transaction, then admits the transactions that were waiting for it.
     pub(super) fn place(&mut self, submission: Submission, account: &Account, round: &mut Round<'_>) {
-        let sender = submission.sound.sender;
-        match round.judge(&submission.sound, account) {
-            Turn::Early(expected) => self.hold(submission, expected, round),
-            turn => {
-                round.settle(submission, turn);
+        let sender = submission.validated.sender;
+        match round.evaluate(&submission.validated, account) {
+            Decision::Early(expected) => self.hold(submission, expected, round),
+            decision => {
+                round.settle(submission, decision);
                 self.follow(&sender, account, round);
             }
         }
     }
 
-    /// Admits what is held back of a sender and has its turn now.
+    /// Admits a sender's held transactions whose nonce is now next.
     pub(super) fn follow(&mut self, sender: &Address, account: &Account, round: &mut Round<'_>) {
         while let Some(held) = self.held.get_mut(sender) {
             let next = round.pending.senders().next(sender, account.nonce);
@@ -93,15 +94,15 @@ impl Sequencer {
             if held.is_empty() {
                 self.held.remove(sender);
             }
-            let turn = round.judge(&submission.sound, account);
-            round.settle(submission, turn);
+            let decision = round.evaluate(&submission.validated, account);
+            round.settle(submission, decision);
         }
     }
 
     fn hold(&mut self, submission: Submission, expected: u64, round: &mut Round<'_>) {
-        let Sound { sender, nonce, .. } = submission.sound;
+        let Validated { sender, nonce, .. } = submission.validated;
         if self.count >= HELD_MAX || self.held.get(&sender).map_or(0, BTreeMap::len) >= HELD_PER_SENDER_MAX {
-            return round.settle(submission, Turn::Never(Rejection::NonceTooHigh { expected }));
+            return round.settle(submission, Decision::Reject(Rejection::NonceTooHigh { expected }));
         }
         self.count += 1;
         self.arrivals += 1;
@@ -109,8 +110,8 @@ impl Sequencer {
         self.held.entry(sender).or_default().insert((nonce, self.arrivals), held);
     }
 
-    /// Refuses what has waited for too long; all of it if there is a reason for that.
-    pub(super) fn give_up(&mut self, reason: Option<&Rejection>, round: &mut Round<'_>) {
+    /// Rejects the transactions that were held too long, or all held transactions if `reason` is set.
+    pub(super) fn reject(&mut self, reason: Option<&Rejection>, round: &mut Round<'_>) {
         let now = round.now;
         let is_over = |held: &Held| reason.is_some() || now.saturating_duration_since(held.since) >= HELD_TIME_MAX;
         for (sender, held) in &mut self.held {
@@ -118,66 +119,68 @@ impl Sequencer {
                 self.count -= 1;
                 let expected = round.pending.senders().next(sender, expected);
                 let rejection = reason.cloned().unwrap_or(Rejection::NonceTooHigh { expected });
-                round.settle(submission, Turn::Never(rejection));
+                round.settle(submission, Decision::Reject(rejection));
             }
         }
         self.held.retain(|_, held| !held.is_empty());
     }
 }
 
-/// What is to become of a transaction.
-enum Turn {
+/// The sequencer's decision on a transaction.
+enum Decision {
     /// Its nonce is the next one.
-    Now,
+    Admit,
     /// The same bytes are pending already.
-    Again,
-    /// Its nonce is above the next one, which is this.
+    Duplicate,
+    /// Its nonce is above the next nonce, given here.
     Early(u64),
-    Never(Rejection),
+    Reject(Rejection),
 }
 
 impl Round<'_> {
-    fn judge(&self, sound: &Sound, account: &Account) -> Turn {
-        let Sound { id, sender, nonce, fee, cost, .. } = *sound;
+    fn evaluate(&self, validated: &Validated, account: &Account) -> Decision {
+        let Validated { id, sender, nonce, fee, cost, .. } = *validated;
         if self.pending.contains(&id) {
-            return Turn::Again;
+            return Decision::Duplicate;
         }
         let senders = self.pending.senders();
         if senders.is_taken(&sender, nonce) {
-            return Turn::Never(Rejection::NonceTaken { nonce });
+            return Decision::Reject(Rejection::NonceTaken { nonce });
         }
         let next = senders.next(&sender, account.nonce);
         if nonce < next {
-            return Turn::Never(Rejection::NonceTooLow { expected: next });
+            return Decision::Reject(Rejection::NonceTooLow { expected: next });
         }
-        // Money may be on its way to who has something pending; for the fees of all that it must be there.
+        // A sender with pending transactions may be about to receive funds, so its balance must cover only their fees.
         let covers = |cost: Option<u64>| cost.is_some_and(|cost| cost <= account.balance);
         let alone = !senders.has_pending(&sender);
         if !covers(senders.fees(&sender).checked_add(fee)) || alone && !covers(cost) {
-            return Turn::Never(Rejection::InsufficientBalance { balance: account.balance });
+            return Decision::Reject(Rejection::InsufficientBalance { balance: account.balance });
         }
-        if nonce > next { Turn::Early(next) } else { Turn::Now }
+        if nonce > next { Decision::Early(next) } else { Decision::Admit }
     }
 
-    fn settle(&mut self, submission: Submission, turn: Turn) {
-        let Submission { bytes, trace, answer, sound } = submission;
-        let Sound { id, sender, nonce, .. } = sound;
-        let result = match turn {
-            Turn::Now if self.relays => {
-                self.pending.insert(&sound, None);
+    fn settle(&mut self, submission: Submission, decision: Decision) {
+        let Submission { bytes, trace, answer, validated } = submission;
+        let Validated { id, sender, nonce, .. } = validated;
+        let result = match decision {
+            Decision::Admit if self.relays => {
+                self.pending.insert(&validated, None);
                 self.outgoing.push(Outgoing { id, sender, nonce, trace, bytes });
                 return self.answers.relay(id, answer);
             }
-            Turn::Again if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
-            Turn::Now => {
-                self.pending.insert(&sound, answer.sink());
+            Decision::Duplicate if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
+            Decision::Admit => {
+                self.pending.insert(&validated, answer.sink());
                 self.admitted.push((trace, bytes));
                 Ok(())
             }
-            Turn::Again => self.pending.join(&id, answer.sink()),
-            Turn::Never(rejection @ Rejection::NonceTooLow { .. }) => return self.late.push((id, answer, rejection)),
-            Turn::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
-            Turn::Never(rejection) => Err(rejection),
+            Decision::Duplicate => self.pending.join(&id, answer.sink()),
+            Decision::Reject(rejection @ Rejection::NonceTooLow { .. }) => {
+                return self.late.push((id, answer, rejection));
+            }
+            Decision::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
+            Decision::Reject(rejection) => Err(rejection),
         };
         self.answers.answer(answer, Admission { id: Some(id), result });
     }

@@ -1,4 +1,4 @@
-//! Keeps the list of peers as it is wanted: a dialler for each lane of each peer, and none for those that are gone.
+//! Applies the configured peer list. Runs one dialer per lane and peer, and stops those of removed peers.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use super::metrics::NetworkMetrics;
 use super::peer::Directory;
 use super::queue::Lane;
 use super::tls::TlsMaterial;
-use super::{NetworkEvent, NetworkHandle, Own};
+use super::{LocalIdentity, NetworkEvent, NetworkHandle};
 use crate::configuration::PeerConfiguration;
 
-/// Owns the diallers.
-pub(super) struct Keeper {
-    pub(super) own: Arc<Own>,
+/// Owns the dialers.
+pub(super) struct DialerManager {
+    pub(super) own: Arc<LocalIdentity>,
     pub(super) directory: Arc<Directory>,
     pub(super) metrics: Arc<NetworkMetrics>,
     pub(super) tls: TlsMaterial,
@@ -25,8 +25,8 @@ pub(super) struct Keeper {
     pub(super) dialers: JoinSet<()>,
 }
 
-impl Keeper {
-    /// Follows the wanted list until the network stops; then waits for the diallers.
+impl DialerManager {
+    /// Follows the configured list until the network stops, then waits for the dialers.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Vec<PeerConfiguration>>) {
         let mut stopped = self.stopped.clone();
         loop {
@@ -43,13 +43,16 @@ impl Keeper {
         while self.dialers.join_next().await.is_some() {}
     }
 
-    /// Makes this the list.
+    /// Applies a new peer list.
     pub(super) async fn apply(&mut self, peers: &[PeerConfiguration]) {
         let wanted = peers.iter().map(|peer| (peer.name.clone(), peer.address.clone()));
         let changes = self.directory.change(wanted);
         self.metrics.peers.set((self.directory.table().len() as u64).cast_signed());
         for name in &changes.refused {
-            tracing::error!(peer = name, "too many different peers since the start; restart the node to add this one");
+            tracing::error!(
+                peer = name,
+                "no peer IDs left: too many distinct peers since startup; restart the node to add this one"
+            );
         }
         while self.dialers.try_join_next().is_some() {}
         for peer in changes.added {

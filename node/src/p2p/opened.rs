@@ -1,4 +1,4 @@
-//! Services on a port that is there before they are.
+//! gRPC services that become available after their port is already open.
 
 use std::convert::Infallible;
 use std::marker::PhantomData;
@@ -15,26 +15,27 @@ use tonic::service::Routes;
 use super::listener::Caller;
 use super::peer::Directory;
 
-/// A service with the gRPC name of `S` that opens once. Until then, its callers are told that the node is starting.
+/// A service with the gRPC name of `S` that is installed later, once. Until then, callers get an error that the node is
+/// starting.
 pub(crate) struct OpenedLater<S> {
     service: Arc<OnceLock<Routes>>,
     name: PhantomData<fn() -> S>,
-    /// Whose certificates are let in; everybody's who reaches the port without it.
-    guests: Option<Arc<Directory>>,
+    /// The peers whose certificates are accepted. If `None`, any client that can connect is accepted.
+    allowed_peers: Option<Arc<Directory>>,
 }
 
 impl<S> OpenedLater<S> {
-    pub(crate) fn new(guests: Option<Arc<Directory>>) -> Self {
-        Self { service: Arc::default(), name: PhantomData, guests }
+    pub(crate) fn new(allowed_peers: Option<Arc<Directory>>) -> Self {
+        Self { service: Arc::default(), name: PhantomData, allowed_peers }
     }
 
-    /// Opens it. There is one in a node, so later ones are dropped.
+    /// Installs the service. A node has only one, so later calls are ignored.
     pub(crate) fn open(&self, service: Routes) {
         let _ = self.service.set(service);
     }
 
     fn admits(&self, request: &http::Request<Body>) -> bool {
-        self.guests.as_ref().is_none_or(|directory| {
+        self.allowed_peers.as_ref().is_none_or(|directory| {
             let caller = request.extensions().get::<Caller>();
             caller.is_some_and(|caller| directory.table().iter().any(|peer| caller.names.contains(&peer.name)))
         })
@@ -43,7 +44,7 @@ impl<S> OpenedLater<S> {
 
 impl<S> Clone for OpenedLater<S> {
     fn clone(&self) -> Self {
-        Self { service: Arc::clone(&self.service), name: PhantomData, guests: self.guests.clone() }
+        Self { service: Arc::clone(&self.service), name: PhantomData, allowed_peers: self.allowed_peers.clone() }
     }
 }
 

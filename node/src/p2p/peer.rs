@@ -1,4 +1,4 @@
-//! What this node keeps of each peer, and the list of them all, which changes while the node runs.
+//! Per-peer state, and the peer list, which can change at runtime.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -13,19 +13,20 @@ use super::listener::CONNECTIONS_PER_NAME_MAX;
 use super::queue::{Lane, Queue};
 use super::throttle::Throttle;
 
-/// Bytes a second of answers that one peer gets, and how much at once. A node that catches up needs a few times what the
-/// chain grows; a node that asks for the sake of asking makes this one read and send no more than that.
+/// Rate and burst size of the responses to one peer. A node that catches up needs a few times the chain's growth rate.
+/// An abusive peer cannot make this node read and send more than this.
 const ANSWERS_BYTES_PER_SECOND: u64 = 32 << 20;
 const ANSWERS_BURST_BYTES: u64 = 64 << 20;
-/// What a question costs beside its answer: each look into the database, also if nothing is found. Some 2,000 a second.
+/// Cost of each database lookup of a request, in addition to the response and even if nothing is found. This allows
+/// about 2,000 lookups per second.
 const LOOKUP_COST_BYTES: usize = 16 << 10;
 
-/// Frames of a peer that are not messages, within [`MALFORMED_WINDOW`], before it is shut out: a node of another build
-/// may send a few, an honest one of this build sends none.
+/// Number of malformed frames within [`MALFORMED_WINDOW`] at which a peer is banned. A node of another build may send a
+/// few, and an honest node of this build sends none.
 const MALFORMED_MAX: u32 = 16;
 const MALFORMED_WINDOW: Duration = Duration::from_mins(1);
-/// How long a peer is shut out. Its streams are refused, ours to it go on.
-const SHUT_OUT_TIME: Duration = Duration::from_secs(30);
+/// Duration of a ban. The peer's inbound streams are rejected, and outbound streams to it continue.
+const BAN_DURATION: Duration = Duration::from_secs(30);
 
 /// One peer.
 #[derive(Debug)]
@@ -34,15 +35,15 @@ pub(super) struct Peer {
     pub(super) name: String,
     /// `host:port`; may change.
     pub(super) address: watch::Sender<String>,
-    /// True once the peer is not configured any more: everything of it ends.
+    /// True once the peer is removed from the configuration, which ends all its streams and dialers.
     pub(super) removed: watch::Sender<bool>,
     /// Connections it may still open to this node.
-    pub(super) places: Arc<Semaphore>,
+    pub(super) connection_slots: Arc<Semaphore>,
     pub(super) warning: Throttle,
     lanes: [PeerLane; Lane::COUNT],
     connected: AtomicBool,
     answers: Budget,
-    conduct: Mutex<Conduct>,
+    ban_state: Mutex<BanState>,
     key: Mutex<Option<[u8; 32]>>,
 }
 
@@ -53,23 +54,23 @@ pub(super) struct PeerLane {
     pub(super) incoming: Incoming,
 }
 
-/// The receiving side: the newest stream, and what its frames may cost.
+/// The receiving side of a lane: its newest stream and its resource limits.
 #[derive(Debug)]
 pub(super) struct Incoming {
-    /// Counts the streams; also touched to make the newest one look whether it may go on.
+    /// Counts the streams. Also notified to make the newest stream check whether it may continue.
     pub(super) newest: watch::Sender<u64>,
-    /// Pays for computing: how fast frames may come.
+    /// Bounds CPU use by limiting the inbound frame rate.
     pub(super) rate: Budget,
-    /// Pays for memory: what consensus has not consumed yet.
+    /// Bounds memory by limiting the bytes that consensus has not consumed yet.
     unconsumed: Arc<Semaphore>,
     unconsumed_max_bytes: usize,
 }
 
 #[derive(Debug)]
-struct Conduct {
+struct BanState {
     malformed: u32,
     since: Instant,
-    shut_out_until: Option<Instant>,
+    banned_until: Option<Instant>,
 }
 
 impl Incoming {
@@ -86,7 +87,7 @@ impl Incoming {
     /// Waits until a frame of this cost fits.
     pub(super) async fn reserve(&self, cost_bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
         let cost = u32::try_from(cost_bytes.min(self.unconsumed_max_bytes))
-            .map_err(|_| Status::internal("a frame's cost fits 32 bits"))?;
+            .map_err(|_| Status::internal("the frame's cost exceeds 32 bits"))?;
         Arc::clone(&self.unconsumed).acquire_many_owned(cost).await.map_err(|_| Status::unavailable("shutting down"))
     }
 }
@@ -98,12 +99,12 @@ impl Peer {
             name,
             address: watch::Sender::new(address),
             removed: watch::Sender::new(false),
-            places: Arc::new(Semaphore::new(CONNECTIONS_PER_NAME_MAX)),
+            connection_slots: Arc::new(Semaphore::new(CONNECTIONS_PER_NAME_MAX)),
             warning: Throttle::default(),
             lanes: Lane::ALL.map(|lane| PeerLane { outgoing: Queue::new(lane), incoming: Incoming::new(lane) }),
             connected: AtomicBool::new(false),
             answers: Budget::new(ANSWERS_BYTES_PER_SECOND, ANSWERS_BURST_BYTES),
-            conduct: Mutex::new(Conduct { malformed: 0, since: Instant::now(), shut_out_until: None }),
+            ban_state: Mutex::new(BanState { malformed: 0, since: Instant::now(), banned_until: None }),
             key: Mutex::default(),
         }
     }
@@ -121,7 +122,7 @@ impl Peer {
         self.connected.load(Ordering::Relaxed)
     }
 
-    /// Notes whether the peer accepts our frames; true if that is new.
+    /// Records whether the peer accepts this node's frames. Returns true if that changed.
     pub(super) fn set_connected(&self, now: bool) -> bool {
         self.connected.swap(now, Ordering::Relaxed) != now
     }
@@ -131,13 +132,13 @@ impl Peer {
         *lock(&self.key)
     }
 
-    /// Notes a proven key; true if that is new.
+    /// Records a proven key. Returns true if it changed.
     pub(super) fn set_key(&self, key: [u8; 32]) -> bool {
         lock(&self.key).replace(key) != Some(key)
     }
 
-    /// True if a question of this peer may be answered; it has paid for the look-ups then.
-    pub(super) fn may_ask(&self, lookups: u64) -> bool {
+    /// True if a request of this peer may be served, in which case the lookups are charged to its budget.
+    pub(super) fn allows_request(&self, lookups: u64) -> bool {
         let may = !self.answers.is_overdrawn();
         if may {
             self.answers.spend(LOOKUP_COST_BYTES.saturating_mul(lookups as usize));
@@ -145,48 +146,48 @@ impl Peer {
         may
     }
 
-    /// The peer pays for an answer.
+    /// Charges a response to the peer's budget.
     pub(super) fn answered(&self, bytes: usize) {
         self.answers.spend(bytes);
     }
 
-    /// Notes a frame that is not a message; true if the peer is shut out for it.
+    /// Counts a malformed frame. Returns true if the peer is banned as a result.
     pub(super) fn note_malformed(&self) -> bool {
         self.note_malformed_at(Instant::now())
     }
 
     fn note_malformed_at(&self, now: Instant) -> bool {
-        let mut conduct = lock(&self.conduct);
-        if now.saturating_duration_since(conduct.since) > MALFORMED_WINDOW {
-            conduct.malformed = 0;
-            conduct.since = now;
+        let mut ban_state = lock(&self.ban_state);
+        if now.saturating_duration_since(ban_state.since) > MALFORMED_WINDOW {
+            ban_state.malformed = 0;
+            ban_state.since = now;
         }
-        conduct.malformed = conduct.malformed.saturating_add(1);
-        if conduct.malformed < MALFORMED_MAX {
+        ban_state.malformed = ban_state.malformed.saturating_add(1);
+        if ban_state.malformed < MALFORMED_MAX {
             return false;
         }
-        conduct.malformed = 0;
-        conduct.since = now;
-        conduct.shut_out_until = Some(now + SHUT_OUT_TIME);
-        drop(conduct);
-        self.rouse();
+        ban_state.malformed = 0;
+        ban_state.since = now;
+        ban_state.banned_until = Some(now + BAN_DURATION);
+        drop(ban_state);
+        self.wake_streams();
         true
     }
 
-    /// How much longer the peer is shut out.
-    pub(super) fn shut_out(&self) -> Option<Duration> {
-        let until = lock(&self.conduct).shut_out_until?;
+    /// The remaining duration of the peer's ban, if any.
+    pub(super) fn ban_remaining(&self) -> Option<Duration> {
+        let until = lock(&self.ban_state).banned_until?;
         let left = until.saturating_duration_since(Instant::now());
         (!left.is_zero()).then_some(left)
     }
 
     fn remove(&self) {
         self.removed.send_replace(true);
-        self.rouse();
+        self.wake_streams();
     }
 
-    /// Makes the peer's streams look whether they may go on.
-    fn rouse(&self) {
+    /// Wakes the peer's streams so that they check whether they may continue.
+    fn wake_streams(&self) {
         for lane in &self.lanes {
             lane.incoming.newest.send_modify(|_| {});
         }
@@ -196,15 +197,15 @@ impl Peer {
 /// All peers, in the order of their ids.
 pub(super) type Table = Vec<Arc<Peer>>;
 
-/// The list of peers. Readers take the whole table at once, so nobody waits while one of them works with it.
+/// The peer list. Readers take a shared copy of the whole table, so they hold no lock while using it.
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     table: RwLock<Arc<Table>>,
-    /// Ids given so far. None is given twice: a late frame of a removed peer is never taken for another's.
+    /// Number of ids assigned. Ids are never reused, so a late frame of a removed peer is never attributed to another.
     given: Mutex<u16>,
 }
 
-/// What a new list of peers changes.
+/// The changes that a new peer list causes.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) added: Table,
@@ -219,7 +220,8 @@ impl Directory {
         Arc::clone(&self.table.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Makes `wanted`, names and addresses, the list. Who stays keeps id, queues and budgets.
+    /// Replaces the list with `wanted`, given as names and addresses. Remaining peers keep their ids, queues and
+    /// budgets.
     pub(super) fn change(&self, wanted: impl IntoIterator<Item = (String, String)>) -> Changes {
         let mut given = lock(&self.given);
         let old = self.table();
@@ -256,7 +258,7 @@ pub(super) fn find(table: &Table, id: PeerId) -> Option<&Arc<Peer>> {
     table.binary_search_by_key(&id, |peer| peer.id).ok().and_then(|position| table.get(position))
 }
 
-/// What these locks protect is changed without a panic between, so a poisoned one is still sound.
+/// No update under these locks can panic partway, so a poisoned lock still holds valid data.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -276,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn who_stays_keeps_its_id_and_no_id_is_given_twice() {
+    fn remaining_peers_keep_their_ids_and_ids_are_never_reused() {
         let directory = Directory::default();
         directory.change(list(&["a", "b"]));
         let changes = directory.change(list(&["c", "b"]));
@@ -291,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_address_is_told_to_who_dials() {
+    fn a_new_address_reaches_the_dialer() {
         let directory = Directory::default();
         directory.change(list(&["a"]));
         let mut address = directory.table()[0].address.subscribe();
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_shut_out_after_many_malformed_frames_and_not_for_a_few_an_hour() {
+    fn a_peer_is_banned_for_a_flood_of_malformed_frames_but_not_for_a_few() {
         let peer = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
         let start = Instant::now();
         for minute in 0..60 {
@@ -309,21 +311,21 @@ mod tests {
                 assert!(!peer.note_malformed_at(start + Duration::from_secs(minute * 61)));
             }
         }
-        assert!(peer.shut_out().is_none());
+        assert!(peer.ban_remaining().is_none());
         let flood = (0..MALFORMED_MAX).filter(|_| peer.note_malformed_at(start + Duration::from_hours(2)));
         assert_eq!(flood.count(), 1);
-        assert!(peer.shut_out().is_some());
+        assert!(peer.ban_remaining().is_some());
     }
 
     #[test]
-    fn questions_are_answered_until_look_ups_or_answers_have_overdrawn_the_budget() {
+    fn requests_are_served_until_lookups_or_responses_overdraw_the_budget() {
         let hours = 10_000 * ANSWERS_BURST_BYTES;
         let curious = Peer::new(PeerId(0), "a".to_owned(), "a:1".to_owned());
-        assert!(curious.may_ask(hours / LOOKUP_COST_BYTES as u64));
-        assert!(!curious.may_ask(1));
+        assert!(curious.allows_request(hours / LOOKUP_COST_BYTES as u64));
+        assert!(!curious.allows_request(1));
         let greedy = Peer::new(PeerId(1), "b".to_owned(), "b:1".to_owned());
-        assert!(greedy.may_ask(1));
+        assert!(greedy.allows_request(1));
         greedy.answered(hours as usize);
-        assert!(!greedy.may_ask(1));
+        assert!(!greedy.allows_request(1));
     }
 }

@@ -17,20 +17,20 @@ use super::metrics::NetworkMetrics;
 use super::opened::OpenedLater;
 use super::peer::{Directory, Peer};
 use super::throttle::Throttle;
-use super::{FRAME_MAX_BYTES, Inbound, NetworkEvent, Own};
+use super::{FRAME_MAX_BYTES, Inbound, LocalIdentity, NetworkEvent};
 use crate::identity::connection::{Proof, Role, Statement};
 
 /// The protobuf wrapping of the longest frame: a tag and a length.
 const FRAME_WRAPPING_BYTES: usize = 16;
-/// A stream must introduce itself within this time.
+/// A stream must send its Hello within this time.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// What a Hello costs its sender: checking its signature is as dear as a few dozen votes are to receive.
+/// Budget cost of a Hello. Verifying its signature is as expensive as receiving a few dozen votes.
 const HELLO_COST_BYTES: usize = 128 * 1024;
-/// How long a stream that went wrong keeps its place: who is refused or shut out may try again, but not at full speed.
+/// How long a failed stream keeps its slot, which slows the retries of a rejected or banned peer.
 const FAILURE_PAUSE: Duration = Duration::from_millis(200);
-/// Streams at a time on one connection: a lane needs one, and one more while it is being replaced.
+/// Maximum concurrent streams per connection. A lane needs one, and another while it is being replaced.
 const STREAMS_PER_CONNECTION_MAX: u32 = 4;
-/// Bytes under way to this node in one stream: eight batches, so that a batch never waits for an acknowledgement.
+/// Flow control window of one stream. It holds eight batches, so a batch never waits for an acknowledgment.
 const STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// Fewer, larger HTTP/2 frames for batches.
@@ -40,15 +40,15 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The gRPC service `Peer`.
 pub(super) struct Receiver {
-    pub(super) own: Arc<Own>,
+    pub(super) own: Arc<LocalIdentity>,
     pub(super) directory: Arc<Directory>,
     pub(super) metrics: Arc<NetworkMetrics>,
     pub(super) events: mpsc::Sender<NetworkEvent>,
     pub(super) stopped: watch::Receiver<bool>,
-    pub(super) stranger_warning: Throttle,
+    pub(super) unknown_peer_warning: Throttle,
 }
 
-/// Why a stream may not begin.
+/// Why a stream is rejected.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error(transparent)]
@@ -57,13 +57,13 @@ enum Refusal {
     UnknownName(String),
     #[error("the certificate does not name {name:?}; it names {certified:?}")]
     WrongCertificate { name: String, certified: Arc<Vec<String>> },
-    #[error("{name:?} is on the chain with genesis or last restart {theirs}, this node on the one with {ours}")]
+    #[error("{name:?} is on the chain with genesis or last restart {theirs}, but this node is on {ours}")]
     WrongChain { name: String, theirs: bizra_simplex::types::Digest, ours: bizra_simplex::types::Digest },
-    #[error("{name:?} is shut out for {seconds} more seconds after too many malformed frames")]
-    ShutOut { name: String, seconds: u64 },
+    #[error("{name:?} is banned for {seconds} more seconds after too many malformed frames")]
+    Banned { name: String, seconds: u64 },
     #[error("{0:?} does not prove for this connection that it holds the consensus key it claims")]
     WrongProof(String),
-    #[error("{0:?} holds the consensus key of this node: a copied volume; stop one of the two and rotate its key")]
+    #[error("{0:?} holds this node's consensus key (copied volume); stop one of the two and rotate its key")]
     OwnKey(String),
 }
 
@@ -76,7 +76,7 @@ impl Refusal {
             Self::UnknownName(_) => "unknown_name",
             Self::WrongCertificate { .. } => "wrong_certificate",
             Self::WrongChain { .. } => "wrong_chain",
-            Self::ShutOut { .. } => "shut_out",
+            Self::Banned { .. } => "shut_out",
             Self::WrongProof(_) => "wrong_proof",
             Self::OwnKey(_) => "own_key",
         }
@@ -87,14 +87,15 @@ impl Refusal {
             Self::Hello(_) => Code::InvalidArgument,
             Self::UnknownName(_) | Self::WrongCertificate { .. } | Self::OwnKey(_) => Code::PermissionDenied,
             Self::WrongChain { .. } => Code::FailedPrecondition,
-            Self::ShutOut { .. } => Code::ResourceExhausted,
+            Self::Banned { .. } => Code::ResourceExhausted,
             Self::WrongProof(_) => Code::Unauthenticated,
         }
     }
 }
 
 impl Receiver {
-    /// The peer that a Hello names, if the certificate names it too and it is on this chain. Costs no cryptography.
+    /// Finds the peer that a Hello names, and checks that the certificate names it too and that it is on this chain.
+    /// Performs no cryptography.
     fn known(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let name = hello.node_name.clone();
         let table = self.directory.table();
@@ -108,14 +109,14 @@ impl Receiver {
             let (theirs, ours) = (hello.genesis_hash, self.own.genesis_hash);
             return Err(Refusal::WrongChain { name, theirs, ours });
         }
-        if let Some(left) = peer.shut_out() {
-            return Err(Refusal::ShutOut { name, seconds: left.as_secs() + 1 });
+        if let Some(left) = peer.ban_remaining() {
+            return Err(Refusal::Banned { name, seconds: left.as_secs() + 1 });
         }
         Ok(Arc::clone(peer))
     }
 
-    /// The peer behind a stream's first frame, its key proven.
-    async fn welcome(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
+    /// Authenticates the peer that sent a Hello, including its key proof.
+    async fn authenticate(&self, hello: &Hello, caller: &Caller) -> Result<Arc<Peer>, Refusal> {
         let peer = self.known(hello, caller)?;
         let wait = peer.lane(hello.lane).incoming.rate.spend(HELLO_COST_BYTES);
         if !wait.is_zero() {
@@ -142,8 +143,8 @@ impl Receiver {
         self.metrics.stream_refused(refusal.reason());
         let table = self.directory.table();
         let peer = table.iter().find(|peer| Some(peer.name.as_str()) == name);
-        if peer.map_or(&self.stranger_warning, |peer| &peer.warning).allows() {
-            tracing::warn!(peer = name, reason = %refusal, "a peer's stream is refused");
+        if peer.map_or(&self.unknown_peer_warning, |peer| &peer.warning).allows() {
+            tracing::warn!(peer = name, reason = %refusal, "rejected a peer's stream");
         }
         Status::new(refusal.code(), refusal.to_string())
     }
@@ -163,11 +164,11 @@ impl Receiver {
     async fn receive(&self, caller: Caller, mut frames: Streaming<Frame>) -> Result<SendResponse, Status> {
         let first = tokio::time::timeout(HELLO_TIMEOUT, frames.message())
             .await
-            .map_err(|_| Status::deadline_exceeded("no Hello came in time"))??
+            .map_err(|_| Status::deadline_exceeded("no Hello received before the timeout"))??
             .ok_or_else(|| Status::invalid_argument("the stream ended without a Hello"))?;
         let hello = Hello::decode(&first.payload).map_err(|error| self.refuse(&error.into(), None))?;
         let peer = self
-            .welcome(&hello, &caller)
+            .authenticate(&hello, &caller)
             .await
             .map_err(|refusal| self.refuse(&refusal, Some(hello.node_name.as_str())))?;
         let (lane, incoming) = (hello.lane, &peer.lane(hello.lane).incoming);
@@ -180,10 +181,10 @@ impl Receiver {
             *stream += 1;
             this_stream = *stream;
         });
-        may_go_on(&peer, *newest.borrow_and_update() == this_stream)?;
+        check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
         let mut stopped = self.stopped.clone();
-        // Before any frame of this stream, so that consensus knows whose frames they are. The place first: a key that is
-        // noted is told, also if this stream is dropped here.
+        // Report the key before any frame of this stream, so that consensus knows the sender. Reserve the channel slot
+        // first, so that a recorded key is always reported, even if this stream is dropped here.
         let place = self.events.reserve().await.map_err(|_| stopping())?;
         if peer.set_key(hello.proof.public_key) {
             place.send(NetworkEvent::Proven(peer.id, hello.proof.public_key));
@@ -194,13 +195,13 @@ impl Receiver {
             let frame = tokio::select! {
                 frame = frames.message() => frame,
                 _ = newest.changed() => {
-                    may_go_on(&peer, *newest.borrow_and_update() == this_stream)?;
+                    check_may_continue(&peer, *newest.borrow_and_update() == this_stream)?;
                     continue;
                 }
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
             };
             let frame = frame.inspect_err(|status| {
-                // Too long, or not a protobuf message. A broken connection looks otherwise.
+                // The frame is too long or is not a protobuf message. A broken connection has other codes.
                 if matches!(status.code(), Code::OutOfRange | Code::Internal) {
                     note_malformed(&peer, &self.metrics);
                 }
@@ -221,8 +222,8 @@ impl Receiver {
             };
             tokio::select! {
                 delivered = deliver => delivered?,
-                // A frame of a stream that ends need not arrive.
-                _ = newest.changed() => may_go_on(&peer, *newest.borrow_and_update() == this_stream)
+                // A frame of a closing stream may be dropped.
+                _ = newest.changed() => check_may_continue(&peer, *newest.borrow_and_update() == this_stream)
                     .and(Err(Status::aborted("the stream was interrupted")))?,
                 _ = stopped.wait_for(|stop| *stop) => return Err(stopping()),
             }
@@ -230,12 +231,12 @@ impl Receiver {
     }
 }
 
-/// Whether a stream that was roused may go on.
-fn may_go_on(peer: &Peer, is_newest: bool) -> Result<(), Status> {
+/// Checks whether a stream that was woken may continue.
+fn check_may_continue(peer: &Peer, is_newest: bool) -> Result<(), Status> {
     if *peer.removed.borrow() {
         Err(Status::permission_denied("no longer a configured peer of this node"))
-    } else if peer.shut_out().is_some() {
-        Err(Status::resource_exhausted("shut out for a while: too many malformed frames"))
+    } else if peer.ban_remaining().is_some() {
+        Err(Status::resource_exhausted("banned temporarily: too many malformed frames"))
     } else if is_newest {
         Ok(())
     } else {
@@ -274,7 +275,7 @@ pub(super) async fn serve(
         .add_service(service)
         .add_service(relay)
         .serve_with_incoming_shutdown(connections, async move {
-            // An error means that the network is gone, which is the same.
+            // An error means that the network was dropped, which also means stop.
             let _ = stopped.wait_for(|stop| *stop).await;
         })
         .await;

@@ -1,4 +1,4 @@
-//! Takes up what may change in the configuration file while the node runs: its peers, and whether it may sign.
+//! Reloads the settings that may change while the node runs: its peers and its signing mode.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,8 +8,8 @@ use tokio::sync::watch;
 
 use crate::configuration::{Configuration, ConfigurationError, PeerConfiguration, SigningConfiguration};
 
-/// Compares the file with what is in use every `interval`, until `stopped` turns true. A file that is not valid changes
-/// nothing: what is in use stays.
+/// Compares the file with the active configuration every `interval`, until `stopped` turns true. An invalid file leaves
+/// the active configuration unchanged.
 pub(super) async fn follow(
     file: PathBuf,
     configuration: Configuration,
@@ -24,9 +24,10 @@ pub(super) async fn follow(
             () = tokio::time::sleep(interval) => {}
             _ = stopped.wait_for(|stop| *stop) => return,
         }
-        // Contents are compared, not times: a ConfigMap mount swaps links, and the file is a few kilobytes.
+        // Compare contents instead of timestamps: a ConfigMap mount swaps symlinks, and the file is only a few
+        // kilobytes.
         let read = tokio::fs::read(&follower.file).await;
-        let changes = follower.look(read.and_then(|bytes| text::decode(&bytes)));
+        let changes = follower.reload_from(read.and_then(|bytes| text::decode(&bytes)));
         if let Some(peers) = changes.peers {
             wanted.send_replace(peers);
         }
@@ -36,7 +37,7 @@ pub(super) async fn follow(
     }
 }
 
-/// What a file says anew.
+/// The reloadable settings that changed in the file.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     peers: Option<Vec<PeerConfiguration>>,
@@ -45,15 +46,15 @@ struct Changes {
 
 struct Follower {
     file: PathBuf,
-    /// What is in use: as started, with the newest of what may change.
+    /// The active configuration: the one from startup, with the latest reloadable settings.
     configuration: Configuration,
-    /// What was read last, or why it could not be: each is judged, and warned of, once.
+    /// The last content or read error, so that each is evaluated and logged only once.
     seen: Option<Result<String, String>>,
 }
 
 impl Follower {
-    /// What is new in the file.
-    fn look(&mut self, read: std::io::Result<String>) -> Changes {
+    /// Returns the settings that changed since the last read.
+    fn reload_from(&mut self, read: std::io::Result<String>) -> Changes {
         let read = read.map_err(|error| error.to_string());
         if self.seen.as_ref() == Some(&read) {
             return Changes::default();
@@ -66,18 +67,18 @@ impl Follower {
         self.seen = Some(read);
         match parsed {
             Err(error) => {
-                tracing::warn!(%error, "the changed configuration is refused; what is in use stays");
+                tracing::warn!(%error, "rejected the changed configuration; keeping the current one");
                 Changes::default()
             }
             Ok(new) => {
                 let used = &mut self.configuration;
                 let rest = Configuration { peers: used.peers.clone(), signing: used.signing, ..new.clone() };
                 if rest != *used {
-                    tracing::warn!(%path, "more has changed in the configuration than peers and signing: a restart takes that up");
+                    tracing::warn!(%path, "settings other than peers and signing changed; restart the node to apply them");
                 }
                 let mut changes = Changes::default();
                 if new.peers != used.peers {
-                    tracing::info!(peers = new.peers.len(), "new peers are in use");
+                    tracing::info!(peers = new.peers.len(), "applied the new peer list");
                     used.peers.clone_from(&new.peers);
                     changes.peers = Some(new.peers);
                 }
@@ -96,8 +97,8 @@ impl Follower {
         if new.node_name == self.configuration.node_name {
             return Ok(new);
         }
-        // Its list of peers would hold this node itself, and not the one it is for.
-        let what = format!("is {:?}, and this is {:?}", new.node_name, self.configuration.node_name);
+        // Another node's peer list would include this node and omit that node.
+        let what = format!("is {:?}, but this node is {:?}", new.node_name, self.configuration.node_name);
         Err(ConfigurationError::Field { field: "node_name".to_owned(), what })
     }
 }
@@ -123,34 +124,34 @@ mod tests {
     }
 
     #[test]
-    fn new_peers_are_taken_up_once() {
+    fn new_peers_are_applied_once() {
         let mut follower = follower();
-        assert_eq!(follower.look(Ok(text("v0", &["v1"]))), Changes::default());
-        let new = follower.look(Ok(text("v0", &["v1", "v2"]))).peers.unwrap();
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), Changes::default());
+        let new = follower.reload_from(Ok(text("v0", &["v1", "v2"]))).peers.unwrap();
         assert_eq!(new.iter().map(|peer| peer.name.as_str()).collect::<Vec<_>>(), ["v1", "v2"]);
-        assert_eq!(follower.look(Ok(text("v0", &["v1", "v2"]))), Changes::default());
-        assert_eq!(follower.look(Ok(text("v0", &[]))).peers, Some(Vec::new()));
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1", "v2"]))), Changes::default());
+        assert_eq!(follower.reload_from(Ok(text("v0", &[]))).peers, Some(Vec::new()));
     }
 
     #[test]
-    fn a_fence_is_taken_up_and_an_unreadable_file_does_not_lift_it() {
+    fn a_fence_is_applied_and_an_unreadable_file_does_not_lift_it() {
         let mut follower = follower();
         let fenced = format!("signing = \"fenced\"\n{}", text("v0", &["v1"]));
         let order = |signing| Changes { peers: None, signing: Some(signing) };
-        assert_eq!(follower.look(Ok(fenced.clone())), order(SigningConfiguration::Fenced));
-        assert_eq!(follower.look(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert_eq!(follower.look(Ok("signing = \"perhaps\"".to_owned())), Changes::default());
-        assert_eq!(follower.look(Ok(fenced)), Changes::default());
-        assert_eq!(follower.look(Ok(text("v0", &["v1"]))), order(SigningConfiguration::Allowed));
+        assert_eq!(follower.reload_from(Ok(fenced.clone())), order(SigningConfiguration::Fenced));
+        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
+        assert_eq!(follower.reload_from(Ok("signing = \"perhaps\"".to_owned())), Changes::default());
+        assert_eq!(follower.reload_from(Ok(fenced)), Changes::default());
+        assert_eq!(follower.reload_from(Ok(text("v0", &["v1"]))), order(SigningConfiguration::Allowed));
     }
 
     #[test]
     fn a_file_that_is_not_valid_or_of_another_node_changes_nothing() {
         let mut follower = follower();
         for bad in [text("v0", &["v0"]), text("v0", &["v2", "v2"]), text("v9", &["v2"]), "peers = 1".to_owned()] {
-            assert_eq!(follower.look(Ok(bad)), Changes::default());
+            assert_eq!(follower.reload_from(Ok(bad)), Changes::default());
         }
-        assert_eq!(follower.look(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
-        assert!(follower.look(Ok(text("v0", &["v2"]))).peers.is_some());
+        assert_eq!(follower.reload_from(Err(std::io::ErrorKind::NotFound.into())), Changes::default());
+        assert!(follower.reload_from(Ok(text("v0", &["v2"]))).peers.is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! From the reports of survivors to a document that owners can sign. Needs no volume and no network.
+//! Drafts a restart document from the reports of surviving nodes. Needs no volume and no network.
 
 use bizra_driver::RESTART_EPOCHS;
 use bizra_proto::ceremony::GenesisValidator;
@@ -12,19 +12,19 @@ use super::report::{Report, ReportedFinalize, ReportedVote};
 pub struct Draft {
     /// The document, without signatures.
     pub document: RestartDocument,
-    /// Power of the validators that reported, of that of all in the last block's epoch.
+    /// Power of the validators that reported, in the last block's epoch.
     pub reporting: u64,
-    /// That of all.
+    /// Total power in that epoch.
     pub total: u64,
 }
 
-/// Why there is no draft.
+/// The reason that drafting failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DraftError {
     /// No reports.
     #[error("a draft needs the report of every survivor; none is given")]
     None,
-    /// Of one of them.
+    /// A report is invalid or conflicts with another.
     #[error("the report of {node}: {what}")]
     Report {
         /// The node.
@@ -32,13 +32,13 @@ pub enum DraftError {
         /// What is wrong.
         what: String,
     },
-    /// Nobody can rule out that more was final.
+    /// Blocks above the best reported block may have been final.
     #[error(
-        "{what}: blocks above height {height} may have been final, and clients may hold receipts of them. Find more survivors \
-         and draft again; if there are none, give --may-lose-finality, which every owner then signs"
+        "{what}: blocks above height {height} may have been final, and clients may hold receipts for them. Find \
+         more survivors and draft again; if there are none, use --may-lose-finality, which every owner then signs"
     )]
     MayLoseFinality {
-        /// Why.
+        /// The cause.
         what: String,
         /// Height of the best block.
         height: u64,
@@ -57,19 +57,21 @@ fn of(report: &Report, what: impl Into<String>) -> DraftError {
 
 fn read(report: &Report) -> Result<Read<'_>, DraftError> {
     if report.version != Report::VERSION {
-        return Err(of(report, format!("version {} is not known here", report.version)));
+        return Err(of(report, format!("version {} is not supported", report.version)));
     }
     let (block, certificate) = decode_pair(&report.block, &report.certificate)
         .map_err(|error: DocumentError| of(report, error.to_string()))?;
     if block.height.0 != report.height {
-        return Err(of(report, "its block is not of its height"));
+        return Err(of(report, "its block does not match its height"));
     }
     Ok(Read { report, block, certificate })
 }
 
-/// Chooses the block of the highest view of the highest epoch: if a block was final, and honest validators with a third of the
-/// power or more report, one of them signed a finalize for it and holds its notarization, and whatever is notarized in a
-/// later view descends from it. `may_lose_finality` is the signers' word that they go on without that certainty.
+/// Drafts a document at the block with the highest view of the highest epoch.
+///
+/// If a block was final and honest validators with at least a third of the power report, one of them signed a finalize
+/// vote for it and holds its notarization. Every block notarized in a later view descends from it. With
+/// `may_lose_finality`, the signers agree to proceed without this guarantee.
 pub fn draft(
     reports: &[Report],
     validators: Vec<GenesisValidator>,
@@ -85,7 +87,7 @@ pub fn draft(
     keys.sort_unstable();
     if let Some(twice) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
         let report = reports.iter().find(|report| report.public_key == twice[0]).unwrap_or(best.report);
-        return Err(of(report, "its key reports twice; give one report of each node"));
+        return Err(of(report, "its key appears in two reports; pass one report per node"));
     }
     let chosen = ReportedVote { epoch: best.block.epoch.0, view: best.certificate.view().0 };
     let power = |reporting: bool| {
@@ -99,11 +101,11 @@ pub fn draft(
     let above = |vote: &ReportedFinalize| vote.at > chosen && vote.block != hash;
     let voted_above = reports.iter().find(|report| report.latest_finalize.as_ref().is_some_and(above));
     let doubt = if 3 * u128::from(reporting) < u128::from(total) {
-        Some(format!("the reports are of validators with {reporting} of a power of {total}, less than a third"))
+        Some(format!("the reporting validators have power {reporting} of {total}, less than a third"))
     } else {
         voted_above.map(|report| {
             format!(
-                "{} has signed a finalize above the best block, and its database does not hold it",
+                "{} has signed a finalize vote above the best block, but its database lacks that block",
                 report.node_name
             )
         })
@@ -131,17 +133,20 @@ pub fn draft(
     Ok(Draft { document, reporting, total })
 }
 
-/// Refuses reports of two chains.
+/// Rejects reports that describe different chains.
 fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
     let (a, b) = (best.report, other.report);
     if (&a.chain_id, &a.genesis_hash) != (&b.chain_id, &b.genesis_hash) {
-        return Err(of(b, format!("it is of another chain than that of {}", a.node_name)));
+        return Err(of(b, format!("it is for a different chain than the report of {}", a.node_name)));
     }
     if (a.restarts, &a.previous) != (b.restarts, &b.previous) {
         let (here, there) = (b.restarts, a.restarts);
-        return Err(of(b, format!("it has pinned {here} restarts, and {} has {there}, or others", a.node_name)));
+        return Err(of(
+            b,
+            format!("its {here} pinned restarts differ from those of {}, which has {there}", a.node_name),
+        ));
     }
-    // What it holds as final must be below the best block, as far as that one's own report reaches down.
+    // The other node's final block must be an ancestor of the best block, as far back as the best report reaches.
     let above = b.finalized_height.checked_sub(a.finalized_height);
     let Some(above) = above.and_then(|above| usize::try_from(above).ok()) else { return Ok(()) };
     let there = match above.checked_sub(1) {
@@ -152,11 +157,14 @@ fn agree(best: &Read<'_>, other: &Read<'_>) -> Result<(), DraftError> {
         let height = b.finalized_height;
         return Err(of(
             b,
-            format!("its final block at height {height} is not below the best block, of {}", a.node_name),
+            format!(
+                "its final block at height {height} is not an ancestor of the best block, reported by {}",
+                a.node_name
+            ),
         ));
     }
     if a.height == b.height && a.block == b.block && a.state_commitment != b.state_commitment {
-        return Err(of(b, format!("it computes another state after block {} than {}", a.height, a.node_name)));
+        return Err(of(b, format!("it computes a different state after block {} than {}", a.height, a.node_name)));
     }
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! Joining a chain at a snapshot: walk the boundaries from the genesis, fetch the newest snapshot that they prove, and
-//! the block that it belongs to (E1, E5).
+//! Joins a chain from a snapshot: verifies the epoch boundaries from the genesis, then downloads the newest snapshot
+//! that they prove and the block at its cut-off (E1, E5).
 //!
-//! Every step trusts the genesis only. A boundary is signed by the validators that the boundary before names; the newest
-//! one names the root over the chunks of the snapshot at the cut-off before its own; each chunk is checked against it
-//! when it arrives and is stored at once, so a crash costs the chunks under way and a liar one chunk. Which peer answers
-//! does not matter: several are asked, and one that lied is left alone for a while.
+//! Only the genesis is trusted. Each boundary is signed by the validators that the previous boundary names. The newest
+//! boundary names the chunk root of the snapshot at the preceding cut-off. Each chunk is verified against that root on
+//! arrival and stored immediately, so a crash loses only the chunks in flight and a Byzantine peer wastes only one
+//! chunk. Any peer may respond. Several are queried, and a peer that sends invalid data is avoided for a while.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -22,30 +22,30 @@ use crate::p2p::PeerId;
 use crate::state::{put_item, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
 
-/// How long an answer may take, in milliseconds; a chunk may wait for its sender's budget.
-const ANSWER_PATIENCE: u64 = 3_000;
-const CHUNK_PATIENCE: u64 = 10_000;
+/// Response timeouts in milliseconds. A chunk gets longer because it may wait for the sender's rate limit.
+const RESPONSE_TIMEOUT_MILLIS: u64 = 3_000;
+const CHUNK_TIMEOUT_MILLIS: u64 = 10_000;
 
-/// Chunks under way at one time, from all peers and from each.
-const CHUNKS_FLYING_MAX: usize = 8;
+/// Maximum chunks in flight, in total and per peer.
+const CHUNKS_IN_FLIGHT_MAX: usize = 8;
 const CHUNKS_PER_PEER_MAX: usize = 2;
 
-/// A peer that lied is not asked again for this long, in milliseconds; one that had nothing for a moment only.
-const LIAR_PAUSE: u64 = 60_000;
-const EMPTY_PAUSE: u64 = 2_000;
+/// How long a peer is not queried, in milliseconds, after an invalid response and after an empty one.
+const INVALID_PAUSE_MILLIS: u64 = 60_000;
+const EMPTY_PAUSE_MILLIS: u64 = 2_000;
 
-/// A snapshot without progress for this long is given up: its holders have moved on to a newer one.
-const STALLED: u64 = 30_000;
+/// Milliseconds without progress after which a download is abandoned, because peers have moved on to a newer snapshot.
+const STALL_TIMEOUT_MILLIS: u64 = 30_000;
 
-/// Time between two looks at whether a snapshot is needed, in milliseconds.
-const LOOK_INTERVAL: u64 = 2_000;
+/// Interval between checks of whether a snapshot is needed, in milliseconds.
+const CHECK_INTERVAL_MILLIS: u64 = 2_000;
 
-/// Epochs whose validators are remembered: the one of a snapshot's cut-off, the one whose last block names its root, and
-/// the one after.
-const EPOCHS_REMEMBERED: usize = 3;
+/// Number of epochs whose validators are kept: the epoch of a snapshot's cut-off, the epoch whose last block names its
+/// root, and the next one.
+const EPOCHS_KEPT: usize = 3;
 
-/// Peers that must have nothing newer before a boundary counts as the last.
-const AGREEING: usize = 2;
+/// Number of peers that must report nothing newer before a boundary counts as the latest.
+const AGREEING_PEERS_MIN: usize = 2;
 
 const TARGET_KEY: &[u8] = b"join";
 const CHUNK_KEY: u8 = b'j';
@@ -54,18 +54,18 @@ fn chunk_key(index: u32) -> Vec<u8> {
     [&[CHUNK_KEY][..], &index.to_be_bytes()].concat()
 }
 
-/// When a node takes a snapshot.
+/// When a node joins from a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Policy {
-    /// From so many blocks on that the snapshot is ahead.
+    /// Minimum number of blocks by which the snapshot must be ahead.
     pub(super) behind_blocks: u64,
-    /// True if the node keeps everything: once it follows the chain, a snapshot never takes the place of what it has.
+    /// True for an archive node. Once it follows the chain, a snapshot never replaces its database.
     pub(super) archive: bool,
     /// True if the database was empty at the start.
     pub(super) empty: bool,
 }
 
-/// The chain, as its genesis says.
+/// The chain as its genesis defines it.
 #[derive(Clone, Debug)]
 pub(super) struct Chain {
     pub(super) rules: ChainRules,
@@ -76,26 +76,26 @@ pub(super) struct Chain {
     pub(super) restarts: Restarts,
 }
 
-/// What the node knows of itself and its peers at the moment.
+/// The current heights of this node and the network, and the connected peers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surroundings {
+pub(super) struct SyncStatus {
     pub(super) executed: Height,
     pub(super) network: Height,
     pub(super) connected: Vec<PeerId>,
 }
 
-/// How far a snapshot has come.
+/// Progress of a snapshot download.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// Its cut-off height.
     pub height: u64,
     /// Chunks stored.
     pub chunks: u64,
-    /// Chunks it has; 0 until its manifest is known.
+    /// Total number of chunks, or 0 until the manifest is known.
     pub chunks_total: u64,
 }
 
-/// A snapshot on its way.
+/// A snapshot download in progress.
 struct Fetching {
     database: Database,
     cutoff: Height,
@@ -106,7 +106,7 @@ struct Fetching {
     epoch: TrustedEpoch,
     manifest: Vec<Digest>,
     missing: BTreeSet<u32>,
-    flying: BTreeMap<u32, (PeerId, Millis)>,
+    in_flight: BTreeMap<u32, (PeerId, Millis)>,
     asked: Option<(PeerId, Millis)>,
     sealed: bool,
     last_progress: Millis,
@@ -126,15 +126,15 @@ struct Proven {
 enum Phase {
     /// Nothing to do before this time.
     Idle(Millis),
-    /// Asking for boundaries; peers that know no newer one.
+    /// Requesting boundaries. `agreeing` holds the peers that know no newer one.
     Walking { asked: Option<(PeerId, Millis)>, agreeing: BTreeMap<PeerId, Height> },
     /// Fetching a snapshot.
     Fetching(Box<Fetching>),
-    /// A whole snapshot waits for the next start.
+    /// A complete snapshot will be installed at the next start.
     Done,
 }
 
-/// See the module.
+/// The state machine that joins a chain from a snapshot.
 pub(super) struct Joiner {
     chain: Chain,
     folders: DatabaseFolders,
@@ -146,10 +146,10 @@ pub(super) struct Joiner {
     epochs: VecDeque<TrustedEpoch>,
     /// The newest snapshot that they prove.
     proven: Option<Proven>,
-    /// Peers not to ask before a time.
+    /// Peers that must not be queried before the given time.
     paused: BTreeMap<PeerId, Millis>,
     turn: usize,
-    looked: bool,
+    checked: bool,
     sends: Vec<(PeerId, PeerMessage)>,
 }
 
@@ -161,7 +161,7 @@ fn verify_signatures(checks: &[Check]) -> bool {
 }
 
 impl Joiner {
-    /// An error means that the genesis' validators are no set.
+    /// Fails if the genesis validators do not form a valid set.
     pub(super) fn new(chain: Chain, folders: DatabaseFolders, policy: Policy) -> Result<Self, LightError> {
         let first = TrustedEpoch::genesis(chain.rules, chain.genesis.time_milliseconds, chain.members.clone())?;
         let mut joiner = Self {
@@ -174,14 +174,14 @@ impl Joiner {
             proven: None,
             paused: BTreeMap::new(),
             turn: 0,
-            looked: false,
+            checked: false,
             sends: Vec::new(),
         };
         joiner.pass_restarts()?;
         Ok(joiner)
     }
 
-    /// Goes on with the epochs that restarts have begun: no link leads there, the documents do.
+    /// Advances through epochs that restarts began. The restart documents lead to them instead of links.
     fn pass_restarts(&mut self) -> Result<(), LightError> {
         while let Some(last) = self.epochs.back()
             && let Some(restart) = self.chain.restarts.ending(last.epoch())
@@ -194,7 +194,7 @@ impl Joiner {
 
     fn remember(&mut self, epoch: TrustedEpoch) {
         self.epochs.push_back(epoch);
-        if self.epochs.len() > EPOCHS_REMEMBERED {
+        if self.epochs.len() > EPOCHS_KEPT {
             self.epochs.pop_front();
         }
     }
@@ -204,7 +204,7 @@ impl Joiner {
         self.epochs.back().map(TrustedEpoch::epoch).unwrap_or_default()
     }
 
-    /// Notes the snapshot that the last link proves. The first epoch after a restart has none before it.
+    /// Records the snapshot that the last link proves. The first epoch after a restart proves none.
     fn note_proven(&mut self) {
         let [epoch, after, _] = self.epochs.make_contiguous() else { return };
         let Some(last) = self.walked.last().filter(|last| last.block.epoch == after.epoch()) else { return };
@@ -214,7 +214,7 @@ impl Joiner {
         self.proven = Some(Proven { cutoff, root: boundary.snapshot, epoch, boundary: below });
     }
 
-    /// True while answers with ranges of blocks are for this one.
+    /// True while block range responses belong to the joiner instead of the driver.
     pub(super) fn wants_range(&self) -> bool {
         matches!(&self.phase, Phase::Fetching(fetching) if fetching.sealed)
     }
@@ -230,12 +230,12 @@ impl Joiner {
         Some(Progress { height: fetching.cutoff.0, chunks, chunks_total })
     }
 
-    /// What is to be sent since this was asked last.
+    /// Takes the messages queued since the last call.
     pub(super) fn take_sends(&mut self) -> Vec<(PeerId, PeerMessage)> {
         std::mem::take(&mut self.sends)
     }
 
-    /// The next connected peer that may be asked and passes the test.
+    /// The next connected peer that is not paused and passes `test`.
     fn choose(&mut self, now: Millis, connected: &[PeerId], test: impl Fn(PeerId) -> bool) -> Option<PeerId> {
         self.paused.retain(|_, until| *until > now);
         let may: Vec<PeerId> =
@@ -248,17 +248,17 @@ impl Joiner {
         self.paused.insert(peer, until);
     }
 
-    fn distrust(&mut self, peer: PeerId, now: Millis, what: &dyn std::fmt::Display) {
-        tracing::warn!(%peer, "a peer's answer is wrong and the peer not asked for a minute: {what}");
-        self.pause(peer, now.plus(LIAR_PAUSE));
+    fn penalize(&mut self, peer: PeerId, now: Millis, what: &dyn std::fmt::Display) {
+        tracing::warn!(%peer, "invalid response from a peer; not querying it for one minute: {what}");
+        self.pause(peer, now.plus(INVALID_PAUSE_MILLIS));
     }
 
-    /// What time brings.
-    pub(super) fn tick(&mut self, now: Millis, around: &Surroundings) -> Result<(), StorageError> {
+    /// Handles timeouts and sends the next requests.
+    pub(super) fn tick(&mut self, now: Millis, status: &SyncStatus) -> Result<(), StorageError> {
         match &mut self.phase {
             Phase::Idle(until) => {
                 if *until <= now {
-                    self.look(now, around);
+                    self.check_if_needed(now, status);
                 }
             }
             Phase::Walking { asked, agreeing } => {
@@ -268,66 +268,66 @@ impl Joiner {
                 let silent = asked.take().map(|(peer, _)| peer);
                 let agreed: BTreeMap<PeerId, Height> = agreeing.clone();
                 if let Some(peer) = silent {
-                    self.pause(peer, now.plus(EMPTY_PAUSE));
+                    self.pause(peer, now.plus(EMPTY_PAUSE_MILLIS));
                 }
-                if !agreed.is_empty() && agreed.len() >= AGREEING.min(around.connected.len()) {
-                    return self.decide(now, around, &agreed);
+                if !agreed.is_empty() && agreed.len() >= AGREEING_PEERS_MIN.min(status.connected.len()) {
+                    return self.decide(now, status, &agreed);
                 }
-                let peer = self.choose(now, &around.connected, |peer| !agreed.contains_key(&peer));
+                let peer = self.choose(now, &status.connected, |peer| !agreed.contains_key(&peer));
                 let next = self.next_epoch();
                 if let (Some(peer), Phase::Walking { asked, .. }) = (peer, &mut self.phase) {
-                    *asked = Some((peer, now.plus(ANSWER_PATIENCE)));
+                    *asked = Some((peer, now.plus(RESPONSE_TIMEOUT_MILLIS)));
                     self.sends.push((peer, PeerMessage::FetchBoundaries(next)));
                 }
             }
             Phase::Fetching(fetching) => {
-                if now.0.saturating_sub(fetching.last_progress.0) > STALLED {
+                if now.0.saturating_sub(fetching.last_progress.0) > STALL_TIMEOUT_MILLIS {
                     tracing::warn!(
                         height = fetching.cutoff.0,
                         "no peer holds the snapshot any more; looking for a newer one"
                     );
                     self.phase = Phase::Idle(now);
-                    self.looked = false;
-                    return self.folders.forget_joining();
+                    self.checked = false;
+                    return self.folders.remove_joining();
                 }
-                self.ask(now, &around.connected);
+                self.ask(now, &status.connected);
             }
             Phase::Done => {}
         }
         Ok(())
     }
 
-    /// Whether a snapshot may be needed.
-    fn look(&mut self, now: Millis, around: &Surroundings) {
-        let behind = around.network.0.saturating_sub(around.executed.0);
-        let first = self.policy.empty && !self.looked;
+    /// Starts requesting boundaries if a snapshot may be needed.
+    fn check_if_needed(&mut self, now: Millis, status: &SyncStatus) {
+        let behind = status.network.0.saturating_sub(status.executed.0);
+        let first = self.policy.empty && !self.checked;
         let far = !self.policy.archive && behind > self.chain.epoch_blocks.min(self.policy.behind_blocks);
         if first || far {
             self.phase = Phase::Walking { asked: None, agreeing: BTreeMap::new() };
         } else {
-            self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
+            self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
         }
     }
 
-    /// The last boundary is known: takes the snapshot that it proves, if that is worth it.
+    /// Called when the latest boundary is known. Starts downloading the snapshot that it proves, if that is worthwhile.
     fn decide(
         &mut self,
         now: Millis,
-        around: &Surroundings,
+        status: &SyncStatus,
         agreed: &BTreeMap<PeerId, Height>,
     ) -> Result<(), StorageError> {
-        self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
-        self.looked = true;
+        self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
+        self.checked = true;
         let Some(Proven { cutoff, root, epoch, boundary }) = self.proven.clone() else { return Ok(()) };
-        let ahead = cutoff.0.saturating_sub(around.executed.0);
-        // Ranges do not help if everybody has forgotten the next block.
-        let forgotten = agreed.values().all(|oldest| *oldest > around.executed.next());
+        let ahead = cutoff.0.saturating_sub(status.executed.0);
+        // Range sync cannot help if all peers have pruned the next block.
+        let forgotten = agreed.values().all(|oldest| *oldest > status.executed.next());
         if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
             return Ok(());
         }
         let (database, resumed) = self.open_joining(cutoff, root)?;
         tracing::info!(
-            height = cutoff.0, executed = %around.executed, %root, resumed,
+            height = cutoff.0, executed = %status.executed, %root, resumed,
             "joining the chain at a snapshot from peers"
         );
         self.phase = Phase::Fetching(Box::new(Fetching {
@@ -338,7 +338,7 @@ impl Joiner {
             epoch,
             manifest: Vec::new(),
             missing: BTreeSet::new(),
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             asked: None,
             sealed: false,
             last_progress: now,
@@ -346,7 +346,7 @@ impl Joiner {
         Ok(())
     }
 
-    /// Opens what is there of this very snapshot, or begins anew; true if there was something.
+    /// Opens the partial download of this snapshot, or starts a new one. The flag is true if the download is resumed.
     fn open_joining(&self, cutoff: Height, root: Digest) -> Result<(Database, bool), StorageError> {
         let target = [&cutoff.0.to_be_bytes()[..], &root.0].concat();
         let path = self.folders.joining();
@@ -356,11 +356,13 @@ impl Joiner {
                     return Ok((database, true));
                 }
                 Ok(_) => {}
-                Err(StorageError::Corrupt(what)) => tracing::warn!("a snapshot on its way is damaged: {what}"),
+                Err(StorageError::Corrupt(what)) => {
+                    tracing::warn!("a partially downloaded snapshot is corrupt: {what}")
+                }
                 Err(error) => return Err(error),
             }
         }
-        self.folders.forget_joining()?;
+        self.folders.remove_joining()?;
         let database = Database::open(&path)?;
         let mut writes = database.writes();
         writes.put(Family::Ledger, TARGET_KEY, &target)?;
@@ -368,11 +370,11 @@ impl Joiner {
         Ok((database, false))
     }
 
-    /// Asks for what is missing of the snapshot.
+    /// Requests the missing parts of the snapshot.
     fn ask(&mut self, now: Millis, connected: &[PeerId]) {
         let Phase::Fetching(fetching) = &mut self.phase else { return };
         let mut late = Vec::new();
-        fetching.flying.retain(|_, (peer, due)| {
+        fetching.in_flight.retain(|_, (peer, due)| {
             let waits = *due > now;
             if !waits {
                 late.push(*peer);
@@ -385,9 +387,9 @@ impl Joiner {
         let (cutoff, sealed, asked) = (fetching.cutoff, fetching.sealed, fetching.asked.is_some());
         let manifest = !fetching.manifest.is_empty();
         let wanted: Vec<u32> = fetching.missing.iter().copied().collect();
-        let mut flying = std::mem::take(&mut fetching.flying);
+        let mut in_flight = std::mem::take(&mut fetching.in_flight);
         for peer in late {
-            self.pause(peer, now.plus(EMPTY_PAUSE));
+            self.pause(peer, now.plus(EMPTY_PAUSE_MILLIS));
         }
         let mut asked_now = None;
         if sealed || !manifest {
@@ -395,30 +397,30 @@ impl Joiner {
             if let Some(peer) = peer {
                 let message = if sealed { PeerMessage::FetchRange(cutoff) } else { PeerMessage::FetchManifest(cutoff) };
                 self.sends.push((peer, message));
-                asked_now = Some((peer, now.plus(ANSWER_PATIENCE)));
+                asked_now = Some((peer, now.plus(RESPONSE_TIMEOUT_MILLIS)));
             }
         } else {
-            let free: Vec<u32> = wanted.into_iter().filter(|index| !flying.contains_key(index)).collect();
-            for index in free.into_iter().take(CHUNKS_FLYING_MAX.saturating_sub(flying.len())) {
-                let busy = |peer| flying.values().filter(|(other, _)| *other == peer).count() >= CHUNKS_PER_PEER_MAX;
+            let free: Vec<u32> = wanted.into_iter().filter(|index| !in_flight.contains_key(index)).collect();
+            for index in free.into_iter().take(CHUNKS_IN_FLIGHT_MAX.saturating_sub(in_flight.len())) {
+                let busy = |peer| in_flight.values().filter(|(other, _)| *other == peer).count() >= CHUNKS_PER_PEER_MAX;
                 let Some(peer) = self.choose(now, connected, |peer| !busy(peer)) else { break };
                 self.sends.push((peer, PeerMessage::FetchChunk(cutoff, index)));
-                flying.insert(index, (peer, now.plus(CHUNK_PATIENCE)));
+                in_flight.insert(index, (peer, now.plus(CHUNK_TIMEOUT_MILLIS)));
             }
         }
         if let Phase::Fetching(fetching) = &mut self.phase {
-            fetching.flying = flying;
+            fetching.in_flight = in_flight;
             fetching.asked = fetching.asked.take().or(asked_now);
         }
     }
 
-    /// Takes a peer's answer. An error means that this node's own disk failed.
+    /// Handles a peer's response. An error means that local storage failed.
     pub(super) fn receive(
         &mut self,
         now: Millis,
         from: PeerId,
         message: PeerMessage,
-        around: &Surroundings,
+        status: &SyncStatus,
     ) -> Result<(), StorageError> {
         match message {
             PeerMessage::Boundaries(oldest, epoch, links) => self.boundaries(now, from, oldest, epoch, links),
@@ -427,7 +429,7 @@ impl Joiner {
             PeerMessage::Range(blocks, certificate) => self.range(now, from, &blocks, &certificate)?,
             _ => return Ok(()),
         }
-        self.tick(now, around)
+        self.tick(now, status)
     }
 
     fn boundaries(&mut self, now: Millis, from: PeerId, oldest: Height, epoch: Epoch, links: Vec<Link>) {
@@ -444,17 +446,17 @@ impl Joiner {
         for link in links {
             let Some(trusted) = self.epochs.back() else { return };
             if self.chain.restarts.beginning(trusted.epoch()).is_some() && link.block.epoch < trusted.epoch() {
-                // To an epoch that was named before a restart, and has never begun.
+                // The link leads to an epoch that was chosen before a restart and never began.
                 return;
             }
             match trusted.advance(&link, verify_signatures) {
                 Ok(next) => self.remember(next),
-                Err(error) => return self.distrust(from, now, &error),
+                Err(error) => return self.penalize(from, now, &error),
             }
             self.walked.push(link);
             self.note_proven();
             if let Err(error) = self.pass_restarts() {
-                tracing::error!(%error, "a pinned restart does not fit the chain that leads to it");
+                tracing::error!(%error, "a pinned restart does not match the preceding chain");
                 return;
             }
         }
@@ -466,11 +468,11 @@ impl Joiner {
             return Ok(());
         }
         if hashes.is_empty() {
-            self.pause(from, now.plus(EMPTY_PAUSE));
+            self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
         if snapshot_root(&hashes) != fetching.root {
-            self.distrust(from, now, &"its list of chunks has another root than the boundary names");
+            self.penalize(from, now, &"the manifest does not match the snapshot root in the boundary");
             return Ok(());
         }
         let mut missing = BTreeSet::new();
@@ -483,12 +485,12 @@ impl Joiner {
             height = cutoff.0,
             chunks = hashes.len(),
             missing = missing.len(),
-            "the snapshot's chunks are known"
+            "received the snapshot manifest"
         );
         fetching.manifest = hashes;
         fetching.missing = missing;
         fetching.last_progress = now;
-        self.seal_if_whole(now)
+        self.seal_if_complete(now)
     }
 
     fn chunk(
@@ -500,20 +502,20 @@ impl Joiner {
         chunk: &Bytes,
     ) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = &mut self.phase else { return Ok(()) };
-        let asked = fetching.flying.get(&index).is_some_and(|(peer, _)| *peer == from);
+        let asked = fetching.in_flight.get(&index).is_some_and(|(peer, _)| *peer == from);
         if fetching.cutoff != cutoff || !asked {
             return Ok(());
         }
-        fetching.flying.remove(&index);
+        fetching.in_flight.remove(&index);
         if chunk.is_empty() {
-            self.pause(from, now.plus(EMPTY_PAUSE));
+            self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
         if fetching.manifest.get(index as usize) != Some(&chunk_hash(chunk)) {
-            self.distrust(from, now, &format_args!("chunk {index} has another hash than the snapshot's"));
+            self.penalize(from, now, &format_args!("chunk {index} does not match its hash in the manifest"));
             return Ok(());
         }
-        // A quorum vouches for these bytes. What does not decode all the same is a format that this build does not know.
+        // A quorum vouches for these bytes, so a decoding failure means a format that this build does not support.
         let items = decode_chunk(chunk).map_err(|error| {
             StorageError::Failed(format!("the snapshot cannot be used: {error}; use a newer binary"))
         })?;
@@ -526,38 +528,38 @@ impl Joiner {
         fetching.missing.remove(&index);
         fetching.last_progress = now;
         tracing::debug!(height = cutoff.0, index, missing = fetching.missing.len(), "chunk stored");
-        self.seal_if_whole(now)
+        self.seal_if_complete(now)
     }
 
-    fn seal_if_whole(&mut self, now: Millis) -> Result<(), StorageError> {
+    fn seal_if_complete(&mut self, now: Millis) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = &mut self.phase else { return Ok(()) };
         if !fetching.missing.is_empty() || fetching.sealed {
             return Ok(());
         }
         let checkpoint = match seal_snapshot(&fetching.database, fetching.cutoff.0) {
             Err(StorageError::Corrupt(what)) => {
-                // Every chunk was right when it came: this disk has lost something since.
-                tracing::error!("{what}; it is fetched anew");
-                self.phase = Phase::Idle(now.plus(LOOK_INTERVAL));
-                self.looked = false;
-                return self.folders.forget_joining();
+                // Every chunk was valid on arrival, so the local disk has lost data since.
+                tracing::error!("{what}; downloading the snapshot again");
+                self.phase = Phase::Idle(now.plus(CHECK_INTERVAL_MILLIS));
+                self.checked = false;
+                return self.folders.remove_joining();
             }
             sealed => sealed?,
         };
         let named = fetching.boundary.checkpoint;
         if named.height == fetching.cutoff && named != checkpoint {
             return Err(StorageError::Failed(format!(
-                "the snapshot at {} has state {}, and the header of block {} names {}: the validators contradict themselves",
+                "the snapshot at {} has state {}, but the header of block {} names {}: the validators signed conflicting data",
                 fetching.cutoff, checkpoint.state, fetching.boundary.height, named.state
             )));
         }
-        tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "the snapshot is whole; its commitment is right");
+        tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "snapshot downloaded and its commitment verified");
         fetching.sealed = true;
         fetching.last_progress = now;
         Ok(())
     }
 
-    /// The block at the cut-off and those above, up to one with a finalization: where the node goes on.
+    /// Handles the blocks from the cut-off up to one with a finalization. The node resumes from there.
     fn range(
         &mut self,
         now: Millis,
@@ -573,17 +575,17 @@ impl Joiner {
         let begins = recent_block(&fetching.database, fetching.cutoff.0)? == Some(first.digest());
         let headers = Headers { blocks: blocks.to_vec(), finalization: finalization.clone() };
         if let Err(error) = fetching.epoch.headers(&headers, verify_signatures) {
-            self.distrust(from, now, &error);
+            self.penalize(from, now, &error);
             return Ok(());
         }
         if !begins {
-            self.distrust(from, now, &"its blocks do not begin where the snapshot ends");
+            self.penalize(from, now, &"its blocks do not begin where the snapshot ends");
             return Ok(());
         }
         self.install(blocks, finalization)
     }
 
-    /// Completes the database and hands it over to the next start.
+    /// Completes the database and leaves it to be installed at the next start.
     fn install(&mut self, blocks: &[Block], finalization: &Certificate) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = std::mem::replace(&mut self.phase, Phase::Done) else { return Ok(()) };
         let Fetching { database, cutoff, manifest, .. } = *fetching;
@@ -602,7 +604,7 @@ impl Joiner {
         }
         drop(database);
         self.folders.finish_joining()?;
-        tracing::info!(height = cutoff.0, "the database is made from the snapshot; the node starts on it now");
+        tracing::info!(height = cutoff.0, "database created from the snapshot; restarting on it");
         Ok(())
     }
 }

@@ -165,18 +165,18 @@ fn joiner(data_dir: &std::path::Path, empty: bool) -> Joiner {
     Joiner::new(chain, DatabaseFolders::new(data_dir), policy).unwrap()
 }
 
-fn around() -> Surroundings {
-    Surroundings { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
+fn status() -> SyncStatus {
+    SyncStatus { executed: Height(0), network: Height(80), connected: (0..3).map(PeerId).collect() }
 }
 
-/// Runs until nothing is asked any more; `reply` answers for the peers.
+/// Runs the joiner to completion or to the round limit. `reply` simulates the peers.
 fn run(joiner: &mut Joiner, mut reply: impl FnMut(PeerId, &PeerMessage) -> Option<PeerMessage>) {
     for round in 0..2_000_u64 {
         let now = Millis(round * 100);
-        joiner.tick(now, &around()).unwrap();
+        joiner.tick(now, &status()).unwrap();
         for (peer, request) in joiner.take_sends() {
             if let Some(answer) = reply(peer, &request) {
-                joiner.receive(now, peer, answer, &around()).unwrap();
+                joiner.receive(now, peer, answer, &status()).unwrap();
             }
         }
         if joiner.is_done() {
@@ -202,7 +202,7 @@ fn check_joined(data_dir: &std::path::Path, holder: &Holder) {
     }
     let reader = LedgerReader::new(holder.database.clone());
     assert_eq!(ledger.checkpoint(80).unwrap(), reader.checkpoint(80).unwrap());
-    assert_eq!(blocks.links(Epoch(0), 64).unwrap().len(), 2, "it can show others the way");
+    assert_eq!(blocks.links(Epoch(0), 64).unwrap().len(), 2, "it can serve the epoch links");
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn an_empty_node_walks_fetches_and_begins_at_the_newest_proven_snapshot() {
     check_joined(folder.path(), &holder);
 }
 
-/// It was empty when it first started, as every validator of a genesis is.
+/// The archive was empty at its first start, like every genesis validator.
 #[test]
 fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behind() {
     let holder = Holder::new();
@@ -232,12 +232,12 @@ fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behi
         let mut joiner = joiner(folder.path(), true);
         joiner.policy.archive = archive;
         for (start, executed) in [(0, 80), (1_000, 1)] {
-            let around = Surroundings { executed: Height(executed), ..around() };
+            let status = SyncStatus { executed: Height(executed), ..status() };
             for round in start..start + 1_000 {
                 let now = Millis(round * 100);
-                joiner.tick(now, &around).unwrap();
+                joiner.tick(now, &status).unwrap();
                 for (peer, request) in joiner.take_sends() {
-                    joiner.receive(now, peer, holder.answer(&request), &around).unwrap();
+                    joiner.receive(now, peer, holder.answer(&request), &status).unwrap();
                 }
                 if joiner.is_done() {
                     break;
@@ -249,7 +249,7 @@ fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behi
 }
 
 #[test]
-fn a_crash_costs_only_the_chunks_under_way() {
+fn a_crash_loses_only_the_chunks_in_flight() {
     let holder = Holder::new();
     let folder = tempfile::tempdir().unwrap();
     let mut first = joiner(folder.path(), true);
@@ -259,18 +259,18 @@ fn a_crash_costs_only_the_chunks_under_way() {
         given += u32::from(is_chunk);
         (!is_chunk || given <= 2).then(|| holder.answer(request))
     });
-    // Given up for lack of progress would have removed what was there.
+    // A download abandoned for lack of progress removes its partial data.
     drop(first);
     let mut first = joiner(folder.path(), true);
     let mut stored = 0;
     for round in 0..40_u64 {
         let now = Millis(round);
-        first.tick(now, &around()).unwrap();
+        first.tick(now, &status()).unwrap();
         for (peer, request) in first.take_sends() {
             let is_chunk = matches!(request, PeerMessage::FetchChunk(..));
             if !is_chunk || stored < 2 {
                 stored += u32::from(is_chunk);
-                first.receive(now, peer, holder.answer(&request), &around()).unwrap();
+                first.receive(now, peer, holder.answer(&request), &status()).unwrap();
             }
         }
     }
@@ -291,7 +291,7 @@ fn a_crash_costs_only_the_chunks_under_way() {
 }
 
 #[test]
-fn a_liar_costs_one_answer_and_is_left_alone() {
+fn a_peer_that_sends_invalid_data_is_paused() {
     let holder = Holder::new();
     let folder = tempfile::tempdir().unwrap();
     let mut joiner = joiner(folder.path(), true);
@@ -326,7 +326,7 @@ fn a_liar_costs_one_answer_and_is_left_alone() {
         Some(answer)
     });
     assert!(joiner.is_done());
-    assert!((1..=2).contains(&lies), "{lies} lies were asked for: with two chunks under way, two at most");
+    assert!((1..=2).contains(&lies), "{lies} invalid responses; at most two can be in flight");
     check_joined(folder.path(), &holder);
 }
 
@@ -337,7 +337,7 @@ fn an_archive_with_blocks_and_a_node_in_sync_take_no_snapshot() {
     let mut archive = joiner(folder.path(), false);
     run(&mut archive, |_, request| Some(holder.answer(request)));
     assert!(!archive.is_done() && archive.progress().is_none());
-    // Empty, but the chain is too short to be worth it, and peers keep all of it.
+    // The node is empty, but the chain is too short for a snapshot, and peers retain all of it.
     let mut young = joiner(folder.path(), true);
     young.policy.behind_blocks = 100;
     run(&mut young, |_, request| Some(holder.answer(request)));
@@ -362,7 +362,7 @@ fn a_crash_between_any_two_renames_leaves_a_whole_database() {
         let folders = DatabaseFolders::new(folder.path());
         let path = |name: &str| folder.path().join(name);
         match stage {
-            // The snapshot is whole but has not its name yet: the old one stays.
+            // The snapshot is complete but not renamed yet, so the old database stays.
             0 => {
                 make(&path("database"), b"old");
                 make(&path("database.joining"), b"new");

@@ -1,4 +1,4 @@
-//! The thread that serves snapshots to peers and fetches one itself, beside consensus: neither waits for the other.
+//! The thread that serves snapshots to peers and downloads one when needed. It and consensus never block each other.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -13,7 +13,7 @@ use bizra_simplex::types::{Digest, Height, Millis};
 use tokio::sync::oneshot;
 
 use super::folders::DatabaseFolders;
-use super::join::{Chain, Joiner, Policy, Progress, Surroundings};
+use super::join::{Chain, Joiner, Policy, Progress, SyncStatus};
 use super::store::SnapshotStore;
 use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
@@ -21,23 +21,23 @@ use crate::p2p::{NetworkHandle, PeerId};
 use crate::state::LedgerReader;
 use crate::storage::{Database, StorageError};
 
-/// Messages that wait for the thread; more are dropped, and asked for again.
+/// Maximum messages queued for the thread. Further ones are dropped, and the request is retried.
 const WAITING_MAX: usize = 256;
 
-/// Requests of one peer that wait for its budget; more are dropped, and asked for again.
+/// Maximum requests of one peer that wait for its budget. Further ones are dropped, and the peer retries.
 const REQUESTS_PER_PEER_MAX: usize = 16;
 
-/// Bytes of boundaries in one answer, unless a single one is larger.
+/// Maximum bytes of boundaries per response, unless a single boundary is larger.
 const BOUNDARIES_BYTES_MAX: usize = 256 << 10;
 
-/// A budget that was not used collects for this long.
+/// How long unused budget accumulates.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Time between two looks at timers, idle and while something is under way.
+/// Timer polling intervals when idle and when busy.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 const BUSY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Everything the service is made of.
+/// Dependencies and settings of the service.
 pub struct SnapshotSetup {
     /// The chain.
     pub genesis: Arc<LoadedGenesis>,
@@ -45,9 +45,9 @@ pub struct SnapshotSetup {
     pub restarts: Restarts,
     /// When to join, and how much to serve.
     pub configuration: SyncConfiguration,
-    /// True if the node keeps everything: what it has is never replaced then.
+    /// True for an archive node, whose existing data is never replaced.
     pub archive: bool,
-    /// True if the database was made by this start.
+    /// True if this start created the database.
     pub empty: bool,
     /// The database.
     pub database: Database,
@@ -55,13 +55,13 @@ pub struct SnapshotSetup {
     pub blocks: BlockStore,
     /// Snapshots for peers.
     pub store: SnapshotStore,
-    /// Where a snapshot becomes a database.
+    /// The directories in which a snapshot becomes the database.
     pub folders: DatabaseFolders,
     /// The sending side of the network.
     pub network: NetworkHandle,
 }
 
-/// What others see of the thread.
+/// State shared between the thread and its handle.
 #[derive(Debug, Default)]
 struct Shared {
     progress: Option<Progress>,
@@ -70,7 +70,7 @@ struct Shared {
     network: Height,
 }
 
-/// The running thread; dropping it ends it.
+/// Handle to the thread. Dropping it stops the thread.
 pub struct SnapshotService {
     messages: Option<SyncSender<(PeerId, PeerMessage)>>,
     shared: Arc<Mutex<Shared>>,
@@ -78,7 +78,7 @@ pub struct SnapshotService {
 }
 
 impl SnapshotService {
-    /// Starts the thread. `ready` is answered when a whole snapshot waits for the node's next start, or with what failed.
+    /// Starts the thread. `ready` receives `Ok` when a complete snapshot awaits the node's next start, or the error.
     pub fn start(setup: SnapshotSetup, ready: oneshot::Sender<Result<(), StorageError>>) -> std::io::Result<Self> {
         let (messages, waiting) = sync_channel(WAITING_MAX);
         let shared = Arc::new(Mutex::new(Shared::default()));
@@ -93,7 +93,7 @@ impl SnapshotService {
         Ok(Self { messages: Some(messages), shared, thread: Some(thread) })
     }
 
-    /// Takes a message that is not for the driver; gives back any other.
+    /// Consumes a snapshot message. Returns any other message, which is for the driver.
     pub fn take(&self, from: PeerId, message: PeerMessage) -> Option<PeerMessage> {
         let is_for_us = match &message {
             PeerMessage::FetchBoundaries(_)
@@ -109,19 +109,19 @@ impl SnapshotService {
             return Some(message);
         }
         if let Some(messages) = &self.messages {
-            // Full or gone: what is lost is asked for again.
+            // If the queue is full or closed, the message is lost and the request is retried.
             let _ = messages.try_send((from, message));
         }
         None
     }
 
-    /// Tells how far this node and the network are.
+    /// Updates the executed height of this node and the height of the network.
     pub fn heights(&self, executed: Height, network: Height) {
         let mut shared = lock(&self.shared);
         (shared.executed, shared.network) = (executed, network);
     }
 
-    /// How far the snapshot under way has come; `None` if there is none.
+    /// Progress of the current snapshot download, if any.
     pub fn progress(&self) -> Option<Progress> {
         lock(&self.shared).progress
     }
@@ -131,7 +131,7 @@ impl Drop for SnapshotService {
     fn drop(&mut self) {
         self.messages = None;
         if let Some(thread) = self.thread.take() {
-            // A panic there was logged.
+            // A panic was already logged.
             let _ = thread.join();
         }
     }
@@ -141,8 +141,8 @@ fn lock(shared: &Mutex<Shared>) -> std::sync::MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// What one peer may still be sent, and what of it waits.
-struct Account {
+/// One peer's remaining byte budget and its queued requests.
+struct PeerBudget {
     bytes: u64,
     refilled: Instant,
     waiting: VecDeque<PeerMessage>,
@@ -152,7 +152,7 @@ struct Worker {
     setup: SnapshotSetup,
     shared: Arc<Mutex<Shared>>,
     joiner: Option<Joiner>,
-    accounts: BTreeMap<PeerId, Account>,
+    peer_budgets: BTreeMap<PeerId, PeerBudget>,
     clock: Instant,
 }
 
@@ -179,17 +179,20 @@ impl Worker {
         };
         let joiner = if setup.configuration.snapshot {
             let joiner = Joiner::new(chain, setup.folders.clone(), policy);
-            Some(joiner.map_err(|error| StorageError::Failed(format!("the genesis cannot be walked from: {error}")))?)
+            Some(
+                joiner
+                    .map_err(|error| StorageError::Failed(format!("cannot verify epochs from the genesis: {error}")))?,
+            )
         } else {
             None
         };
-        Ok(Self { setup, shared, joiner, accounts: BTreeMap::new(), clock: Instant::now() })
+        Ok(Self { setup, shared, joiner, peer_budgets: BTreeMap::new(), clock: Instant::now() })
     }
 
-    /// Until the node stops (`None`) or a whole snapshot is there.
+    /// Runs until the node stops (`None`) or a snapshot is complete.
     fn run(mut self, waiting: &Receiver<(PeerId, PeerMessage)>) -> Result<Option<()>, StorageError> {
         loop {
-            let busy = self.accounts.values().any(|account| !account.waiting.is_empty())
+            let busy = self.peer_budgets.values().any(|peer_budget| !peer_budget.waiting.is_empty())
                 || lock(&self.shared).progress.is_some();
             let message = waiting.recv_timeout(if busy { BUSY_INTERVAL } else { IDLE_INTERVAL });
             let now = Millis(self.clock.elapsed().as_millis() as u64);
@@ -199,9 +202,9 @@ impl Worker {
                 Err(RecvTimeoutError::Disconnected) => return Ok(None),
             }
             self.serve()?;
-            let around = self.surroundings();
+            let status = self.sync_status();
             let Some(joiner) = &mut self.joiner else { continue };
-            joiner.tick(now, &around)?;
+            joiner.tick(now, &status)?;
             for (to, message) in joiner.take_sends() {
                 self.setup.network.send(to, message.encode());
             }
@@ -214,59 +217,59 @@ impl Worker {
         }
     }
 
-    fn surroundings(&self) -> Surroundings {
+    fn sync_status(&self) -> SyncStatus {
         let (executed, network) = {
             let shared = lock(&self.shared);
             (shared.executed, shared.network)
         };
-        Surroundings { executed, network, connected: self.setup.network.connected() }
+        SyncStatus { executed, network, connected: self.setup.network.connected() }
     }
 
     fn receive(&mut self, now: Millis, from: PeerId, message: PeerMessage) -> Result<(), StorageError> {
         match message {
             PeerMessage::FetchBoundaries(_) | PeerMessage::FetchManifest(_) | PeerMessage::FetchChunk(..) => {
                 let budget = self.setup.configuration.serve_bytes_per_second;
-                let account = self.accounts.entry(from).or_insert_with(|| Account {
+                let peer_budget = self.peer_budgets.entry(from).or_insert_with(|| PeerBudget {
                     bytes: budget,
                     refilled: Instant::now(),
                     waiting: VecDeque::new(),
                 });
-                if account.waiting.len() < REQUESTS_PER_PEER_MAX {
-                    account.waiting.push_back(message);
+                if peer_budget.waiting.len() < REQUESTS_PER_PEER_MAX {
+                    peer_budget.waiting.push_back(message);
                 }
             }
             answer => {
-                let around = self.surroundings();
+                let status = self.sync_status();
                 if let Some(joiner) = &mut self.joiner {
-                    joiner.receive(now, from, answer, &around)?;
+                    joiner.receive(now, from, answer, &status)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Answers what the peers' budgets allow. An answer may overdraw a budget, once: it is bounded itself.
+    /// Serves the requests that the peers' budgets allow. One response, itself bounded in size, may overdraw a budget.
     fn serve(&mut self) -> Result<(), StorageError> {
         let budget = self.setup.configuration.serve_bytes_per_second;
         let mut answers = Vec::new();
-        for (peer, account) in &mut self.accounts {
-            let earned = account.refilled.elapsed().min(BURST).as_millis() as u64 * budget / 1_000;
+        for (peer, peer_budget) in &mut self.peer_budgets {
+            let earned = peer_budget.refilled.elapsed().min(BURST).as_millis() as u64 * budget / 1_000;
             let most = budget.saturating_mul(BURST.as_secs());
             if earned > 0 {
-                account.bytes = account.bytes.saturating_add(earned).min(most);
-                account.refilled = Instant::now();
+                peer_budget.bytes = peer_budget.bytes.saturating_add(earned).min(most);
+                peer_budget.refilled = Instant::now();
             }
-            while account.bytes > 0
-                && let Some(request) = account.waiting.pop_front()
+            while peer_budget.bytes > 0
+                && let Some(request) = peer_budget.waiting.pop_front()
             {
                 let Some(answer) = answer(&self.setup, &request)? else { continue };
                 let frame = answer.encode();
                 let cost = frame.len() as u64;
-                // What is owed delays the next answer.
-                let debt = cost.saturating_sub(account.bytes);
-                account.bytes = account.bytes.saturating_sub(cost);
-                if debt > 0 {
-                    account.refilled += Duration::from_millis(debt.saturating_mul(1_000) / budget.max(1));
+                // An overdraft delays the next response.
+                let overdraft = cost.saturating_sub(peer_budget.bytes);
+                peer_budget.bytes = peer_budget.bytes.saturating_sub(cost);
+                if overdraft > 0 {
+                    peer_budget.refilled += Duration::from_millis(overdraft.saturating_mul(1_000) / budget.max(1));
                 }
                 answers.push((*peer, frame));
             }

@@ -7,7 +7,7 @@ use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts};
 /// Label of an applied transaction.
 const APPLIED: &str = "Applied";
 
-/// What the ledger counts.
+/// Prometheus metrics of the ledger.
 #[derive(Clone)]
 pub struct LedgerMetrics {
     pub(super) receipts: IntCounterVec,
@@ -17,7 +17,7 @@ pub struct LedgerMetrics {
 }
 
 impl LedgerMetrics {
-    /// Makes and registers the metrics; fails if they are registered already.
+    /// Creates and registers the metrics. Fails if they are already registered.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let metrics = Self {
             receipts: IntCounterVec::new(
@@ -26,7 +26,7 @@ impl LedgerMetrics {
             )?,
             skipped: prometheus::IntCounter::new(
                 "bizra_ledger_duplicates_total",
-                "Ordered transactions that were skipped: they had a receipt, or it was not their turn.",
+                "Ordered transactions that were skipped because they already had a receipt or were not executable yet.",
             )?,
             executed_height: IntGauge::new("bizra_ledger_executed_height", "Height of the last executed block.")?,
             execution_seconds: Histogram::with_opts(

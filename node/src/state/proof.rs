@@ -1,4 +1,4 @@
-//! Proofs that a transaction was executed, and with which outcome, against the receipts root of a header alone.
+//! Proofs that a transaction was executed with a given outcome. Verifying one needs only a header's receipts root.
 
 use bizra_ledger::{Failure, Receipt, merkle};
 use bizra_proto::ceremony::decode_hex;
@@ -11,45 +11,45 @@ use super::checkpoint::{BlockSummary, checkpoint_of, covered};
 use super::reader::LedgerReader;
 use crate::storage::StorageError;
 
-/// Longest path in a block: it holds fewer than 2^32 transactions.
+/// Maximum Merkle path length within a block, which holds fewer than 2^32 transactions.
 const PATH_MAX: usize = 32;
 
-/// Leads from a receipt to the receipts root of the checkpoint that covers its block. Bytes are lower-case hex.
+/// Merkle proof from a receipt to the receipts root of the checkpoint that covers its block. Bytes are lowercase hex.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct InclusionProof {
-    /// The transaction.
+    /// ID of the transaction.
     pub transaction_id: String,
-    /// Height of its block.
+    /// Height of the block that executed the transaction.
     pub height: u64,
-    /// Position among the transactions the block executed.
+    /// Position among the transactions that the block executed.
     pub index: u32,
-    /// Number of its failure; 0 if it was applied.
+    /// Failure code, or 0 if the transaction was applied.
     pub outcome: u8,
-    /// How many transactions the block executed.
+    /// Number of transactions that the block executed.
     pub transactions: u32,
-    /// From the transaction's id to the block's transactions root.
+    /// Merkle path from the transaction ID to the block's transactions root.
     pub transaction_path: Vec<String>,
-    /// From the receipt to the block's receipts root.
+    /// Merkle path from the receipt to the block's receipts root.
     pub receipt_path: Vec<String>,
     /// Height of the checkpoint.
     pub checkpoint: u64,
-    /// From the block to the checkpoint's receipts root.
+    /// Merkle path from the block to the checkpoint's receipts root.
     pub block_path: Vec<String>,
 }
 
-/// Why a proof does not hold.
+/// Why a proof is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofError {
-    /// A field has a value no proof has.
+    /// A field has an invalid value.
     #[error("the proof is malformed: {0}")]
     Malformed(&'static str),
-    /// It leads to another root.
+    /// The proof leads to a different root.
     #[error("the proof leads to receipts root {found}, not to {wanted}")]
     AnotherRoot {
-        /// Where it leads.
+        /// The computed root.
         found: Digest,
-        /// Where it should.
+        /// The expected root.
         wanted: Digest,
     },
 }
@@ -64,7 +64,7 @@ fn digests(path: &[String]) -> Option<Vec<Digest>> {
 }
 
 impl InclusionProof {
-    /// Checks that the proof leads to `receipts`, the receipts root that a header names for [`Self::checkpoint`]. Returns
+    /// Checks the proof against `receipts`, the receipts root that a header names for [`Self::checkpoint`]. Returns
     /// the outcome it proves: `None` if the transaction was applied.
     pub fn verify(&self, receipts: Digest) -> Result<Option<Failure>, ProofError> {
         let malformed = |what| move || ProofError::Malformed(what);
@@ -92,14 +92,14 @@ impl InclusionProof {
 }
 
 impl LedgerReader {
-    /// The proof of an executed transaction. `ordered` are the ids of all transactions its block orders, in order.
-    /// `None` while the checkpoint that covers the block is not executed, and where something was pruned.
+    /// Builds the proof of an executed transaction. `ordered` holds the ids of all transactions that its block orders,
+    /// in order. Returns `None` until the checkpoint that covers the block is executed, or if required data was pruned.
     pub fn proof(&self, id: &TransactionId, ordered: &[TransactionId]) -> Result<Option<InclusionProof>, StorageError> {
         let Some(record) = self.transaction(id)? else { return Ok(None) };
         let Receipt { height, index, failure, .. } = record.receipt;
         let mut receipts = Vec::with_capacity(ordered.len());
         for record in self.transactions(ordered)?.into_iter().flatten() {
-            // Of a duplicate only the first is executed here; one of an earlier block is not executed at all.
+            // Only the first copy of a duplicate is executed, and none is if an earlier block executed it.
             if record.receipt.height == height && record.receipt.index as usize == receipts.len() {
                 receipts.push(record.receipt);
             }
@@ -112,7 +112,7 @@ impl LedgerReader {
         }
         let position = ((height - 1) % CHECKPOINT_INTERVAL) as usize;
         if blocks.get(position) != blocks.get(position).map(|block| BlockSummary::of(block.hash, &receipts)).as_ref() {
-            // The batches or receipts of the block are not all there any more.
+            // Some batches or receipts of the block were pruned.
             return Ok(None);
         }
         let ids: Vec<Digest> = receipts.iter().map(|receipt| merkle::leaf(&receipt.id.0)).collect();

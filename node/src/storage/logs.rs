@@ -1,15 +1,16 @@
-//! Looks at the headers in RocksDB's logs, the write-ahead log and the manifest, before RocksDB reads them.
+//! Checks the record headers in RocksDB's write-ahead log and manifest before RocksDB reads them.
 //!
-//! Its reader (11.8) trusts the type of a record before it checks the record's sum. A type that only recycled logs have is
-//! fatal in a log that is not recycled: in its first record it makes the reader take everything for the rest of an older
-//! log and forget it without a word; in a later one the reader comes back to the same record for ever, and the node would
-//! neither start nor say why. One flipped bit does it. No log here is recycled ([`super::RECOVERY`] excludes it), so such a
-//! type is damage.
+//! RocksDB's log reader (11.8) trusts a record's type before it verifies the checksum. A type that only recycled logs
+//! use is fatal in a log that is not recycled. In the first record, it makes the reader silently discard the whole log
+//! as the remainder of an older one. In a later record, the reader loops forever, and the node neither starts nor
+//! reports why. One flipped bit is enough. Logs are never recycled here ([`super::RECOVERY`] excludes it), so such a
+//! type is corruption.
 //!
-//! Nor does RocksDB miss its write-ahead logs if somebody has tidied `*.log` away: each family would go back to its own last flush.
-//! Everything else is for RocksDB to judge.
+//! RocksDB also does not notice if the `*.log` files were deleted: each family would revert to its own last flush. All
+//! other checks are left to RocksDB.
 //!
-//! A log is blocks of 32 KiB; in each, records of CRC (4), length (2, little-endian), type (1) and payload.
+//! A log consists of 32 KiB blocks. Each record in a block has a CRC (4 bytes), a length (2, little-endian), a type (1)
+//! and the payload.
 
 use std::fs::File;
 use std::io;
@@ -24,7 +25,7 @@ const HEADER_BYTES: u64 = 7;
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// Refuses a folder with such a record, and a database without a write-ahead log. Reads headers only.
+/// Rejects a database that has a recycled record type or no write-ahead log. Reads only record headers.
 pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
     let failed = |error| cannot("read", directory)(error);
     let entries = match std::fs::read_dir(directory) {
@@ -38,17 +39,17 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = is_number(name.strip_suffix(".log"));
         has_log |= is_log;
-        // RocksDB writes its options down after it has made a log.
+        // RocksDB writes its options file after it creates a log.
         was_open |= is_number(name.strip_prefix("OPTIONS-"));
         if (is_log || is_number(name.strip_prefix("MANIFEST-")))
             && let Some(offset) = recycled_record(&path).map_err(cannot("read", &path))?
         {
-            return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an impossible type")));
+            return Err(StorageError::Corrupt(format!("the record of {name} at byte {offset} has an invalid type")));
         }
     }
     if was_open && !has_log {
         let what =
-            format!("the write-ahead log (*.log) in {} is gone, and the last blocks with it", directory.display());
+            format!("the write-ahead log (*.log) in {} is missing; the latest blocks are lost", directory.display());
         return Err(StorageError::Corrupt(what));
     }
     Ok(())
@@ -58,7 +59,7 @@ fn is_number(text: Option<&str>) -> bool {
     text.is_some_and(|text| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Where the first record of a recycled log is.
+/// The offset of the first record with a recycled type.
 fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
     let file = File::open(path)?;
     let bytes = file.metadata()?.len();
@@ -76,7 +77,7 @@ fn recycled_record(path: &Path) -> io::Result<Option<u64>> {
             return Ok(Some(offset));
         }
         let record = HEADER_BYTES + u64::from(u16::from_le_bytes([low, high]));
-        // As RocksDB: after an empty record of type 0, and one that does not fit, the next block is looked at.
+        // Like RocksDB, skip to the next block after an empty record of type 0 or a record that does not fit.
         offset += if record > rest || record == HEADER_BYTES && kind == 0 { rest } else { record };
     }
     Ok(None)
@@ -108,24 +109,24 @@ mod tests {
     }
 
     #[test]
-    fn a_type_of_recycled_logs_is_refused_instead_of_read_for_ever_or_taken_for_the_end() {
+    fn a_recycled_record_type_is_rejected_as_corruption() {
         for is_log in [|name: &str| name.starts_with("MANIFEST-"), |name: &str| name.rsplit('.').next() == Some("log")]
         {
             let folder = database();
             let path = log(folder.path(), is_log);
-            let sound = std::fs::read(&path).unwrap();
-            let second = 7 + usize::from(u16::from_le_bytes([sound[4], sound[5]]));
+            let valid = std::fs::read(&path).unwrap();
+            let second = 7 + usize::from(u16::from_le_bytes([valid[4], valid[5]]));
             for record in [0, second] {
-                let mut damaged = sound.clone();
+                let mut corrupted = valid.clone();
                 // Type 1, a full record, becomes 5, a full record of a recycled log.
-                damaged[record + 6] ^= 4;
-                std::fs::write(&path, damaged).unwrap();
+                corrupted[record + 6] ^= 4;
+                std::fs::write(&path, corrupted).unwrap();
                 for result in [Database::open(folder.path()), Database::open_read_only(folder.path())] {
                     let error = result.err().unwrap();
                     assert!(matches!(error, StorageError::Corrupt(_)), "{error}");
                 }
             }
-            std::fs::write(&path, sound).unwrap();
+            std::fs::write(&path, valid).unwrap();
             Database::open(folder.path()).unwrap();
         }
     }
@@ -141,15 +142,15 @@ mod tests {
     }
 
     #[test]
-    fn a_log_torn_anywhere_in_its_last_record_is_none_of_its_business() {
+    fn a_torn_last_record_passes_the_header_check() {
         let folder = database();
         let path = log(folder.path(), |name| name.rsplit('.').next() == Some("log"));
-        let sound = std::fs::read(&path).unwrap();
+        let valid = std::fs::read(&path).unwrap();
         for cut in 1..20 {
-            std::fs::write(&path, &sound[..sound.len() - cut]).unwrap();
+            std::fs::write(&path, &valid[..valid.len() - cut]).unwrap();
             check(folder.path()).unwrap();
         }
-        std::fs::write(&path, [&sound[..], &[0; 100]].concat()).unwrap();
+        std::fs::write(&path, [&valid[..], &[0; 100]].concat()).unwrap();
         check(folder.path()).unwrap();
     }
 }

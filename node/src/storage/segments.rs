@@ -1,8 +1,9 @@
-//! Bodies in files beside RocksDB's, so that they reach the disk once and not also through its log (ADR 0048).
+//! Stores batch bodies in segment files, so that they are written to disk once instead of also through RocksDB's
+//! write-ahead log (ADR 0048).
 //!
-//! A segment is bodies one behind the other and nothing else. They are appended and synced first; then one atomic write gives each a
-//! pointer as its value in [`Family::Batches`], and an entry in the family [`SEGMENTS`], from its place to its key. So whatever the database
-//! names is on the disk, and what a crash tears nothing names.
+//! A segment is a plain concatenation of bodies. Bodies are appended and synced first. One atomic write then stores a
+//! pointer to each in [`Family::Batches`], and maps its location to its key in the family [`SEGMENTS`]. Everything that
+//! the database references is therefore on disk, and nothing references data torn by a crash.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,24 +16,24 @@ use rocksdb::{DB, Direction, IteratorMode, WriteBatch};
 
 use super::{Family, StorageError, cannot, failed, family_named};
 
-/// Name of the family of keys by place.
+/// Name of the family that maps body locations to keys.
 pub(super) const SEGMENTS: &str = "segments";
 
-/// Of a segment's file; its name is its number.
+/// Extension of segment files, which are named by number.
 const EXTENSION: &str = "bodies";
 
-/// First byte of a pointer. A body begins with the number of its format.
+/// First byte of a pointer. An inline body starts with its format version instead.
 const POINTER: u8 = 0xff;
 
-/// A segment of this size gets no more.
+/// Size at which a segment is closed.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// Bodies go in about the order in which they came: behind so many segments that are still needed none is looked at.
+/// Bodies are removed roughly in arrival order, so cleanup stops after this many segments that are still needed.
 const NEEDED_MAX: usize = 4;
 
-/// Where a body is. As bytes, places sort as they lie.
+/// The location of a body. Encoded locations sort in file order.
 #[derive(Clone, Copy)]
-struct Place {
+struct Location {
     segment: u64,
     offset: u64,
     bytes: u64,
@@ -40,7 +41,7 @@ struct Place {
     sum: u32,
 }
 
-impl Place {
+impl Location {
     fn encode(self) -> Vec<u8> {
         let numbers = [self.segment, self.offset, self.bytes].map(u64::to_be_bytes);
         [numbers.as_flattened(), &self.sum.to_be_bytes()].concat()
@@ -52,7 +53,7 @@ impl Place {
             let [segment, offset, bytes] = [segment, offset, bytes].map(u64::from_be_bytes);
             Some(Self { segment, offset, bytes, sum: u32::from_be_bytes(sum.try_into().ok()?) })
         };
-        read().ok_or_else(|| StorageError::Corrupt("the place of a body has another width".to_owned()))
+        read().ok_or_else(|| StorageError::Corrupt("the location of a batch body has the wrong length".to_owned()))
     }
 
     fn pointer(self) -> Vec<u8> {
@@ -68,17 +69,17 @@ impl Place {
 #[derive(Default)]
 struct Tail {
     segment: u64,
-    /// None until this process has something to append: it goes on with no file that another one may have torn.
+    /// `None` until this process first appends. It never continues a file that a previous process may have torn.
     file: Option<File>,
     bytes: u64,
 }
 
-/// See the module. The default is for a database that is only read.
+/// Appends bodies to segments. The default value is for a read-only database.
 #[derive(Default)]
 pub(super) struct Segments(Mutex<Tail>);
 
 impl Segments {
-    /// Refuses a database that lacks a segment or the end of one, and removes the files that it does not name.
+    /// Rejects a database with a missing or truncated segment, and removes unreferenced segment files.
     pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
         let mut named = BTreeSet::new();
         let mut segment = 0;
@@ -99,7 +100,7 @@ impl Segments {
         Ok(Self(Mutex::new(Tail { segment, ..Tail::default() })))
     }
 
-    /// Makes bodies durable and adds to `batch` what names them. It must be applied or dropped before the next call.
+    /// Makes bodies durable and adds their pointers to `batch`, which must be applied or dropped before the next call.
     pub(super) fn append(
         &self,
         database: &DB,
@@ -116,7 +117,7 @@ impl Segments {
         };
         let path = path_of(database, tail.segment);
         for (key, body) in bodies {
-            let place = Place {
+            let place = Location {
                 segment: tail.segment,
                 offset: tail.bytes,
                 bytes: body.len() as u64,
@@ -133,10 +134,11 @@ impl Segments {
     }
 }
 
-/// The body that a value of [`Family::Batches`] points to, or the value if it is no pointer. `None` if it was removed since the value was read.
+/// Resolves a value of [`Family::Batches`] to its body. A value that is not a pointer is returned as is. Returns `None`
+/// if the body was removed after the value was read.
 pub(super) fn resolve(database: &DB, key: &[u8], value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(place) = value.strip_prefix(&[POINTER]) else { return Ok(Some(value)) };
-    read(database, Place::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
+    read(database, Location::decode(place)?).map(Some).or_else(|error| match stored(database, key)? {
         Some(now) if now == value => Err(error),
         Some(now) => resolve(database, key, now),
         None => Ok(None),
@@ -148,12 +150,12 @@ pub(super) fn read_all(database: &DB) -> Result<(), StorageError> {
     // Databases of older versions have none.
     let Some(segments) = database.cf_handle(SEGMENTS) else { return Ok(()) };
     for entry in database.iterator_cf(segments, IteratorMode::Start) {
-        read(database, Place::decode(&entry.map_err(failed)?.0)?)?;
+        read(database, Location::decode(&entry.map_err(failed)?.0)?)?;
     }
     Ok(())
 }
 
-/// Removes the oldest segments that nothing points into. The last one stays: a write that names more of it may be on its way.
+/// Removes the oldest unreferenced segments. The last segment stays, because a pending write may reference it.
 pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
     let (mut lasts, mut needed) = (last_places(database)?.peekable(), 0);
     while needed < NEEDED_MAX
@@ -166,7 +168,7 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
         }
         let [from, to] = [last.segment, last.segment + 1].map(u64::to_be_bytes);
         database.delete_range_cf(family_named(database, SEGMENTS)?, from, to).map_err(failed)?;
-        // A power cut must not bring a pointer back.
+        // A power loss must not restore a pointer into the removed file.
         database.flush_wal(true).map_err(failed)?;
         let path = path_of(database, last.segment);
         fs::remove_file(&path).map_err(cannot("remove", &path))?;
@@ -174,13 +176,14 @@ pub(super) fn remove_unneeded(database: &DB) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// True if a key points into the segment that ends with this place. Asked from the end, where the first answer mostly says so.
-fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
+/// True if a key points into the segment that ends at `last`. Searches backward, because the last body usually gives
+/// the answer.
+fn is_needed(database: &DB, last: Location) -> Result<bool, StorageError> {
     let from = last.encode();
     for entry in database.iterator_cf(family_named(database, SEGMENTS)?, IteratorMode::From(&from, Direction::Reverse))
     {
         let (place, key) = entry.map_err(failed)?;
-        let place = Place::decode(&place)?;
+        let place = Location::decode(&place)?;
         if place.segment != last.segment {
             break;
         }
@@ -191,23 +194,23 @@ fn is_needed(database: &DB, last: Place) -> Result<bool, StorageError> {
     Ok(false)
 }
 
-/// The last place of each segment, the oldest first.
-fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Place, StorageError>>, StorageError> {
+/// The last location in each segment, oldest segment first.
+fn last_places(database: &DB) -> Result<impl Iterator<Item = Result<Location, StorageError>>, StorageError> {
     let mut cursor = database.raw_iterator_cf(family_named(database, SEGMENTS)?);
     let mut from = 0_u64;
     let mut next = move || {
         cursor.seek(from.to_be_bytes());
         if let Some(first) = cursor.key() {
-            from = Place::decode(first)?.segment + 1;
+            from = Location::decode(first)?.segment + 1;
             cursor.seek_for_prev(from.to_be_bytes());
         }
         cursor.status().map_err(failed)?;
-        cursor.key().map(Place::decode).transpose()
+        cursor.key().map(Location::decode).transpose()
     };
     Ok(std::iter::from_fn(move || next().transpose()))
 }
 
-fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
+fn read(database: &DB, place: Location) -> Result<Vec<u8>, StorageError> {
     let path = path_of(database, place.segment);
     let file = open_through(&path, place)?;
     let mut body = vec![0; place.bytes as usize];
@@ -219,27 +222,27 @@ fn read(database: &DB, place: Place) -> Result<Vec<u8>, StorageError> {
     Ok(body)
 }
 
-/// The file of a place, if it is there and long enough.
-fn open_through(path: &Path, place: Place) -> Result<File, StorageError> {
+/// Opens a segment file and checks that it is long enough to hold `place`.
+fn open_through(path: &Path, place: Location) -> Result<File, StorageError> {
     let file = File::open(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => {
-            StorageError::Corrupt(format!("{} is gone, and bodies of blocks with it", path.display()))
+            StorageError::Corrupt(format!("{} is missing; the batch bodies in it are lost", path.display()))
         }
         _ => cannot("open", path)(error),
     })?;
     let bytes = file.metadata().map_err(cannot("open", path))?.len();
     if bytes < place.end() {
-        let what = format!("{} is cut off: it has {bytes} bytes, and had at least {}", path.display(), place.end());
+        let what = format!("{} is truncated: it has {bytes} bytes, expected at least {}", path.display(), place.end());
         return Err(StorageError::Corrupt(what));
     }
     Ok(file)
 }
 
-/// An empty segment whose name outlasts a power cut.
+/// Creates an empty segment whose directory entry survives a power loss.
 fn create(database: &DB, segment: u64) -> Result<File, StorageError> {
     let path = path_of(database, segment);
     let file = File::create_new(&path).map_err(cannot("create", &path))?;
-    crate::folder::sync_parent(&path).map_err(cannot("sync the folder of", &path))?;
+    crate::folder::sync_parent(&path).map_err(cannot("sync the directory of", &path))?;
     Ok(file)
 }
 

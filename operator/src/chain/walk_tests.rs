@@ -20,7 +20,7 @@ fn public(seed: u64) -> [u8; 32] {
     VerificationKeyBytes::from(&key(seed)).into()
 }
 
-/// Four validators of power 1; with each epoch one comes and one goes.
+/// Four validators of power 1. In each epoch, one joins and one leaves.
 fn seeds(epoch: u64) -> std::ops::Range<u64> {
     epoch..epoch + 4
 }
@@ -36,7 +36,7 @@ fn chain(mark: Option<Mark>) -> Chain {
     Chain::new(&genesis, HASH, mark)
 }
 
-/// The end of an epoch, signed by so many of its validators.
+/// The link that ends an epoch, signed by `signers` of its validators.
 fn link(epoch: u64, signers: usize, next: Vec<Member>) -> Vec<u8> {
     let cutoff = EPOCH_BLOCKS * (epoch + 1);
     let validators = validators_hash(Epoch(epoch + 1), &next);
@@ -75,14 +75,14 @@ fn any_node_leads_to_the_present_epoch_and_none_to_a_set_of_its_own() {
     assert!(!chain.follow(link(0, 2, invented)), "half of the power has signed it");
     assert!(!chain.follow(vec![1, 2, 3]));
     assert!(chain.follow(link(0, 3, members(1))) && chain.follow(link(1, 4, members(2))));
-    assert!(chain.follow(link(0, 3, members(1))), "somebody else was slower");
+    assert!(chain.follow(link(0, 3, members(1))), "a slower node supplies an old link");
     let validators = chain.validators().unwrap();
     assert_eq!((validators.epoch(), validators.total(), chain.next_link(2)), (2, 4, None));
     assert_eq!([1, 2, 5, 6].map(|seed| validators.power(&public(seed))), [None, Some(1), Some(1), None]);
 }
 
 #[test]
-fn the_next_operator_goes_on_where_the_last_one_was() {
+fn the_next_operator_resumes_from_the_mark() {
     let before = chain(None);
     assert!(before.follow(link(0, 3, members(1))) && before.follow(link(1, 3, members(2))));
     let after = chain(Some(before.mark()));
@@ -98,13 +98,13 @@ fn the_next_operator_goes_on_where_the_last_one_was() {
 }
 
 #[test]
-fn a_set_that_no_node_has_is_given_up_for_the_genesis() {
+fn verification_restarts_at_the_genesis_if_no_node_has_the_marked_set() {
     let chain = chain(Some(Mark { epoch: 9, hash: Digest([1; 32]), block: None }));
     let now = Instant::now();
     chain.refuse(now);
-    chain.refuse(now + PATIENCE);
+    chain.refuse(now + MARK_TIMEOUT);
     assert_eq!(epoch(&chain), None);
-    chain.refuse(now + PATIENCE + Duration::from_secs(1));
+    chain.refuse(now + MARK_TIMEOUT + Duration::from_secs(1));
     assert_eq!(epoch(&chain), Some(0));
 }
 
@@ -121,12 +121,13 @@ fn an_epoch_that_owners_began_is_taken_from_more_than_a_third_of_the_power() {
     chain.hear(Some(public(2)), 7, &new);
     let validators = chain.validators().unwrap();
     assert_eq!((validators.epoch(), validators.power(&public(40)), validators.power(&public(0))), (7, Some(1), None));
-    // Votes are signed in another domain since then, which this operator does not know.
+    // After the restart, votes are signed in a domain that this operator does not know.
     assert!(!chain.follow(link(7, 4, members(8))));
     chain.hear(Some(public(40)), 8, &told(&members(8)));
     chain.hear(Some(public(41)), 8, &told(&members(8)));
     assert_eq!((epoch(&chain), chain.next_link(8), chain.next_link(9)), (Some(8), None, Some(7)));
-    // Where they are not, as when witnesses were faster than the link, the way goes on from the block below.
+    // If the domain is unchanged, as when the witnesses were faster than the link, verification resumes from the
+    // previous block.
     assert!(!chain.follow(link(7, 4, members(9))) && chain.follow(link(7, 4, members(8))));
     assert!(chain.follow(link(8, 3, members(9))));
     assert_eq!(epoch(&chain), Some(9));

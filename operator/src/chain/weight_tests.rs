@@ -5,7 +5,7 @@ use bizra_simplex::types::Digest;
 use super::*;
 use crate::chain::{Chain, fixtures::genesis};
 
-/// What counts of a node that names this key and power in this epoch, by a set of keys 1 to 4 with power 2 each.
+/// The verified power of a node that reports this key, power and epoch, given a set of keys 1 to 4 with power 2 each.
 fn weighed(key: u8, power: u64, epoch: u64, holder: Holder) -> (u64, u64) {
     let genesis = genesis((1..=4).map(|key| [key; 32]), 2, Parameters::default());
     let chain = Chain::new(&genesis, Digest::default(), None);
@@ -16,18 +16,18 @@ fn weighed(key: u8, power: u64, epoch: u64, holder: Holder) -> (u64, u64) {
 }
 
 #[test]
-fn power_is_the_chains_word_and_never_the_nodes() {
+fn power_comes_from_the_chain_and_never_from_the_node() {
     assert_eq!(weighed(1, 1 << 62, 0, Holder::Itself), (2, 8));
     assert_eq!(weighed(1, 0, 0, Holder::Itself), (2, 8));
-    assert_eq!(weighed(9, 1 << 62, 0, Holder::Itself), (0, 8), "a key of nobody");
+    assert_eq!(weighed(9, 1 << 62, 0, Holder::Itself), (0, 8), "a key outside the set");
     assert_eq!(weighed(1, 1 << 62, 0, Holder::Another), (0, 8), "another's key");
 }
 
 #[test]
-fn what_is_not_known_is_told_as_such() {
-    assert_eq!(weighed(1, 2, 0, Holder::Nobody), (0, 0), "whose key it is");
+fn unknown_power_is_reported_as_zero() {
+    assert_eq!(weighed(1, 2, 0, Holder::Nobody), (0, 0), "the key holder is unknown");
     assert_eq!(weighed(9, 2, 1, Holder::Nobody), (0, 0), "an epoch that is not proven yet");
     let mut said = NodeStatus { public_key: "01".repeat(32), power: 2, total_power: 8, ..NodeStatus::default() };
     weigh(&mut said, None, |_| Holder::Itself);
-    assert_eq!((said.power, said.total_power), (0, 0), "the chain");
+    assert_eq!((said.power, said.total_power), (0, 0), "the validator set is unknown");
 }

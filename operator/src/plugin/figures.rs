@@ -1,14 +1,14 @@
-//! What a node says of itself, read from its metrics.
+//! Parses the status that a node reports in its metrics.
 
 use serde::Serialize;
 
-/// A node's own figures at one moment. What an older node does not say is none.
+/// One sample of a node's metrics. Metrics that an older node does not export are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Figures {
-    /// Latest finalised block.
+pub struct NodeMetrics {
+    /// Height of the node's latest finalized block.
     pub height: u64,
-    /// The same of the network.
+    /// Highest finalized height in the network that the node knows of.
     pub network_height: u64,
     /// In sync and, as a validator, able to vote.
     pub ready: bool,
@@ -16,25 +16,25 @@ pub struct Figures {
     pub power: Option<u64>,
     /// Power of all validators.
     pub total_power: Option<u64>,
-    /// What it may do with its key.
+    /// Signing state.
     pub signing: Option<String>,
-    /// Seconds without blocks so far.
+    /// Total seconds without new blocks.
     pub stalled_seconds: Option<f64>,
-    /// End of its certificate, seconds since 1970.
+    /// Expiry of the node's certificate, in Unix seconds.
     pub certificate_not_after_seconds: Option<i64>,
-    /// Share of the volume that is used, of 1.
+    /// Used fraction of the volume, from 0 to 1.
     pub volume_used: Option<f64>,
     /// Version of the binary.
     pub version: Option<String>,
     /// Current view.
     pub view: Option<u64>,
-    /// Transactions that took effect since the process began.
+    /// Transactions applied since the process started.
     pub applied: Option<u64>,
-    /// Time of processors that it has used.
+    /// Total CPU time of the process.
     pub cpu_seconds: Option<f64>,
-    /// Memory that it holds.
+    /// Resident memory of the process.
     pub resident_bytes: Option<u64>,
-    /// Peers that accept what it sends.
+    /// Peers that accept the node's messages.
     pub connected_peers: Option<u64>,
 }
 
@@ -43,8 +43,8 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split_once(&format!("{name}=\""))?.1.split_once('"').map(|(value, _)| value)
 }
 
-impl Figures {
-    /// Reads the text format of Prometheus; none if it is not that of a node.
+impl NodeMetrics {
+    /// Parses the Prometheus text format. Returns `None` if the metrics are not from a node.
     pub fn parse(text: &str) -> Option<Self> {
         let figure =
             |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map(str::trim);
@@ -83,21 +83,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_read_and_those_of_older_nodes_left_out() {
+    fn metrics_are_parsed_and_missing_ones_are_none() {
         let old = "# HELP bizra_ready ...\nbizra_finalized_height 7\nbizra_network_height 9\nbizra_ready 0\n";
-        let word = Figures::parse(old).unwrap();
-        assert_eq!(word, Figures { height: 7, network_height: 9, ..Figures::default() });
+        let sample = NodeMetrics::parse(old).unwrap();
+        assert_eq!(sample, NodeMetrics { height: 7, network_height: 9, ..NodeMetrics::default() });
         let new = format!(
             "{old}bizra_power 100\nbizra_total_power 400\nbizra_signing_state{{state=\"Allowed\"}} 0\n\
              bizra_signing_state{{state=\"Fenced\"}} 1\nbizra_volume_total_bytes 200\nbizra_volume_free_bytes 50\n\
              bizra_build_info{{version=\"0.2.0\"}} 1\nbizra_certificate_not_after_seconds 0\n\
              bizra_ledger_receipts_total{{outcome=\"Applied\"}} 12\n"
         );
-        let word = Figures::parse(&new).unwrap();
-        assert_eq!((word.power, word.total_power, word.volume_used), (Some(100), Some(400), Some(0.75)));
-        assert_eq!(word.applied, Some(12));
-        assert_eq!((word.signing.as_deref(), word.version.as_deref()), (Some("Fenced"), Some("0.2.0")));
-        assert_eq!(word.certificate_not_after_seconds, None, "not known yet");
-        assert_eq!(Figures::parse("go_goroutines 5\n"), None);
+        let sample = NodeMetrics::parse(&new).unwrap();
+        assert_eq!((sample.power, sample.total_power, sample.volume_used), (Some(100), Some(400), Some(0.75)));
+        assert_eq!(sample.applied, Some(12));
+        assert_eq!((sample.signing.as_deref(), sample.version.as_deref()), (Some("Fenced"), Some("0.2.0")));
+        assert_eq!(sample.certificate_not_after_seconds, None, "not known yet");
+        assert_eq!(NodeMetrics::parse("go_goroutines 5\n"), None);
     }
 }

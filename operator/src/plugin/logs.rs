@@ -1,4 +1,4 @@
-//! The logs of all nodes of a network, in one.
+//! Merges the logs of all nodes of a network.
 
 use futures::{
     AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _,
@@ -12,35 +12,36 @@ use kube::{
 };
 use serde_json::{Map, Value};
 
-use super::{AskError, order::OrderError};
+use super::{QueryError, order::OrderError};
 use crate::resources::labels;
 
 /// Container of a node's pod that runs the node.
 const CONTAINER: &str = "node";
 
-/// What is meant of the logs.
+/// Selects the log lines to show.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection {
-    /// Only what is younger.
+    /// Only lines newer than this.
     pub since_seconds: Option<i64>,
     /// Only the last lines of each node.
     pub tail_lines: Option<i64>,
-    /// Go on with what comes.
+    /// Whether to stream new lines.
     pub follow: bool,
 }
 
-/// A line of a node.
+/// A log line of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// When the kubelet took it.
+    /// The kubelet's timestamp.
     pub at: Timestamp,
-    /// Who wrote it.
+    /// Name of the node.
     pub node: String,
-    /// As it was written.
+    /// The unmodified line.
     pub text: String,
 }
 
-/// Hands out the lines of a network's nodes: by time, and those that come while it is followed as they come. `take` ends it with `false`.
+/// Passes the log lines of a network's nodes to `take`, sorted by time or, when following, in order of arrival. Stops
+/// when `take` returns `false`.
 pub async fn logs(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -51,7 +52,7 @@ pub async fn logs(
     let of_network = ListParams::default().labels(&format!("{}={network}", labels::NETWORK));
     let names: Vec<String> = pods.list(&of_network).await?.iter().map(ResourceExt::name_any).collect();
     if names.is_empty() {
-        return Err(AskError::None(format!("{network} with pods in namespace {namespace}")).into());
+        return Err(QueryError::None(format!("{network} with pods in namespace {namespace}")).into());
     }
     let Selection { since_seconds, tail_lines, follow } = selection;
     let wanted = LogParams {
@@ -91,14 +92,14 @@ pub async fn logs(
     Ok(())
 }
 
-/// A line with the kubelet's time before it.
+/// Parses a line that starts with the kubelet's timestamp.
 fn read(node: &str, line: &str) -> Option<Line> {
     let (at, text) = line.split_once(' ')?;
     Some(Line { at: at.parse().ok()?, node: node.to_owned(), text: text.to_owned() })
 }
 
 impl Line {
-    /// For people.
+    /// Formats the line as human-readable text.
     pub fn text(&self) -> String {
         let time = self.at.strftime("%H:%M:%S%.3f");
         let Ok(Value::Object(mut fields)) = serde_json::from_str(&self.text) else {
@@ -115,7 +116,7 @@ impl Line {
         format!("{time} {} {level:>5} {message} {}", self.node, rest.join(" ")).trim_end().to_owned()
     }
 
-    /// For programs: what the node wrote, with its name.
+    /// Formats the line as JSON: the logged fields plus the node's name.
     pub fn json(&self) -> String {
         let mut fields = match serde_json::from_str(&self.text) {
             Ok(Value::Object(fields)) => fields,
@@ -132,8 +133,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_short_for_people_and_whole_for_programs() {
-        let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::network","seconds":3}"#;
+    fn text_output_is_short_and_json_output_is_complete() {
+        let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::p2p","seconds":3}"#;
         let line = read("demo-v0", &format!("2026-12-24T10:00:01.50012Z {said}")).unwrap();
         assert_eq!(line.text(), "10:00:01.500 demo-v0  WARN a peer is away peer=demo-v2 seconds=3");
         let json: Value = serde_json::from_str(&line.json()).unwrap();

@@ -1,5 +1,5 @@
-//! `kubectl bizra`: what somebody wants to know of a network at night, and orders that do not stop it. What nodes say themselves counts, and
-//! what the operator has written of them only where they cannot be asked.
+//! The `kubectl bizra` commands, which diagnose a network and operate it without halting the chain. They rely on what
+//! the nodes report, and use the operator's status only if the nodes cannot be queried.
 
 mod ask;
 pub mod complete;
@@ -15,7 +15,7 @@ mod show;
 pub mod top;
 pub mod wait;
 
-pub use ask::{AskError, ask, names};
-pub use figures::Figures;
-pub use judge::{Heard, Node, Operator, Picture, Power, Verdict, judge};
+pub use ask::{QueryError, ask, names};
+pub use figures::NodeMetrics;
+pub use judge::{Node, NodeSample, Operator, Picture, Power, Verdict, judge};
 pub use show::show;

@@ -1,4 +1,4 @@
-//! Orders: a node that is to sign nothing for a while, and pods that are to be made anew. None is carried out that would stop the chain.
+//! The `fence`, `unfence` and `restart` commands. An operation that would halt the chain is rejected.
 
 use std::time::{Duration, Instant};
 
@@ -10,100 +10,105 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    AskError, Operator, Picture, Verdict,
-    ask::{list, message, operator, picture, word},
-    folder::FolderError,
+    Operator, Picture, QueryError, Verdict,
+    ask::{list, message, operator, picture, sample},
+    folder::OutputDirError,
     wait::until,
 };
 use crate::api::{Activity, BizraNode, Network, Reconciliation};
 
-/// Why an order was not carried out.
+/// Why an operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OrderError {
-    /// It would do harm, or has not been followed.
+    /// The operation is unsafe, or did not complete in time.
     #[error("{0}")]
     Refused(String),
-    /// The API server refuses, or is not there.
-    #[error("the API server says: {}", message(.0))]
+    /// The API server rejected the request or is unreachable.
+    #[error("API request failed: {}", message(.0))]
     Api(#[from] kube::Error),
-    /// The network cannot be looked at.
+    /// The network's status cannot be read.
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Ask(#[from] QueryError),
 }
 
-impl From<FolderError> for OrderError {
-    fn from(error: FolderError) -> Self {
+impl From<OutputDirError> for OrderError {
+    fn from(error: OutputDirError) -> Self {
         Self::Refused(error.to_string())
     }
 }
 
-/// Whether the chain goes on without the vote of this node.
-pub fn may_be_away(picture: &Picture, name: &str) -> Result<(), String> {
+/// Checks that the chain keeps its quorum without this node.
+pub fn check_quorum_without(picture: &Picture, name: &str) -> Result<(), String> {
     if picture.verdict == Verdict::Unknown {
-        return Err(format!("no node could be asked: whether the chain goes on without {name} is not known"));
+        return Err(format!(
+            "no node could be queried, so it is unknown whether the chain keeps its quorum without {name}"
+        ));
     }
     let says = picture.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
-    // One that cannot vote is missing already.
-    let own = says.filter(|word| word.ready).and_then(|word| word.power).unwrap_or(0);
+    // A node that cannot vote is already missing from the quorum.
+    let own = says.filter(|sample| sample.ready).and_then(|sample| sample.power).unwrap_or(0);
     match picture.power {
         _ if own == 0 => Ok(()),
         Some(power) if power.is_quorum_without(own) => Ok(()),
         Some(power) => Err(format!("without {name} the chain stops: {power}, more than two thirds are needed")),
-        None => {
-            Err(format!("nobody says how much power there is: whether the chain goes on without {name} is not known"))
-        }
+        None => Err(format!(
+            "the total voting power is not reported, so it is unknown whether the chain keeps its quorum without {name}"
+        )),
     }
 }
 
-/// Has a node sign nothing, and waits until it says so itself. `force` does it although the chain stops.
+/// Fences a node and waits until the node confirms it. `force` skips the quorum check.
 pub async fn fence(
     client: &Client,
     (namespace, name): (&str, &str),
     force: bool,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), OrderError> {
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     if !force {
         let picture = picture(client, (namespace, &node.spec.network_ref.name)).await?;
-        may_be_away(&picture, name)
-            .map_err(|why| OrderError::Refused(format!("{why}; --force fences it all the same")))?;
+        check_quorum_without(&picture, name)
+            .map_err(|why| OrderError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
-    sign(client, (namespace, name), &json!("Fenced"), patience, |state| state == "Fenced").await
+    sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
 }
 
-/// Lets a node sign again, and waits until it says that it is no longer fenced.
-pub async fn unfence(client: &Client, at: (&str, &str), patience: Duration) -> Result<(), OrderError> {
-    sign(client, at, &Value::Null, patience, |state| state != "Fenced").await
+/// Unfences a node and waits until the node reports that it is no longer fenced.
+pub async fn unfence(client: &Client, at: (&str, &str), timeout: Duration) -> Result<(), OrderError> {
+    sign(client, at, &Value::Null, timeout, |state| state != "Fenced").await
 }
 
 async fn sign(
     client: &Client,
     (namespace, name): (&str, &str),
     signing: &Value,
-    patience: Duration,
+    timeout: Duration,
     is_done: impl Fn(&str) -> bool,
 ) -> Result<(), OrderError> {
     let nodes = Api::<BizraNode>::namespaced(client.clone(), namespace);
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let seconds = patience.as_secs();
-    let late = |why: &str| format!("the order is given, but {name} has not confirmed it within {seconds} s: {why}");
-    until((Instant::now(), patience), late, async || {
-        Ok(match word(&pods, name).await.map(|figures| figures.signing) {
+    let seconds = timeout.as_secs();
+    let late = |why: &str| {
+        format!("spec.signing was updated, but {name} did not confirm the change within {seconds} s: {why}")
+    };
+    until((Instant::now(), timeout), late, async || {
+        Ok(match sample(&pods, name).await.map(|figures| figures.signing) {
             Ok(Some(state)) if is_done(&state) => None,
-            Ok(Some(state)) => Some(format!("it says {state}")),
-            Ok(None) => Some("it is too old to say so".to_owned()),
+            Ok(Some(state)) => Some(format!("its signing state is {state}")),
+            Ok(None) => Some("its version does not report a signing state".to_owned()),
             Err(why) => Some(why),
         })
     })
     .await
 }
 
-/// Restarts a node, or all of a network one after the other, each when the one before is in sync again. `tell` hears of every step.
+/// Restarts a node, or all nodes of a network one at a time, waiting for each to be in sync again. Reports every step
+/// to `tell`.
 pub async fn restart(
     client: &Client,
     (namespace, name): (&str, &str),
-    patience: Duration,
+    timeout: Duration,
     mut tell: impl FnMut(String),
 ) -> Result<(), OrderError> {
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
@@ -113,20 +118,20 @@ pub async fn restart(
         nodes.retain(|node| node.spec.network_ref.name == name);
     }
     let Some(first) = nodes.first() else {
-        return Err(AskError::None(format!("{name}, nor a node of that name, in namespace {namespace}")).into());
+        return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
     };
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
-    will_come_back(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
+    check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
     for node in &nodes {
-        restart_one(client, node, patience, &mut tell).await?;
+        restart_one(client, node, timeout, &mut tell).await?;
     }
     Ok(())
 }
 
-/// Whether somebody makes the pods anew.
-fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
+/// Checks that the operator will recreate the pods.
+fn check_pods_are_recreated(network: &Network, nodes: &[BizraNode], operator: &Operator) -> Result<(), String> {
     if let Operator::Absent(why) = operator {
-        return Err(format!("no operator is at work, so no pod would come back: {why}"));
+        return Err(format!("no operator is active, so the pods would not be recreated: {why}"));
     }
     if network.spec.activity == Activity::Hibernated {
         return Err("the network is hibernated: there is nothing to restart".to_owned());
@@ -134,9 +139,11 @@ fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -
     let paused = |reconciliation| reconciliation == Reconciliation::Paused;
     match nodes.iter().find(|node| paused(node.spec.reconciliation)) {
         _ if paused(network.spec.reconciliation) => {
-            Err("spec.reconciliation of the Network is Paused: no pod would come back".to_owned())
+            Err("spec.reconciliation of the Network is Paused, so the pods would not be recreated".to_owned())
         }
-        Some(node) => Err(format!("spec.reconciliation of {} is Paused: its pod would not come back", node.name_any())),
+        Some(node) => {
+            Err(format!("spec.reconciliation of {} is Paused, so its pod would not be recreated", node.name_any()))
+        }
         None => Ok(()),
     }
 }
@@ -144,7 +151,7 @@ fn will_come_back(network: &Network, nodes: &[BizraNode], operator: &Operator) -
 async fn restart_one(
     client: &Client,
     node: &BizraNode,
-    patience: Duration,
+    timeout: Duration,
     tell: &mut impl FnMut(String),
 ) -> Result<(), OrderError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
@@ -153,28 +160,28 @@ async fn restart_one(
         tell(format!("{name} has no pod"));
         return Ok(());
     };
-    let (begun, seconds) = (Instant::now(), patience.as_secs());
-    let late = |why: &str| format!("{name} may not go now: {why}, for {seconds} s");
-    until((begun, patience), late, async || {
+    let (begun, seconds) = (Instant::now(), timeout.as_secs());
+    let late = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
+    until((begun, timeout), late, async || {
         let picture = picture(client, (&namespace, &node.spec.network_ref.name)).await?;
-        if let Err(why) = may_be_away(&picture, &name) {
+        if let Err(why) = check_quorum_without(&picture, &name) {
             return Ok(Some(why));
         }
         match pods.evict(&name, &EvictParams::default()).await {
             Ok(_) => Ok(None),
-            // Its disruption budget.
+            // The disruption budget blocks the eviction.
             Err(kube::Error::Api(status)) if status.code == 429 => Ok(Some(status.message.clone())),
             Err(error) => Err(error.into()),
         }
     })
     .await?;
-    tell(format!("{name} restarts"));
-    let late = |why: &str| format!("{name} has not come in sync: {why}, for {seconds} s");
-    until((begun, patience), late, async || {
+    tell(format!("{name} is restarting"));
+    let late = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
+    until((begun, timeout), late, async || {
         if pods.get_opt(&name).await?.is_none_or(|pod| pod.uid() == before.uid()) {
-            return Ok(Some("its pod is being made anew".to_owned()));
+            return Ok(Some("its pod is being recreated".to_owned()));
         }
-        Ok(match word(&pods, &name).await {
+        Ok(match sample(&pods, &name).await {
             Ok(figures) if figures.ready => None,
             Ok(figures) => Some(format!("it is at height {} of {}", figures.height, figures.network_height)),
             Err(why) => Some(why),
@@ -191,50 +198,50 @@ mod tests {
     use super::*;
     use crate::{
         controllers::fixtures,
-        plugin::{Figures, Node, judge},
+        plugin::{Node, NodeMetrics, judge},
     };
 
     /// Four validators of which the first `silent` do not vote.
     fn seen(silent: usize) -> Picture {
-        let word = |ready| Figures {
+        let sample = |ready| NodeMetrics {
             height: 7,
             network_height: 7,
             ready,
             power: Some(100),
             total_power: Some(400),
-            ..Figures::default()
+            ..NodeMetrics::default()
         };
         let nodes: Vec<Node> = (0..4)
             .map(|index: i32| {
                 let ready = usize::try_from(index).unwrap() >= silent;
-                Node { object: fixtures::node(index), words: Ok([word(ready), word(ready)]) }
+                Node { object: fixtures::node(index), samples: Ok([sample(ready), sample(ready)]) }
             })
             .collect();
-        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leads)
+        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
     #[test]
-    fn no_node_is_sent_away_that_the_chain_needs() {
-        assert_eq!(may_be_away(&seen(0), "demo-v1"), Ok(()));
-        let needed = may_be_away(&seen(1), "demo-v1").unwrap_err();
+    fn a_node_that_the_quorum_needs_is_not_taken_down() {
+        assert_eq!(check_quorum_without(&seen(0), "demo-v1"), Ok(()));
+        let needed = check_quorum_without(&seen(1), "demo-v1").unwrap_err();
         assert!(needed.starts_with("without demo-v1 the chain stops: validators with power 300 of 400"), "{needed}");
-        assert_eq!(may_be_away(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
+        assert_eq!(check_quorum_without(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
         let silent = Picture { verdict: Verdict::Unknown, ..seen(0) };
-        assert!(may_be_away(&silent, "demo-v1").unwrap_err().contains("not known"));
+        assert!(check_quorum_without(&silent, "demo-v1").unwrap_err().contains("is unknown"));
     }
 
     #[test]
-    fn nothing_is_restarted_that_nobody_would_make_anew() {
+    fn a_pod_that_would_not_be_recreated_is_not_restarted() {
         let (mut network, mut node) = (fixtures::network("demo-1"), fixtures::node(1));
         let judged = |network: &Network, node: &BizraNode, operator| {
-            will_come_back(network, std::slice::from_ref(node), &operator)
+            check_pods_are_recreated(network, std::slice::from_ref(node), &operator)
         };
-        assert_eq!(judged(&network, &node, Operator::Leads), Ok(()));
+        assert_eq!(judged(&network, &node, Operator::Leading), Ok(()));
         assert!(judged(&network, &node, Operator::Absent("it is gone".to_owned())).is_err());
         node.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leads).unwrap_err().contains("demo-v1"));
+        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("demo-v1"));
         node.spec.reconciliation = Reconciliation::Active;
         network.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leads).unwrap_err().contains("of the Network"));
+        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("of the Network"));
     }
 }

@@ -1,5 +1,5 @@
-//! What owners need to restart a chain that has lost a third of its power for good: the keys of all nodes and the reports of the survivors,
-//! read from the volumes of a network that hibernates.
+//! Collects what the owners need to restart a chain that has permanently lost a third of its power: the public keys of
+//! all nodes and the reports of the surviving nodes. Both are read from the volumes of a hibernated network.
 
 use std::{
     path::Path,
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     ask::{networks, nodes_of},
-    folder::Folder,
+    folder::OutputDir,
     order::OrderError,
     wait::until,
 };
@@ -37,54 +37,54 @@ use crate::{
     },
 };
 
-/// What the volume of a node has told.
+/// The result of reading a node's volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surveyed {
     /// The node.
     pub name: String,
-    /// Its voting power when that was last known; 0 for a full node.
+    /// Last known voting power; 0 for a full node.
     pub power: u64,
-    /// The height that its report vouches for, or why there is no report.
+    /// The height that the node's report attests, or why there is no report.
     pub height: Result<u64, String>,
     /// Whether its key was reported.
     pub has_key: bool,
 }
 
-/// What a pod has said.
-struct Said {
+/// The output of a survey pod.
+struct SurveyOutput {
     key: Option<Box<KeyReport>>,
     report: Result<String, String>,
 }
 
-/// Reads the volumes of all nodes of a network that hibernates, and writes what they know into a new folder: `genesis.json`, of each node
-/// `NODE.json`, its key, and of each that holds the chain `NODE.report.json`.
+/// Reads the volumes of all nodes of a hibernated network into a new directory. The directory contains `genesis.json`,
+/// a key report `NODE.json` for each node, and `NODE.report.json` for each node that has the chain.
 pub async fn survey(
     client: &Client,
     (namespace, network): (&str, &str),
     folder: &Path,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Vec<Surveyed>, OrderError> {
     let (networks, nodes) = networks(client, Some(namespace), Some(network)).await?;
     let Some(network) = networks.first() else { return Ok(Vec::new()) };
     if network.spec.activity != Activity::Hibernated {
         return Err(OrderError::Refused(format!(
-            "Network {0} runs, and what its nodes know still changes; stop them first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
+            "Network {0} is running, so the state of its nodes can still change; hibernate it first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
             network.name_any(),
         )));
     }
     let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get(&names::genesis(&network.name_any())).await?;
-    let folder = Folder::create(folder)?;
+    let folder = OutputDir::create(folder)?;
     folder.write(genesis::FILE, map.data.unwrap_or_default().get(genesis::FILE).map_or("", String::as_str))?;
 
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
-    // All at once: volumes that are made now have to keep off each other's hosts.
-    let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, patience))).await;
+    // Start all pods at once, so that volumes that are provisioned now land on different hosts.
+    let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, timeout))).await;
     let mut surveyed = Vec::new();
     for (node, said) in nodes.iter().zip(said) {
         let name = node.name_any();
         let said = match said {
-            Err(OrderError::Refused(why)) => Said { key: None, report: Err(why) },
+            Err(OrderError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
             said => said?,
         };
         if let Some(key) = &said.key {
@@ -94,7 +94,7 @@ pub async fn survey(
             Ok(report) => {
                 folder.write(&format!("{name}.report.json"), &report)?;
                 let report: Value = serde_json::from_str(&report).unwrap_or_default();
-                report["height"].as_u64().ok_or_else(|| "its report cannot be read".to_owned())
+                report["height"].as_u64().ok_or_else(|| "its report cannot be parsed".to_owned())
             }
             Err(why) => Err(why),
         };
@@ -104,32 +104,32 @@ pub async fn survey(
     Ok(surveyed)
 }
 
-/// Has a pod read the volume of a node, and removes it.
+/// Runs a pod that reads the volume of a node, then deletes the pod.
 async fn read(
     client: &Client,
     network: &Network,
     node: &BizraNode,
     image: &ImageSpec,
-    patience: Duration,
-) -> Result<Said, OrderError> {
+    timeout: Duration,
+) -> Result<SurveyOutput, OrderError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
     let begun = Instant::now();
     let mut volume_id = String::new();
     let late = |why: &str| format!("{name}: {why}");
-    until((begun, patience), late, async || {
+    until((begun, timeout), late, async || {
         if pods.get_opt(&name).await?.is_some() {
-            return Ok(Some("its pod has not ended".to_owned()));
+            return Ok(Some("its pod has not terminated".to_owned()));
         }
-        // One that an interrupted survey has left.
+        // Delete a pod left over from an interrupted survey.
         if pods.get_opt(&survey::name(&name)).await?.is_some() {
             pods.delete(&survey::name(&name), &DeleteParams::default()).await?;
-            return Ok(Some("a former survey has not ended".to_owned()));
+            return Ok(Some("the pod of a previous survey has not terminated".to_owned()));
         }
         let claim = claims.get_opt(&names::claim(&name)).await?;
         let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) else {
-            return Ok(Some("it has no volume claim, and no operator makes one".to_owned()));
+            return Ok(Some("it has no PVC, and no operator has created one".to_owned()));
         };
         volume_id = claim.uid().unwrap_or_default();
         Ok(None)
@@ -154,25 +154,25 @@ async fn read(
         survey::pod(node, &name, &inputs).map_err(|error| OrderError::Refused(error.to_string()))
     };
     match pods.create(&PostParams::default(), &build(false)?).await {
-        // Where the cluster gives users and groups, it refuses pods that name their own.
+        // A cluster that assigns user and group IDs rejects pods that set their own.
         Err(kube::Error::Api(status)) if status.code == 403 => {
             pods.create(&PostParams::default(), &build(true)?).await?;
         }
         made => drop(made?),
     }
     let name = survey::name(&name);
-    let said = listen(&pods, &name, (&volume_id, &network.spec.chain_id), (begun, patience)).await;
+    let said = listen(&pods, &name, (&volume_id, &network.spec.chain_id), (begun, timeout)).await;
     pods.delete(&name, &DeleteParams::default()).await?;
     said
 }
 
-/// Waits for the end of a pod, and reads what it has reported.
+/// Waits for a pod to terminate and reads its output.
 async fn listen(
     pods: &Api<Pod>,
     name: &str,
     (volume_id, chain_id): (&str, &str),
     time: (Instant, Duration),
-) -> Result<Said, OrderError> {
+) -> Result<SurveyOutput, OrderError> {
     let mut pod = Pod::default();
     let late = |why: &str| format!("its volume cannot be read: {why}");
     until(time, late, async || {
@@ -189,13 +189,13 @@ async fn listen(
         KeyReading::Absent | KeyReading::Invalid(_) => None,
     };
     if let Some(why) = refusal(&pod) {
-        return Ok(Said { key, report: Err(why) });
+        return Ok(SurveyOutput { key, report: Err(why) });
     }
     let node = LogParams { container: Some(NODE_CONTAINER.to_owned()), ..LogParams::default() };
-    Ok(Said { key, report: Ok(pods.logs(name, &node).await?) })
+    Ok(SurveyOutput { key, report: Ok(pods.logs(name, &node).await?) })
 }
 
-/// Why one of the containers has failed.
+/// The error message of the first failed container.
 fn refusal(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let mut containers =
@@ -207,7 +207,7 @@ fn refusal(pod: &Pod) -> Option<String> {
     Some(told.unwrap_or(message))
 }
 
-/// For people: what each node had, and the command that comes next.
+/// Formats each node's result and the command to run next.
 pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let line = |node: &Surveyed| match &node.height {
         Ok(height) => format!("{}: height {height}\n", node.name),

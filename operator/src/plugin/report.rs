@@ -1,5 +1,5 @@
-//! A folder for whoever is asked for help: objects, events, what nodes say, and logs if they are wanted. No Secret is read, and no value of an
-//! environment variable is kept.
+//! Writes a support bundle: objects, events, node metrics and, optionally, logs. It reads no Secrets and redacts the
+//! values of environment variables.
 
 use std::path::Path;
 
@@ -11,15 +11,15 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    AskError, ask,
-    ask::{brief, said},
+    QueryError, ask,
+    ask::{brief, fetch_metrics},
     doctor::doctor,
-    folder::{Folder, FolderError},
+    folder::{OutputDir, OutputDirError},
     logs::{Selection, logs},
 };
 use crate::api::{GROUP, VERSION};
 
-/// What is written of a namespace: group, version, kind, plural.
+/// The kinds to collect from the namespace: group, version, kind and plural.
 const KINDS: [(&str, &str, &str, &str); 12] = [
     (GROUP, VERSION, "Network", "networks"),
     (GROUP, VERSION, "BizraNode", "bizranodes"),
@@ -35,21 +35,21 @@ const KINDS: [(&str, &str, &str, &str); 12] = [
     ("", "v1", "ResourceQuota", "resourcequotas"),
 ];
 
-/// Lines of each node's log.
+/// Number of log lines to collect per node.
 const LOG_LINES: i64 = 5_000;
 
-/// Why there is no report.
+/// Why the report failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReportError {
     /// There is no such network.
     #[error(transparent)]
-    Ask(#[from] AskError),
-    /// It cannot be written.
+    Ask(#[from] QueryError),
+    /// The directory cannot be written.
     #[error(transparent)]
-    Write(#[from] FolderError),
+    Write(#[from] OutputDirError),
 }
 
-/// Writes a report on a network into a folder that is not there yet. What could not be read is in `not-read.txt`.
+/// Writes a report on a network into a new directory. `not-read.txt` lists anything that could not be read.
 pub async fn report(
     client: &Client,
     (namespace, network): (&str, &str),
@@ -57,7 +57,7 @@ pub async fn report(
     with_logs: bool,
 ) -> Result<(), ReportError> {
     let pictures = ask(client, Some(namespace), Some(network)).await?;
-    let folder = Folder::create(folder)?;
+    let folder = OutputDir::create(folder)?;
     let pretty = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default() + "\n";
     folder.write("status.json", &pretty(&json!(pictures)))?;
     let mut not_read = Vec::new();
@@ -79,7 +79,7 @@ pub async fn report(
     }
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     for node in pictures.iter().flat_map(|picture| &picture.nodes) {
-        match said(&pods, &node.name).await {
+        match fetch_metrics(&pods, &node.name).await {
             Ok(metrics) => folder.write(&format!("{}.metrics.txt", node.name), &metrics)?,
             Err(why) => not_read.push(format!("metrics of {}: {why}", node.name)),
         }
@@ -101,7 +101,7 @@ pub async fn report(
     Ok(())
 }
 
-/// Takes out what others should not see, and what nobody reads.
+/// Removes values that may be sensitive, and `managedFields`, which is only noise.
 fn redact(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(redact),
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_variables_are_left_out_wherever_they_are() {
+    fn environment_values_are_redacted_at_any_depth() {
         let mut pods = json!([{
             "metadata": {"name": "a", "managedFields": [{}], "annotations": {"kubectl.kubernetes.io/last-applied-configuration": "secret"}},
             "spec": {"containers": [{"env": [{"name": "KEY", "value": "secret"}, {"name": "URL", "valueFrom": {"secretKeyRef": {"key": "url"}}}]}]},

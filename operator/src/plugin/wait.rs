@@ -1,4 +1,4 @@
-//! Waiting for a network, in scripts and pipelines.
+//! Waits until a network reaches a goal, for scripts and pipelines.
 
 use std::{
     str::FromStr,
@@ -13,15 +13,15 @@ use crate::{
     domain::conditions::find,
 };
 
-/// Between two looks.
+/// Interval between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is waited for.
+/// The state to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
-    /// The network is as its spec says.
+    /// The network is `Ready`.
     Ready,
-    /// Every node runs what the spec asks for.
+    /// Every node matches the spec.
     Current,
     /// A new block.
     Progress,
@@ -38,20 +38,22 @@ impl FromStr for Goal {
             "ready" => Ok(Self::Ready),
             "current" => Ok(Self::Current),
             "progress" => Ok(Self::Progress),
-            _ => height()
-                .ok_or_else(|| "there are ready, current, progress and height=N, such as height=1200".to_owned()),
+            _ => {
+                height().ok_or_else(|| "expected ready, current, progress or height=N, such as height=1200".to_owned())
+            }
         }
     }
 }
 
-/// Looks again and again until nothing is missing. `late` makes an error of what still is when `patience` has passed since `begun`.
+/// Polls until the callback reports nothing missing. Once `timeout` has passed since `begun`, fails with the message
+/// that `late` builds from the last result.
 pub(super) async fn until(
-    (begun, patience): (Instant, Duration),
+    (begun, timeout): (Instant, Duration),
     late: impl Fn(&str) -> String,
     mut look: impl AsyncFnMut() -> Result<Option<String>, OrderError>,
 ) -> Result<(), OrderError> {
     while let Some(missing) = look().await? {
-        if begun.elapsed() >= patience {
+        if begun.elapsed() >= timeout {
             return Err(OrderError::Refused(late(&missing)));
         }
         tokio::time::sleep(PAUSE).await;
@@ -59,17 +61,17 @@ pub(super) async fn until(
     Ok(())
 }
 
-/// Waits for the goal; the error says what was in its way at last.
+/// Waits for the goal. On a timeout, the error says what was last blocking it.
 pub async fn wait(
     client: &Client,
     (namespace, name): (&str, &str),
     goal: Goal,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), OrderError> {
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
-    let late = |missing: &str| format!("after {} s: {missing}", patience.as_secs());
-    until((Instant::now(), patience), late, async || {
+    let late = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
+    until((Instant::now(), timeout), late, async || {
         Ok(match goal {
             Goal::Ready => unmet(&networks.get(name).await?, condition::READY),
             Goal::Current => unmet(&networks.get(name).await?, condition::UP_TO_DATE),
@@ -79,7 +81,7 @@ pub async fn wait(
                 let wanted = if let Goal::Height(height) = goal { height } else { *first.get_or_insert(height) + 1 };
                 (height < wanted).then(|| {
                     let why = picture.troubles.first().map_or_else(String::new, |trouble| format!("; {trouble}"));
-                    format!("the chain is at height {height}, and not yet at {wanted}{why}")
+                    format!("the chain is at height {height} and has not reached {wanted}{why}")
                 })
             }
         })
@@ -87,16 +89,16 @@ pub async fn wait(
     .await
 }
 
-/// Why the condition is not true of the present spec.
+/// Explains why the condition is not true for the current spec.
 fn unmet(network: &Network, type_: &str) -> Option<String> {
     let status = network.status.clone().unwrap_or_default();
     if Some(status.observed_generation) != network.metadata.generation {
-        return Some("the operator has not looked at the present spec yet".to_owned());
+        return Some("the operator has not reconciled the current spec yet".to_owned());
     }
     match find(&status.conditions, type_) {
         Some(found) if found.status == "True" => None,
         Some(found) => Some(format!("{type_} is {}: {}: {}", found.status, found.reason, found.message)),
-        None => Some(format!("the operator has not said {type_} yet")),
+        None => Some(format!("the operator has not set the {type_} condition yet")),
     }
 }
 
@@ -118,13 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_of_an_earlier_spec_does_not_count() {
+    fn the_status_of_an_earlier_generation_is_ignored() {
         let mut network = fixtures::network("demo-1");
         let ready = json!({"type": "Ready", "status": "True", "reason": "AllWell", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         network.status = Some(serde_json::from_value(json!({"observedGeneration": 1, "conditions": [ready]})).unwrap());
         assert_eq!(unmet(&network, condition::READY), None);
         assert!(unmet(&network, condition::UP_TO_DATE).unwrap().contains("UpToDate"));
         network.metadata.generation = Some(2);
-        assert!(unmet(&network, condition::READY).unwrap().contains("present spec"));
+        assert!(unmet(&network, condition::READY).unwrap().contains("current spec"));
     }
 }

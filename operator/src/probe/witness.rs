@@ -1,5 +1,6 @@
-//! What a node has to show besides its word: how the validators of its epoch follow from those that are known, and that it holds the key
-//! it names. At rest nothing is asked: an epoch is shown once, by whoever comes first, and a key is proven once for each pod.
+//! Requests the proofs that back a node's status: that the validator set of its epoch follows from the known set, and
+//! that it holds the key that it reports. An idle network needs no requests: each epoch is proven once, by the first
+//! node to respond, and each key once per pod.
 
 use std::time::{Duration, Instant};
 
@@ -12,41 +13,42 @@ use bizra_proto::{
 use bizra_transaction::Address;
 use tonic::{Status, transport::Channel};
 
-use super::{Proof, Question};
+use super::{ProbeRequest, Proof};
 use crate::{chain::Chain, ledger};
 
-/// Where a node leads.
+/// The result of following a node's epoch links.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
-    /// To the epoch that it is in, or to none that is not known.
+enum LinkOutcome {
+    /// The node's epoch is verified, or it is not newer than the known epoch.
     Known,
-    /// Not to the epoch that it says it is in.
+    /// The links do not reach the epoch that the node reports.
     Missing,
 }
 
-/// Returns the proof that the node has given, now or before. All of it has this much time; what is left is asked in the next round.
+/// Returns the node's current or earlier key proof. All requests share one timeout, and unfinished work continues in
+/// the next round.
 pub(super) async fn examine(
-    question: &Question,
+    probe: &ProbeRequest,
     channel: &Channel,
     said: &NodeStatus,
-    patience: Duration,
+    timeout: Duration,
 ) -> Option<Proof> {
-    let Some(chain) = &question.chain else { return question.proof };
-    let end = tokio::time::Instant::now() + patience;
+    let Some(chain) = &probe.chain else { return probe.proof };
+    let end = tokio::time::Instant::now() + timeout;
     let way = tokio::time::timeout_at(end, follow(chain, channel, said.epoch)).await;
-    let proof = prove(question, channel, said, chain);
-    let proof = tokio::time::timeout_at(end, proof).await.unwrap_or(question.proof);
-    if matches!(way, Ok(Ok(Way::Missing))) {
+    let proof = prove(probe, channel, said, chain);
+    let proof = tokio::time::timeout_at(end, proof).await.unwrap_or(probe.proof);
+    if matches!(way, Ok(Ok(LinkOutcome::Missing))) {
         let told = tokio::time::timeout_at(end, tell(chain, channel, said.epoch, proof)).await;
         if !matches!(told, Ok(Ok(()))) {
-            tracing::debug!(node = question.key.1, epoch = said.epoch, "the node does not tell who validates");
+            tracing::debug!(node = probe.key.1, epoch = said.epoch, "the node did not return its validator set");
         }
     }
     proof
 }
 
-/// Follows the links that the node gives, up to the epoch that it says it is in.
-async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Status> {
+/// Follows the node's epoch links up to the epoch that it reports.
+async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<LinkOutcome, Status> {
     let mut ledger = LedgerClient::new(channel.clone());
     while let Some(from) = chain.next_link(said) {
         let request = GetEpochLinksRequest { from, limit: 0 };
@@ -60,17 +62,17 @@ async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<Way, Stat
             tokio::task::yield_now().await;
         }
         if !is_further {
-            return Ok(Way::Missing);
+            return Ok(LinkOutcome::Missing);
         }
     }
-    Ok(Way::Known)
+    Ok(LinkOutcome::Known)
 }
 
-/// Has the node prove the key that it names, if that is a validator's. The address in the question is of nobody and was never used before,
-/// so the answer cannot be one that another node has given.
-async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
+/// Requests a proof of the node's key if that key belongs to a validator. The challenge is a fresh random address, so
+/// the node cannot replay another node's response.
+async fn prove(probe: &ProbeRequest, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
     let key: [u8; 32] = decode_hex(&said.public_key)?;
-    if let Some(proof) = question.proof.filter(|proof| proof.key == key) {
+    if let Some(proof) = probe.proof.filter(|proof| proof.key == key) {
         return Some(proof);
     }
     let signs = !matches!(said.signing_state(), SigningState::Fenced | SigningState::Refused);
@@ -79,17 +81,17 @@ async fn prove(question: &Question, channel: &Channel, said: &NodeStatus, chain:
     }
     let mut address = [0; 32];
     getrandom::fill(&mut address).ok()?;
-    match ledger::prove_key(&question.key.1, channel.clone(), Address(address)).await {
+    match ledger::prove_key(&probe.key.1, channel.clone(), Address(address)).await {
         Ok(proof) if proof.public_key == key => Some(Proof { at: Instant::now(), key }),
         Ok(_) => None,
         Err(error) => {
-            tracing::debug!(%error, "a validator's key is not proven");
+            tracing::debug!(%error, "failed to verify a validator's key");
             None
         }
     }
 }
 
-/// Asks who validates where no link says it.
+/// Requests the validator set of an epoch that no link reaches.
 async fn tell(chain: &Chain, channel: &Channel, said: u64, proof: Option<Proof>) -> Result<(), Status> {
     let sought = chain.sought();
     if sought.is_none() && proof.is_none() {

@@ -45,7 +45,7 @@ fn nodes_reach_the_collector_of_their_traces() {
 }
 
 #[test]
-fn what_a_network_lets_through_by_default() {
+fn the_default_policy_allows_only_the_expected_traffic() {
     let policy = network_policy(&network(&json!({})), "demo", "default", "bizra-system", Entrance::Nodes);
     let nodes =
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/name": "bizra-node", "bizra.io/network": "demo"}}});
@@ -86,33 +86,33 @@ fn a_published_service_is_open_and_a_list_of_clients_is_the_whole_list() {
     assert_eq!(rule(&named, 7300)["from"], json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]));
     let nobody = json!({"service": {"type": "NodePort"}, "networkPolicy": {"clients": [], "monitoring": []}});
     assert_eq!((rule(&nobody, 7200), rule(&nobody, 7500)), (Value::Null, Value::Null));
-    // Never a rule without peers for the ports that are nobody else's.
+    // The internal ports never get a rule without peers.
     for spec in [published, named, nobody] {
         assert!(rule(&spec, 7100)["from"].is_array() && rule(&spec, 7400)["from"].is_array());
     }
 }
 
 #[test]
-fn a_peer_that_no_api_server_takes_lets_nobody_in_and_is_told_of() {
+fn an_invalid_peer_admits_no_traffic_and_is_reported() {
     let good = json!({"podSelector": {"matchLabels": {"example.org/role": "wallet"}}});
     for (bad, sentence) in [
         (json!({}), "it is empty"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}), "make two peers of it"),
-        (json!({"ipBlock": {"cidr": "10.0.0.1/8"}}), "bits beyond its prefix"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/33"}}), "too long a prefix"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/08"}}), "no range of addresses"),
-        (json!({"ipBlock": {"cidr": "here"}}), "no range of addresses"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}), "not a part of"),
-        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.0.0.0/8"]}}), "not a part of"),
-        (json!({"podSelector": {"matchLabels": {"-x": "y"}}}), "no key of a label"),
-        (json!({"podSelector": {"matchLabels": {"Example.org/x": "y"}}}), "no key of a label"),
-        (json!({"podSelector": {"matchLabels": {"x": "y z"}}}), "no value of a label"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}), "split it into two peers"),
+        (json!({"ipBlock": {"cidr": "10.0.0.1/8"}}), "has host bits set"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/33"}}), "prefix is too long"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/08"}}), "not a valid CIDR range"),
+        (json!({"ipBlock": {"cidr": "here"}}), "not a valid CIDR range"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}), "not a subnet of"),
+        (json!({"ipBlock": {"cidr": "10.0.0.0/8", "except": ["10.0.0.0/8"]}}), "not a subnet of"),
+        (json!({"podSelector": {"matchLabels": {"-x": "y"}}}), "not a valid label key"),
+        (json!({"podSelector": {"matchLabels": {"Example.org/x": "y"}}}), "not a valid label key"),
+        (json!({"podSelector": {"matchLabels": {"x": "y z"}}}), "not a valid label value"),
         (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "In"}]}}), "needs values"),
         (
             json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Exists", "values": ["y"]}]}}),
             "takes no values",
         ),
-        (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Is"}]}}), "no operator"),
+        (json!({"namespaceSelector": {"matchExpressions": [{"key": "x", "operator": "Is"}]}}), "not a valid operator"),
     ] {
         let spec = json!({"networkPolicy": {"clients": [good, bad]}});
         assert_eq!(rule(&spec, 7200)["from"], json!([good]), "{bad}");

@@ -95,7 +95,7 @@ fn users_and_groups_are_left_to_a_cluster_that_gives_them() {
 }
 
 #[test]
-fn a_node_keeps_out_of_meshes_and_of_hosts_that_do_not_run_linux_unless_somebody_says_otherwise() {
+fn a_node_avoids_meshes_and_non_linux_hosts_unless_overridden() {
     let pod = built(NodeTemplate::default());
     let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
     assert_eq!(labels["sidecar.istio.io/inject"], json!("false"));
@@ -122,7 +122,7 @@ fn kubernetes_does_not_move_a_node_and_hosts_are_not_shared() {
     assert_eq!(apart["labelSelector"]["matchLabels"][labels::NETWORK], json!("demo"));
     let zones = &pod["spec"]["topologySpreadConstraints"][0];
     assert_eq!(zones["topologyKey"], json!("topology.kubernetes.io/zone"));
-    assert_eq!(zones["whenUnsatisfiable"], json!("ScheduleAnyway"), "a zone too few keeps no pod from running");
+    assert_eq!(zones["whenUnsatisfiable"], json!("ScheduleAnyway"), "a missing zone does not block scheduling");
     assert_eq!(zones["labelSelector"], apart["labelSelector"]);
     let soft = built(NodeTemplate { host_spread: HostSpread::Preferred, ..NodeTemplate::default() });
     let apart = &soft["spec"]["affinity"]["podAntiAffinity"];
@@ -176,8 +176,8 @@ fn the_containers_run_what_the_node_offers() {
     assert_eq!(pod["spec"]["hostname"], json!("demo-v0"));
 }
 
-/// A changed revision means that pods will be restarted. If this fails because the pod has changed on purpose, say so in
-/// the changelog and take the new value over.
+/// A changed revision restarts pods. If this test fails because of an intended change, note it in the changelog and
+/// update the value.
 #[test]
 fn a_new_operator_does_not_change_the_revision_of_an_unchanged_node() {
     let pod = built(NodeTemplate::default());
@@ -195,7 +195,7 @@ fn custom_metadata_never_overrides_ours() {
 }
 
 #[test]
-fn an_order_for_new_keys_is_for_the_container_that_makes_them_and_is_no_other_revision() {
+fn key_replacement_changes_only_the_key_container_and_not_the_revision() {
     let plain = built(NodeTemplate::default());
     let order = RepairOrder { replaces: "pod-1", database: DatabaseOrder::Keep, replaces_keys: true };
     let mut pod = built_to_repair(NodeTemplate::default(), Some(order));
@@ -203,11 +203,11 @@ fn an_order_for_new_keys_is_for_the_container_that_makes_them_and_is_no_other_re
     assert_eq!(revision(&pod), revision(&plain));
     let arguments = pod["spec"]["initContainers"][0]["args"].as_array_mut().unwrap();
     assert_eq!(arguments.split_off(arguments.len() - 2), ["--replace-refused", "pod-1"]);
-    assert_eq!(pod["spec"], plain["spec"], "nothing else is");
+    assert_eq!(pod["spec"], plain["spec"], "nothing else changes");
 }
 
 #[test]
-fn a_repair_sets_the_database_aside_after_the_keys_and_is_no_other_revision() {
+fn a_database_reset_follows_the_key_container_and_keeps_the_revision() {
     let plain = built(NodeTemplate::default());
     let revision = |pod: &Value| pod["metadata"]["annotations"]["bizra.io/revision"].clone();
     for (database, condition) in [

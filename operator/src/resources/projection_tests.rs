@@ -37,13 +37,13 @@ fn a_projection_reads_from_full_nodes_and_knows_its_store_from_the_secret_alone(
     assert_eq!((&secret["name"], &secret["key"]), (&json!("chain-store"), &json!("url")));
     let selector = parts.services[0].spec.as_ref().unwrap().selector.clone().unwrap();
     assert_eq!(selector[labels::COMPONENT], "full-node");
-    // What reads pods by their network must not find these.
+    // Code that selects pods by their network label must not find these.
     let labels = &deployment["spec"]["template"]["metadata"]["labels"];
     assert_eq!(labels.get(labels::NETWORK), None);
 }
 
 #[test]
-fn kafka_is_told_of_by_a_file() {
+fn kafka_is_configured_by_a_file() {
     let projections = json!([{"name": "events", "sink": "Kafka", "secret": {"name": "brokers"}}]);
     let deployment = serde_json::to_value(&parts_of(&json!({"projections": projections})).deployments[0]).unwrap();
     let pod = &deployment["spec"]["template"]["spec"];
@@ -66,7 +66,7 @@ fn every_other_store_has_a_url_and_a_command() {
         let container = &deployment["spec"]["template"]["spec"]["containers"][0];
         assert_eq!(container["args"], json!([command]));
         assert_eq!(container["env"].as_array().unwrap().last().unwrap()["valueFrom"]["secretKeyRef"]["key"], "url");
-        assert_eq!(parts.services.len(), 1, "{sink} knows no account's history");
+        assert_eq!(parts.services.len(), 1, "{sink} does not serve account history");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Accounts of the load: keys derived from a seed, so that a genesis can fund them before any of them exists.
+//! Accounts of the load generator. Their keys are derived from a seed, so that a genesis can fund them in advance.
 
 use std::num::NonZeroU32;
 
@@ -11,7 +11,7 @@ use crate::cli::output::{self, JsonArgs};
 use crate::cli::owner_key;
 use crate::cli::termination::CliError;
 
-/// Seed of the accounts unless another is given.
+/// Default seed of the account keys.
 pub(super) const DEFAULT_SEED: &str = "bizra";
 
 const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
@@ -19,16 +19,16 @@ const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 /// Arguments of `load accounts`.
 #[derive(Args, Clone, Debug)]
 pub struct AccountsArgs {
-    /// How many.
+    /// Number of accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub count: NonZeroU32,
-    /// Balance of each, base units.
+    /// Balance of each account, in base units.
     #[arg(long, default_value_t = 1_000_000)]
     pub balance: u64,
-    /// The keys are derived from this.
+    /// Seed from which the keys are derived.
     #[arg(long, value_name = "TEXT", default_value = DEFAULT_SEED)]
     pub keys_seed: String,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: JsonArgs,
 }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_the_same_accounts_for_ever_and_another_seed_others() {
+    fn accounts_are_determined_by_the_seed() {
         let addresses = |seed: &str, count| genesis_accounts(seed, count, 1);
         assert_eq!(addresses("a", 3)[..2], addresses("a", 2)[..]);
         assert_ne!(addresses("a", 1), addresses("b", 1));

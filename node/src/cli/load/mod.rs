@@ -1,7 +1,7 @@
-//! `load`: signed transfers at a fixed rate, and how long each takes to become final.
+//! `load`: submits signed transfers at a fixed rate and measures their time to finality.
 //!
-//! Open loop: the schedule does not wait for the network, and a transaction's time runs from the moment it was
-//! scheduled, so that a stalled network shows in the figures instead of slowing the load down.
+//! The load is open-loop. The schedule does not wait for the network, and latency is measured from each transaction's
+//! scheduled time. A stalled network therefore shows in the results instead of slowing the load down.
 
 mod accounts;
 mod answers;
@@ -35,49 +35,50 @@ pub use report::{Latency, Minute, Summary};
 #[derive(Args, Clone, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct LoadCommand {
-    /// Something else than running the load.
+    /// A subcommand to run instead of the load.
     #[command(subcommand)]
     pub action: Option<LoadAction>,
-    /// How to run it.
+    /// Options of the run.
     #[command(flatten)]
     pub run: RunArgs,
 }
 
-/// What else `load` can do.
+/// Subcommands of `load`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoadAction {
-    /// Print the accounts of a load as JSON for the `accounts` of a genesis.
+    /// Print the load's accounts as JSON, for the `accounts` field of a genesis.
     Accounts(AccountsArgs),
 }
 
 /// Arguments of a run.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
-    /// gRPC address of a validator; give several, and accounts are spread over all.
+    /// gRPC address of a validator. If several are given, the accounts are spread over them.
     #[arg(long = "target", value_name = "URL", required = true, value_delimiter = ',')]
     pub targets: Vec<String>,
-    /// File with a token on each line for a gateway that asks who you are: targets take them in turn, so that each is another user.
+    /// File with one token per line, for a gateway that requires authentication. Tokens are assigned to the targets
+    /// round-robin, so that each target acts as a different user.
     #[arg(long, value_name = "FILE")]
     pub tokens: Option<PathBuf>,
-    /// Transactions a second.
+    /// Transactions per second.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub rate: NonZeroU32,
-    /// How long, in seconds.
+    /// Duration of the run, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "10", conflicts_with = "count")]
     pub duration: NonZeroU32,
-    /// Exactly this many transactions instead.
+    /// Submit exactly this many transactions instead of running for a duration.
     #[arg(long, value_name = "COUNT")]
     pub count: Option<NonZeroU32>,
-    /// How many accounts send.
+    /// Number of sending accounts.
     #[arg(long, value_name = "COUNT", default_value = "1000")]
     pub accounts: NonZeroU32,
-    /// The accounts' keys are derived from this; not a secret to rely on.
+    /// Seed from which the account keys are derived. Do not rely on it as a secret.
     #[arg(long, value_name = "TEXT", default_value = accounts::DEFAULT_SEED)]
     pub keys_seed: String,
-    /// Key file of an account that first funds those that cannot pay.
+    /// Key file of an account that funds underfunded accounts before the run.
     #[arg(long, value_name = "FILE")]
     pub sponsor_key: Option<PathBuf>,
-    /// Seconds of the schedule that are signed before it begins, and held in memory; the rest is signed on the way.
+    /// Seconds of the schedule to sign in advance and hold in memory. The rest is signed during the run.
     #[arg(
         long,
         value_name = "SECONDS",
@@ -85,13 +86,13 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(1..=plan::FIRST_SECONDS_MAX)
     )]
     pub sign_ahead: u64,
-    /// How long to wait for receipts after the last submit, in seconds.
+    /// Seconds to wait for receipts after the last submission.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub drain: u64,
     /// Fail unless every transaction was applied.
     #[arg(long)]
     pub require_all: bool,
-    /// How to print.
+    /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -107,7 +108,7 @@ impl LoadCommand {
 }
 
 impl RunArgs {
-    /// How many transactions the run has.
+    /// Returns the number of transactions in the run.
     fn transactions(&self) -> u64 {
         self.count
             .map_or_else(|| u64::from(self.rate.get()) * u64::from(self.duration.get()), |count| u64::from(count.get()))
@@ -123,12 +124,12 @@ impl RunArgs {
         Ok(())
     }
 
-    /// Runs the load and returns its figures.
+    /// Runs the load and returns its results.
     pub async fn measure(&self) -> Result<Summary, CliError> {
         self.measure_at(Arc::new(AtomicU32::new(self.rate.get()))).await
     }
 
-    /// The same at a rate that may be changed meanwhile; the load follows within half a minute.
+    /// Like [`Self::measure`], with a rate that may change during the run. A change takes effect within 30 seconds.
     pub async fn measure_at(&self, rate: Arc<AtomicU32>) -> Result<Summary, CliError> {
         let tokens = self.tokens.as_deref().map(std::fs::read_to_string).transpose().map_err(CliError::failed)?;
         let mut tokens = tokens.iter().flat_map(|text| text.lines()).cycle();
@@ -137,7 +138,7 @@ impl RunArgs {
             clients.push(client::channel(target, tokens.next()).await?);
         }
         let Some(remote) = clients.first().cloned() else {
-            return Err(CliError::Failed("give at least one --target".to_owned()));
+            return Err(CliError::Failed("at least one --target is required".to_owned()));
         };
         let mut first = LedgerClient::new(remote.clone());
         let chain = client::chain(&mut first).await?;
@@ -170,7 +171,8 @@ impl RunArgs {
     }
 }
 
-/// Hands each stream its part, and signs the next while that is sent. Returns how many transactions the plan had.
+/// Feeds each stream its part of a section, and signs the next section while that one is sent. Returns the number of
+/// transactions in the plan.
 async fn supply(
     client: &mut LedgerClient<Remote>,
     mut plan: Plan,
@@ -180,7 +182,7 @@ async fn supply(
     while let Some(parts) = section {
         let mut open = false;
         for (stream, part) in streams.iter().zip(parts) {
-            // One that broke says why in its outcome.
+            // A broken stream reports the cause in its outcome.
             open |= stream.send(part).await.is_ok();
         }
         if !open {
@@ -216,26 +218,26 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn the_command_line_definition_is_valid() {
         assert!(matches!(parse("accounts --count 3").action, Some(LoadAction::Accounts(_))));
         assert_eq!(parse("--target http://a:1 --target http://b:1 --rate 5").run.targets, ["http://a:1", "http://b:1"]);
         assert!(Line::try_parse_from(["load", "--rate", "5"]).is_err());
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn every_transaction_of_a_load_is_applied_and_timed_with_short_answers_and_without() {
+    async fn every_transaction_is_applied_and_timed_with_both_response_formats() {
         let node = OneNode::start(genesis_accounts("bizra", 50, 1_000)).await;
         let line = format!("--target {},{} --rate 2000 --count 1000 --accounts 50", node.grpc, node.ledger_only);
         let summary = parse(&line).run.measure().await.unwrap();
         assert_eq!((summary.applied, summary.unanswered), (1_000, 0));
-        // A batch is collected for 10 ms before it leaves.
+        // A batch is collected for 10 ms before it is sent.
         assert!(summary.latency_milliseconds.max > 10.0, "{:?}", summary.latency_milliseconds);
         let chain = client::chain(&mut client::connect(&node.grpc, None).await.unwrap()).await.unwrap();
         assert_eq!(chain.transactions, 1_000);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_sponsor_funds_accounts_that_cannot_pay_and_without_one_they_are_named() {
+    async fn underfunded_accounts_are_reported_or_funded_by_the_sponsor() {
         let folder = tempfile::tempdir().unwrap();
         let key_file = folder.path().join("sponsor.key");
         let sponsor = crate::cli::owner_key::create(&key_file).unwrap();

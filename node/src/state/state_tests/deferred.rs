@@ -1,4 +1,4 @@
-//! Effects that wait for their checkpoint (ADR 0046), against a ledger that writes them with every block.
+//! Compares effects deferred to their checkpoint (ADR 0046) with a ledger that writes them with every block.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ fn content(database: &Database) -> Vec<crate::storage::Entry> {
     families.into_iter().flat_map(|family| database.scan(family, &[]).unwrap().map(Result::unwrap)).collect()
 }
 
-/// A process: opens the database, executes up to a height, and ends without a word. Says at which height it began.
-fn live(
+/// Simulates a process that opens the database, executes up to a height and crashes. Returns its starting height.
+fn run_process(
     folder: &std::path::Path,
     chain: &World,
     until: u64,
     restarts: &[LedgerRestart],
-    look: impl Fn(&Database),
+    inspect: impl Fn(&Database),
 ) -> u64 {
     let database = Database::open(folder).unwrap();
     let mut ledger = open_ledger(&database).with_restarts(Arc::new(restarts.to_vec()));
@@ -27,18 +27,18 @@ fn live(
         ledger.execute(block, batches, &mut writes).unwrap();
         writes.commit_unsynced().unwrap();
     }
-    look(&database);
+    inspect(&database);
     begun
 }
 
 #[test]
-fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_same() {
+fn a_crashed_process_resumes_at_the_checkpoint_and_reaches_the_same_state() {
     let mut chain = world();
-    busy(&mut chain, false);
+    run_busy_chain(&mut chain, false);
     let (folder, last) = (tempfile::tempdir().unwrap(), chain.ledger.executed().0);
     let mut ended = 0;
     for until in [5, 15, 16, 17, 31, 33, 47, 64, 79, last] {
-        let begun = live(folder.path(), &chain, until, &[], |database| {
+        let begun = run_process(folder.path(), &chain, until, &[], |database| {
             verify_conservation(database).unwrap();
             verify_commitment(database).unwrap();
             let reader = LedgerReader::new(database.clone());
@@ -53,16 +53,16 @@ fn whenever_a_process_ends_the_next_begins_at_the_checkpoint_and_comes_to_the_sa
     }
 }
 
-/// E6: without it a start could not tell who validates the blocks above.
+/// E6: otherwise a starting node could not determine the validators of the following blocks.
 #[test]
 fn the_last_block_before_a_restart_is_written_at_once() {
     let (chain, restart) = restart::stopped();
     let (folder, height) = (tempfile::tempdir().unwrap(), restart.height);
-    live(folder.path(), &chain, height, &[restart], |_| {});
-    assert_eq!(live(folder.path(), &chain, height, &[], |_| {}), height);
+    run_process(folder.path(), &chain, height, &[restart], |_| {});
+    assert_eq!(run_process(folder.path(), &chain, height, &[], |_| {}), height);
 }
 
-/// E5: its link is written in the same turn, and `verify` refuses the link of a block that is not executed.
+/// E5: its link is written in the same turn, and `verify` rejects the link of a block that is not executed.
 #[test]
 fn the_last_block_of_an_epoch_is_written_at_once() {
     let mut chain = TestChain::new();

@@ -1,5 +1,6 @@
-//! The live look before the first volume of a node that follows. Such nodes come by the hundred, and all would read the same Network and genesis:
-//! those that need a look at the same time share one. It begins after each of them has made its plan, so that it is as fresh as one of their own.
+//! Batches the live reads that precede the creation of a full node's first volume. Full nodes are created by the
+//! hundred and all need the same Network and genesis, so concurrent reconciles share one read. It starts after each of
+//! them has made its plan, so it is as fresh as a separate read would be.
 
 use std::{
     collections::BTreeMap,
@@ -19,56 +20,56 @@ use crate::{
     runtime::{ObjectKey, key_of, workers::aside},
 };
 
-/// A look begins when nobody has joined it for so long, or after so many such times.
+/// A shared read starts when no caller has joined for this long, or after `GATHER_TIMES_MAX` such intervals.
 const GATHER_TIME: Duration = Duration::from_millis(200);
 const GATHER_TIMES_MAX: u32 = 5;
-/// Nodes of a namespace that a look takes in; the others look for themselves.
+/// Maximum number of a namespace's nodes that a shared read covers. The others do their own live reads.
 const NODES_MAX: u32 = 500;
 
-/// What the API server has said.
-struct Look {
+/// The result of one shared live read.
+struct LiveRead {
     network: Option<Network>,
     genesis: Option<ConfigMap>,
     /// Resource versions of nodes, by name.
     versions: BTreeMap<String, String>,
 }
 
-/// Looks that have not begun, by network.
+/// Shared reads that have not started yet, by network.
 #[derive(Default)]
-pub(in crate::controllers) struct Looks(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<Look>>>>);
+pub(in crate::controllers) struct SharedReads(Mutex<BTreeMap<ObjectKey, Weak<OnceCell<LiveRead>>>>);
 
-impl Looks {
-    /// What `read` gives, called after this was, by this caller or by another one.
+impl SharedReads {
+    /// Returns the result of a `read` that starts after this call, whether this caller or another one runs it.
     async fn share<E>(
         &self,
         network: &ObjectKey,
-        read: impl Future<Output = Result<Look, E>>,
-    ) -> Result<Arc<OnceCell<Look>>, E> {
+        read: impl Future<Output = Result<LiveRead, E>>,
+    ) -> Result<Arc<OnceCell<LiveRead>>, E> {
         let open = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let look = {
+        let live_read = {
             let mut open = open();
-            let look = open.get(network).and_then(Weak::upgrade).unwrap_or_default();
-            open.insert(network.clone(), Arc::downgrade(&look));
-            look
+            let live_read = open.get(network).and_then(Weak::upgrade).unwrap_or_default();
+            open.insert(network.clone(), Arc::downgrade(&live_read));
+            live_read
         };
         let begin = || async {
             for _ in 0..GATHER_TIMES_MAX {
-                let sharing = Arc::strong_count(&look);
+                let sharing = Arc::strong_count(&live_read);
                 tokio::time::sleep(GATHER_TIME).await;
-                if Arc::strong_count(&look) <= sharing {
+                if Arc::strong_count(&live_read) <= sharing {
                     break;
                 }
             }
             open().remove(network);
             read.await
         };
-        look.get_or_try_init(begin).await?;
-        Ok(look)
+        live_read.get_or_try_init(begin).await?;
+        Ok(live_read)
     }
 }
 
-/// True if all that the plan does is to make the first volume of a node that follows, and what it was made from is so by live reads. A claim that
-/// is there after all is met by its creation.
+/// True if the plan only creates a full node's first volume and live reads confirm its inputs. If the PVC exists after
+/// all, the create request detects that.
 pub(super) async fn is_confirmed(
     context: &Context,
     node: &BizraNode,
@@ -82,13 +83,15 @@ pub(super) async fn is_confirmed(
         return Ok(false);
     }
     let key = key_of(network);
-    let look = aside(context.looks.share(&key, Box::pin(read(context, &key)))).await?;
-    Ok(look.get().is_some_and(|look| look.confirms(node, observed) && context.looks_after(look.network.as_ref())))
+    let live_read = aside(context.shared_reads.share(&key, Box::pin(read(context, &key)))).await?;
+    Ok(live_read
+        .get()
+        .is_some_and(|live_read| live_read.confirms(node, observed) && context.manages(live_read.network.as_ref())))
 }
 
-impl Look {
+impl LiveRead {
     fn confirms(&self, node: &BizraNode, observed: &Observed) -> bool {
-        // Not its version: its status changes all the time while nodes come.
+        // Ignore the resource version: the status changes constantly while nodes are being added.
         let orders = |network: &Network| {
             (network.uid(), network.metadata.generation, network.metadata.deletion_timestamp.is_some())
         };
@@ -99,7 +102,7 @@ impl Look {
     }
 }
 
-async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Look, ReconcileError> {
+async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<LiveRead, ReconcileError> {
     let (client, genesis) = (&context.client, names::genesis(network));
     let nodes = async {
         let api = Api::<BizraNode>::namespaced(client.clone(), namespace);
@@ -113,7 +116,7 @@ async fn read(context: &Context, (namespace, network): &ObjectKey) -> Result<Loo
     )?;
     context.metrics.cache_reads.with_label_values(&["live"]).inc_by(3);
     let versions = nodes.into_iter().filter_map(|node| node.metadata.name.zip(node.metadata.resource_version));
-    Ok(Look { network, genesis, versions: versions.collect() })
+    Ok(LiveRead { network, genesis, versions: versions.collect() })
 }
 
 #[cfg(test)]
@@ -125,19 +128,19 @@ mod tests {
     use super::*;
     use crate::controllers::fixtures::{node, node_observed, now};
 
-    fn look(version: &str) -> Look {
+    fn live_read(version: &str) -> LiveRead {
         let Observed { network, genesis, .. } = node_observed();
-        Look { network, genesis, versions: [("demo-v0".to_owned(), version.to_owned())].into() }
+        LiveRead { network, genesis, versions: [("demo-v0".to_owned(), version.to_owned())].into() }
     }
 
     #[test]
-    fn whatever_has_changed_behind_the_cache_confirms_nothing() {
+    fn any_change_that_the_cache_missed_fails_the_confirmation() {
         let (mut node, observed) = (node(0), node_observed());
         node.metadata.resource_version = Some("7".to_owned());
-        assert!(look("7").confirms(&node, &observed));
-        let changes: [fn(&mut Look); 7] = [
+        assert!(live_read("7").confirms(&node, &observed));
+        let changes: [fn(&mut LiveRead); 7] = [
             |live| live.versions.clear(),
-            |live| *live = look("8"),
+            |live| *live = live_read("8"),
             |live| live.network = None,
             |live| live.network.as_mut().unwrap().metadata.uid = Some("another".to_owned()),
             |live| live.network.as_mut().unwrap().metadata.generation = Some(99),
@@ -145,38 +148,38 @@ mod tests {
             |live| live.genesis.get_or_insert_default().metadata.resource_version = Some("99".to_owned()),
         ];
         for (number, change) in changes.into_iter().enumerate() {
-            let mut live = look("7");
+            let mut live = live_read("7");
             change(&mut live);
             assert!(!live.confirms(&node, &observed), "change {number}");
         }
     }
 
     #[tokio::test]
-    async fn who_comes_before_a_look_begins_shares_it_and_who_comes_later_does_not() {
-        let (looks, begun) = (Looks::default(), Notify::new());
+    async fn only_callers_that_join_before_the_read_starts_share_it() {
+        let (shared_reads, begun) = (SharedReads::default(), Notify::new());
         let share = async |version: &str| {
             let read = async {
                 begun.notify_one();
                 tokio::time::sleep(GATHER_TIME).await;
-                Ok::<_, ()>(look(version))
+                Ok::<_, ()>(live_read(version))
             };
-            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
+            shared_reads.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
         };
         let late = async {
             begun.notified().await;
             share("3").await
         };
         assert_eq!(<[String; 3]>::from(futures::join!(share("1"), share("2"), late)), ["1", "1", "3"]);
-        assert!(looks.0.lock().unwrap().is_empty());
+        assert!(shared_reads.0.lock().unwrap().is_empty());
     }
 
     #[tokio::test]
-    async fn nodes_that_trickle_in_share_a_look_and_do_not_put_it_off_for_ever() {
-        let looks = Looks::default();
+    async fn a_steady_stream_of_callers_shares_a_read_without_delaying_it_forever() {
+        let shared_reads = SharedReads::default();
         let share = async |number: u32| {
             tokio::time::sleep(GATHER_TIME / 4 * number).await;
-            let read = async { Ok::<_, ()>(look(&number.to_string())) };
-            looks.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"] == "0"
+            let read = async { Ok::<_, ()>(live_read(&number.to_string())) };
+            shared_reads.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"] == "0"
         };
         let has_first = futures::future::join_all((0..8 * GATHER_TIMES_MAX).map(share)).await;
         assert!(has_first[..8].iter().all(|has| *has) && has_first.last() == Some(&false), "{has_first:?}");

@@ -1,4 +1,4 @@
-//! `BizraNode`: one pod of the same name, its volume and configuration.
+//! The `BizraNode` controller. It owns one pod with the node's name, and manages that pod's volume and configuration.
 
 pub(super) mod act;
 pub(super) mod first_volume;
@@ -18,23 +18,23 @@ use crate::{
     runtime::key_of,
 };
 
-/// How soon a node is looked at again that is not as it should be.
-const SOON: Duration = Duration::from_secs(15);
+/// Requeue delay for a node that has not reached its desired state.
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
-/// How soon a node is looked at again that is about to be asked. The answer itself comes as a wake-up call.
-const UNASKED: Duration = Duration::from_secs(5);
+/// Requeue delay for a node that has not been polled yet. The poll result itself triggers a reconcile.
+const REQUEUE_NOT_POLLED: Duration = Duration::from_secs(5);
 
-/// One reconciliation.
+/// Reconciles one `BizraNode`.
 pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = node.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &node).await?;
-    if let Some((cached, observed, plan)) = &looked
+    let mut planned = observe_and_plan(&context, Source::Cache, &node).await?;
+    if let Some((cached, observed, plan)) = &planned
         && plan.needs_live_reads(cached)
         && !first_volume::is_confirmed(&context, cached, observed, plan).await?
     {
-        looked = look(&context, Source::Live, &node).await?;
+        planned = observe_and_plan(&context, Source::Live, &node).await?;
     }
-    let Some((node, observed, plan)) = looked else {
+    let Some((node, observed, plan)) = planned else {
         let key = (node.namespace().unwrap_or_default(), node.name_any());
         context.probes.forget(&key);
         context.forget(&uid);
@@ -46,14 +46,14 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     let outcome = act::act(&context, &node, &plan.steps).await;
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
     if observed.word == Word::Unasked && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty()) {
-        // Its status stands until it has been asked, else every start of the operator would shake every status.
+        // Keep the status until the first poll. Otherwise every operator restart would change every status.
         outcome?;
-        return Ok(Action::requeue(UNASKED));
+        return Ok(Action::requeue(REQUEUE_NOT_POLLED));
     }
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
-    // Of a repair something is left to do after the node is ready: to forget it.
+    // A repair needs one more step after the node is ready: clearing it from the status.
     let settled = ready && plan.healing.repair.is_none();
-    let pace = if settled && may_rest(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
+    let pace = if settled && may_poll_rarely(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
     context.probes.set_pace(&key_of(&node), pace);
     outcome?;
     context.succeeded(&uid);
@@ -61,31 +61,37 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
         return Ok(Action::requeue(again));
     }
     if context.take_more_to_report(&uid) {
-        return Ok(Action::requeue(super::context::ON_THE_WAY));
+        return Ok(Action::requeue(super::context::STARTUP_REPORT_INTERVAL));
     }
-    let patience = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(SOON);
+    let stuck_after = Duration::try_from(context.settings.healing.stuck_after).unwrap_or(REQUEUE_NOT_READY);
     let interval = context.settings.status_interval;
-    let wait = if settled { interval.max(context.probes.round(pace)) } else { SOON.min(interval).min(patience) };
+    let wait = if settled {
+        interval.max(context.probes.round(pace))
+    } else {
+        REQUEUE_NOT_READY.min(interval).min(stuck_after)
+    };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
-/// True of a node by whose word nothing is decided while it is well. That it is not any more its kubelet tells.
-fn may_rest(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
+/// True if no decision depends on this node's status while it is healthy, so it can be polled rarely. Its kubelet
+/// reports when it stops being healthy.
+fn may_poll_rarely(node: &BizraNode, observed: &observe::Observed, plan: &plan::Plan) -> bool {
     let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
     let is_watched =
         is_canary || node.spec.template.storage.auto_grow.is_some() || node.spec.signing == Signing::Fenced;
     observed.follows(node) && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
 }
 
-/// The node, what there is of it and what is to be done; none if it is gone or another one, or another operator's.
-async fn look(
+/// Reads the node and its resources, and makes a plan. Returns `None` if the node was deleted or recreated, or if
+/// another operator manages it.
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     node: &BizraNode,
 ) -> Result<Option<(BizraNode, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(node) = observe::node(context, source, node).await? else { return Ok(None) };
     let observed = observe::observe(context, source, &node).await?;
-    if !context.looks_after(observed.network.as_ref()) {
+    if !context.manages(observed.network.as_ref()) {
         return Ok(None);
     }
     let plan = plan::plan(&node, &observed, &context.settings.default_image)?;

@@ -1,4 +1,5 @@
-//! What to say of a node: a pure function of spec, observation and outcome, written last and only if it changed.
+//! Computes a node's status as a pure function of spec, observation and outcome. The status is written last, and only
+//! if it changed.
 
 use bizra_proto::{
     exit::{ExitReason, Termination},
@@ -46,18 +47,18 @@ pub async fn report(
         return Ok(ready);
     }
     let mut news = announcements(&old.conditions, &new.conditions);
-    // On the way up there is much news of little worth; whatever is out of the ordinary is told at once.
-    let is_on_the_way = old.version.is_none()
+    // Startup passes through many routine states, so throttle those writes. Anything unusual is reported immediately.
+    let is_routine_startup = old.version.is_none()
         && is_step(find(&new.conditions, condition::READY))
         && outcome.is_ok()
         && news.is_empty()
         && !is_true(&new.conditions, condition::STALLED)
         && old.repair == new.repair;
-    if changed && is_on_the_way && !context.may_report_on_the_way(&uid) {
+    if changed && is_routine_startup && !context.may_report_during_startup(&uid) {
         return Ok(false);
     }
     let mut written = node.clone();
-    // That a new node is up is the last of the ordinary steps.
+    // A new node's first sync is a routine step and needs no Event.
     if old.version.is_none() && (old.conditions.is_empty() || is_step(find(&old.conditions, condition::READY))) {
         news.retain(|announcement| announcement.reason != "InSync");
     }
@@ -65,7 +66,7 @@ pub async fn report(
         |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|told| told.reason.clone());
     let begun = trouble(&new).filter(|reason| trouble(&old).as_ref() != Some(reason));
     written.status = Some(new);
-    // The observed resourceVersion goes along: a status of a spec that has changed since is not written.
+    // The write carries the observed resourceVersion, so it fails if the spec has changed since.
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
@@ -83,18 +84,18 @@ pub async fn report(
     }
 }
 
-/// The part of a status that is written at once when it changes, and wakes others.
+/// The part of a status whose changes are written immediately and trigger other reconciles.
 pub(in crate::controllers) fn without_numbers(status: &BizraNodeStatus) -> BizraNodeStatus {
     BizraNodeStatus { height: None, lag: None, last_voted_height: None, peers: None, volume: None, ..status.clone() }
 }
 
-/// The status.
+/// Computes the status.
 pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Option<&WriteError>) -> BizraNodeStatus {
     let old = node.status.clone().unwrap_or_default();
     let generation = node.metadata.generation.unwrap_or(0);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let (ready, reason) = match (readiness(node, observed, plan), &refused) {
-        // It is not being made.
+        // The API server rejected a write, so the pod is not being created.
         ((ready, reason), Some(refused)) if reason.word == "PodMissing" => (ready, refused.clone()),
         (said, _) => said,
     };
@@ -113,12 +114,12 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         _ => None,
     };
     let (up_to_date, why) = match plan.up_to_date {
-        Some(true) => (Truth::True, Reason::new("RevisionCurrent", "the pod was made from the present spec")),
+        Some(true) => (Truth::True, Reason::new("RevisionCurrent", "the pod matches the current spec")),
         Some(false) => (
             Truth::False,
             Reason::new(
                 "RevisionPending",
-                "the spec has changed since the pod was made; the pod is made anew when the Network grants a permit",
+                "the spec has changed since the pod was created; the pod is recreated when the Network grants a permit",
             ),
         ),
         None => (Truth::Unknown, Reason::new("PodMissing", "there is no pod")),
@@ -136,7 +137,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         conditions.set(condition::PAUSED, Truth::True, paused);
     }
     if let Some(successor) = &observed.replaced_by {
-        let message = format!("BizraNode {successor} validates in its place, because its host was lost");
+        let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
         conditions.set(condition::REPLACED, Truth::True, &Reason::new("HostLost", message));
     }
     let withheld = jailings::withheld(node, observed.network.as_ref(), observed.word.status());
@@ -157,7 +158,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
             Truth::True,
             &Reason::new(
                 "KeyNotInGenesis",
-                "the key on the volume is not among the genesis validators (a new volume has a new key): the node runs as a full node and does not vote",
+                "the key on the volume does not belong to a genesis validator (a new volume has a new key); the node runs as a full node and does not vote",
             ),
         );
     }
@@ -210,47 +211,45 @@ fn connected_peers(said: &NodeStatus) -> i32 {
 
 fn set_synced(conditions: &mut Conditions<'_>, word: &Word) {
     let (truth, reason) = match word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node is about to be asked")),
+        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
         Word::Unknown(why) => (Truth::Unknown, Reason::new("Unreachable", why.clone())),
         Word::Status(said) => match said.sync_state() {
             SyncState::InSync => (Truth::True, Reason::new("InSync", "at the head of the chain")),
-            SyncState::CatchingUp => (Truth::False, Reason::new("CatchingUp", "fetching finalised blocks from peers")),
+            SyncState::CatchingUp => (Truth::False, Reason::new("CatchingUp", "fetching finalized blocks from peers")),
             SyncState::Starting | SyncState::Unspecified => (Truth::False, Reason::new("Starting", "opening storage")),
         },
     };
     conditions.set(condition::SYNCED, truth, &reason);
 }
 
-/// Why the node is to sign nothing; none if it may.
+/// Why the node must be fenced. `None` if it may sign.
 fn order_to_fence(node: &BizraNode, observed: &Observed) -> Option<Reason> {
     let said = observed.word.status();
     jailings::fence(node, observed.network.as_ref(), said)
 }
 
-/// Whether the node does as it was told and signs nothing.
+/// Whether the node has confirmed the fence.
 fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, Reason) {
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
     let is_written = file.is_some_and(|file| config_map::is_fenced(file));
     let fenced = |message: &str| (Truth::True, Reason::new(&order.word, message));
     match &observed.word {
         Word::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
-        // There is no process, and the next one reads its orders before anything else.
-        _ if is_written && observed.pod.is_none() => {
-            fenced("there is no pod, and the next one is fenced from its start")
-        }
-        // It has obeyed, and only a changed file makes it forget that.
+        // No process is running, and the next one reads its configuration before it does anything else.
+        _ if is_written && observed.pod.is_none() => fenced("there is no pod; the next pod starts fenced"),
+        // The node confirmed the fence earlier, and only a configuration change lifts it.
         Word::Unasked | Word::Unknown(_) if is_written && is_true(&old.conditions, condition::FENCED) => {
             let kept = find(&old.conditions, condition::FENCED).map_or("", |told| told.message.as_str());
             fenced(kept)
         }
         _ => {
-            let message = format!("not confirmed by the node, which may still sign: {}", order.message);
+            let message = format!("the node has not confirmed the fence and may still sign: {}", order.message);
             (Truth::False, Reason::new("FencePending", message))
         }
     }
 }
 
-/// Whether the node is ready, and why not. The first thing in the way is told.
+/// Whether the node is ready. If it is not, the reason is the first blocker.
 fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reason) {
     match (&plan.obstacle, &plan.standstill) {
         (Some(Obstacle::Stalled(reason) | Obstacle::Waiting(reason)), _)
@@ -261,8 +260,8 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
     }
     let Some(pod) = &observed.pod else {
         let what = match plan.standstill {
-            None => "the pod is being made",
-            Some(_) => "there is no pod, and none is made while reconciliation is paused",
+            None => "the pod is being created",
+            Some(_) => "there is no pod, and none is created while reconciliation is paused",
         };
         return (Truth::False, Reason::new("PodMissing", what));
     };
@@ -276,11 +275,11 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
         return (Truth::False, reason);
     }
     match &observed.word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node is about to be asked how it is")),
+        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
         Word::Unknown(why) => {
-            (Truth::Unknown, Reason::new("Unreachable", format!("the node does not say how it is: {why}")))
+            (Truth::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
         }
-        Word::Status(said) => said_readiness(node, observed.network.as_ref(), said, pod, plan),
+        Word::Status(said) => reported_readiness(node, observed.network.as_ref(), said, pod, plan),
     }
 }
 
@@ -288,17 +287,17 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
     let due = pod.metadata.deletion_timestamp.as_ref().map_or(now, |time| time.0);
     if now.duration_since(due) > SignedDuration::from_secs(60) {
         let host = hosts::host(pod);
-        // A time and not a duration: what is said must not change with every look.
+        // Use a timestamp, not a duration, so that the message does not change on every reconcile.
         format!(
-            "the pod should have ended at {due}; host {host} may be down (a pod is never deleted by force, because its process may still run)"
+            "the pod should have terminated at {due}; host {host} may be down (the operator never force-deletes a pod, because its process may still be running)"
         )
     } else {
-        "the pod is ending".to_owned()
+        "the pod is terminating".to_owned()
     }
 }
 
-/// What the node's own words mean.
-fn said_readiness(
+/// Derives readiness from the status that the node reports.
+fn reported_readiness(
     node: &BizraNode,
     network: Option<&Network>,
     said: &NodeStatus,
@@ -307,38 +306,39 @@ fn said_readiness(
 ) -> (Truth, Reason) {
     let no = |word: &str, message: &str| (Truth::False, Reason::new(word, message));
     if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != said.genesis_hash) {
-        return no("WrongGenesis", "the node runs another genesis than the network's");
+        return no("WrongGenesis", "the node's genesis differs from the network's genesis");
     }
     match said.signing_state() {
         SigningState::Refused => {
             return no(
                 "SignedElsewhere",
-                "a peer has seen a later signature of this key than the signing record holds; the key must be rotated",
+                "a peer has seen a signature by this key that is newer than the signing record; rotate the key",
             );
         }
         SigningState::Locked => {
-            return no("SigningLocked", "waiting for a quorum of peers to say which view this key signed last");
+            return no("SigningLocked", "waiting for a quorum of peers to report the last view that this key signed");
         }
-        // In sync first: a fenced node is one that follows the chain.
+        // Report the sync state first: a fenced node is still expected to follow the chain.
         SigningState::Fenced if !quorum::has_power_now(node, Some(said)) || said.sync_state() != SyncState::InSync => {}
         SigningState::Fenced => {
             let order = jailings::fence(node, network, Some(said));
-            let lifting = || Reason::new("FenceLifting", "the node is still fenced; it was told to sign again");
+            let lifting =
+                || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
             return (Truth::False, order.unwrap_or_else(lifting));
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
     match said.sync_state() {
         SyncState::Starting | SyncState::Unspecified => no("Starting", "the node is starting"),
-        SyncState::CatchingUp => no("CatchingUp", "the node is fetching finalised blocks from its peers"),
+        SyncState::CatchingUp => no("CatchingUp", "the node is fetching finalized blocks from its peers"),
         SyncState::InSync if said.signing_state() == SigningState::Allowed && said.total_power == 0 => no(
             "KeyUnproven",
-            "the node says that it may vote; it has not proven its key yet, or the key is in no validator set that the operator knows",
+            "the node reports that it can vote, but it has not yet proven its key, or the key is in no validator set known to the operator",
         ),
         SyncState::InSync if !pod_is_ready(pod) => {
-            no("NotReady", "the node is in sync, but its readiness probe does not succeed yet")
+            no("NotReady", "the node is in sync, but its readiness probe has not succeeded yet")
         }
-        SyncState::InSync => (Truth::True, Reason::new("InSync", "in sync and able to do its part")),
+        SyncState::InSync => (Truth::True, Reason::new("InSync", "the node is in sync and ready")),
     }
 }
 
@@ -347,7 +347,7 @@ fn pod_is_ready(pod: &Pod) -> bool {
     conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// What keeps the node's container from running.
+/// Why the node's container is not running.
 fn pod_trouble(pod: &Pod) -> Option<Reason> {
     let status = pod.status.as_ref();
     let unscheduled = status
@@ -357,7 +357,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
         .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
     if let Some(condition) = unscheduled {
         let message = condition.message.clone().unwrap_or_default();
-        return Some(Reason::new("Unschedulable", format!("no host takes the pod: {message}")));
+        return Some(Reason::new("Unschedulable", format!("the pod cannot be scheduled: {message}")));
     }
     let empty = Vec::new();
     let init = status.and_then(|status| status.init_container_statuses.as_ref()).unwrap_or(&empty);
@@ -384,12 +384,12 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
             .is_some_and(|terminated| terminated.exit_code == 0);
         if !done {
             return Some(match name {
-                pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is making or finding its keys"),
-                pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being set aside"),
+                pod::KEY_CONTAINER => Reason::new("KeyPending", "the node is generating or loading its keys"),
+                pod::RESET_CONTAINER => Reason::new("ResettingDatabase", "the database is being moved aside"),
                 name if name.starts_with(pod::RESTART_CONTAINER) => {
-                    Reason::new("ApplyingRestart", "the node applies what owners have signed to restart the chain")
+                    Reason::new("ApplyingRestart", "the node is applying a chain restart signed by the owners")
                 }
-                _ => Reason::new("WaitingForGenesis", "the node waits for the genesis and its certificate"),
+                _ => Reason::new("WaitingForGenesis", "the node is waiting for the genesis and its certificate"),
             });
         }
     }
@@ -402,11 +402,11 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
     }
 }
 
-/// What a container that is not running says: its last words if it had any, else the kubelet's.
+/// Why a container is not running: its termination message if it has one, otherwise the kubelet's reason.
 fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     let state = container.state.as_ref()?;
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
-        return Some(last_words(&container.name, terminated));
+        return Some(termination_reason(&container.name, terminated));
     }
     let waiting = state.waiting.as_ref()?;
     let word = waiting.reason.clone().unwrap_or_default();
@@ -415,13 +415,13 @@ fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
     }
     let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     Some(match before.filter(|before| before.exit_code != 0) {
-        Some(before) => last_words(&container.name, before),
+        Some(before) => termination_reason(&container.name, before),
         None => Reason::new(&word, format!("{}: {}", container.name, waiting.message.clone().unwrap_or_default())),
     })
 }
 
-/// The reason and message a stopped node left behind.
-pub fn last_words(container: &str, terminated: &ContainerStateTerminated) -> Reason {
+/// The reason and message from a stopped node's termination message.
+pub fn termination_reason(container: &str, terminated: &ContainerStateTerminated) -> Reason {
     let message = terminated.message.as_deref().unwrap_or_default();
     if let Ok(words) = serde_json::from_str::<Termination>(message) {
         return Reason::new(&words.reason.to_string(), words.message);
@@ -430,7 +430,7 @@ pub fn last_words(container: &str, terminated: &ContainerStateTerminated) -> Rea
         Some(reason) => Reason::new(&reason.to_string(), message),
         None => Reason::new(
             "ContainerFailed",
-            format!("container {container} ended with exit code {}: {message}", terminated.exit_code),
+            format!("container {container} exited with code {}: {message}", terminated.exit_code),
         ),
     }
 }

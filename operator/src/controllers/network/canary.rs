@@ -1,4 +1,4 @@
-//! A changed image runs on the full nodes of one pool first. Pure.
+//! Holds back a new image from validators until it has run on the full nodes of the canary pool. Performs no I/O.
 
 use k8s_openapi::{
     api::core::v1::Pod,
@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use super::{observe::Observed, roll::Progress};
 use crate::{
     api::{BizraNode, ImageSpec, Network, condition},
-    controllers::bizra_node::report::last_words,
+    controllers::bizra_node::report::termination_reason,
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
@@ -23,17 +23,18 @@ use crate::{
     runtime::{named, shorten},
 };
 
-/// Of what a node said when it ended, which may be the end of its log.
-const WORDS_MAX_BYTES: usize = 200;
+/// Maximum length of a quoted termination message, which may be the tail of the node's log.
+const TERMINATION_MESSAGE_MAX_BYTES: usize = 200;
 
-/// True of a node that gets images before validators do.
+/// True if the node receives new images before the validators do.
 pub fn is_canary(network: &Network, node: &BizraNode) -> bool {
     let canary = network.spec.canary.as_ref();
     canary.is_some_and(|canary| pod::label(&node.metadata, labels::POOL) == Some(&canary.pool))
         && !quorum::has_power(node)
 }
 
-/// True of a canary whose pod has the image that the network's own validators, which are among `nodes`, are to get, while none has it.
+/// True if the node is a canary whose pod has the network's desired image, while none of the network's own validators
+/// (found in `nodes`) has it.
 pub fn is_on_trial<'a>(
     network: &Network,
     (node, pod): (&BizraNode, &Pod),
@@ -49,7 +50,7 @@ pub fn is_on_trial<'a>(
     runs(&wanted) && !validators.any(|other| runs(&other.spec.template.image))
 }
 
-/// Why validators do not get this image yet; none if they may, or if the network has no canary.
+/// Why validators must not get this image yet. `None` if they may, or if the network has no canary.
 pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> Option<Progress> {
     let canary = network.spec.canary.as_ref()?;
     let (pool, reference) = (&canary.pool, image_reference(image));
@@ -60,12 +61,12 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
         match judge(node, named(&observed.pods, &name), &reference, observed.now - deadline) {
             Ok(since) => steady_since = steady_since.max(Some(since)),
-            Err(Trouble::Passing(what)) => {
+            Err(NotPassed::Passing(what)) => {
                 waiting.get_or_insert(format!("{name} of NodePool {pool} {what}"));
             }
-            Err(Trouble::Failure(what)) => {
+            Err(NotPassed::Failure(what)) => {
                 let message = format!(
-                    "{name} of NodePool {pool} has image {reference} first, and {what}; no validator gets it; change spec.image, or delete that pod to try once more"
+                    "canary {name} of NodePool {pool} with image {reference} {what}; validators are not updated; change spec.image, or delete the canary's pod to retry"
                 );
                 return Some(Progress::Stalled(Reason::new("CanaryFailed", message)));
             }
@@ -76,41 +77,42 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
     }
     let Some(since) = steady_since else {
         let message = format!(
-            "spec.canary names NodePool {pool}, which has no full node: no validator gets image {reference}; give it one, or change spec.canary"
+            "spec.canary names NodePool {pool}, which has no full node, so validators are not updated to image {reference}; add a node to the pool, or change spec.canary"
         );
         return Some(Progress::Stalled(Reason::new("CanaryMissing", message)));
     };
     let due = since + SignedDuration::from_secs(i64::from(canary.soak_seconds));
     (observed.now < due).then(|| {
-        let message = format!("NodePool {pool} runs image {reference}; validators get it from {due:.0} on");
+        let message = format!("NodePool {pool} is running image {reference}; the validator rollout starts at {due:.0}");
         Progress::Waiting(Reason::new("WaitingForCanary", message))
     })
 }
 
-/// Why a node shows nothing yet, or that the image does not work.
-enum Trouble {
+/// Why a canary has not passed: there is no result yet, or the image has failed.
+enum NotPassed {
     Passing(String),
     Failure(String),
 }
 
-/// Since when a node has run this image, in sync and without a restart. One that was not in sync at `overdue` has failed if its pod is older.
-fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, Trouble> {
-    let passing = |what: &str| Err(Trouble::Passing(what.to_owned()));
+/// Returns the time since which the node has run this image in sync and without a restart. A node that is out of sync
+/// has failed if its pod was created before `overdue`.
+fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, NotPassed> {
+    let passing = |what: &str| Err(NotPassed::Passing(what.to_owned()));
     let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
-        return passing("has no pod at present");
+        return passing("has no running pod");
     };
     if pod::image(pod) != Some(reference) {
         return match image_reference(&node.spec.template.image) {
-            own if own == reference => passing("is being given the image"),
-            own => passing(&format!("has image {own}; take spec.image out of that pool, or change it as well")),
+            own if own == reference => passing("is being updated to the image"),
+            own => passing(&format!("has image {own}; remove spec.image from that pool, or update it too")),
         };
     }
     let status = pod::node_status(pod);
     if let Some(status) = status.filter(|status| status.restart_count > 0) {
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-        let why = ended.map(|ended| last_words(&status.name, ended));
-        let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, WORDS_MAX_BYTES)));
-        return Err(Trouble::Failure(format!("has not run since without a restart{}", why.unwrap_or_default())));
+        let why = ended.map(|ended| termination_reason(&status.name, ended));
+        let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
+        return Err(NotPassed::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
     let running = status.and_then(|status| status.state.as_ref()?.running.as_ref()?.started_at.as_ref());
     let said = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
@@ -122,7 +124,7 @@ fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestam
         }
         (_, ready) => {
             let why = ready.map(|ready| format!(" ({}: {})", ready.reason, ready.message)).unwrap_or_default();
-            Err(Trouble::Failure(format!("is not in sync within spec.updateDeadlineSeconds{why}")))
+            Err(NotPassed::Failure(format!("did not sync within spec.updateDeadlineSeconds{why}")))
         }
     }
 }

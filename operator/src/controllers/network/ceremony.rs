@@ -1,8 +1,9 @@
-//! The genesis ceremony (G1, G2), as a pure judgement of what is there.
+//! Determines the state of the genesis ceremony (G1, G2). Performs no I/O.
 //!
-//! A genesis that exists is the genesis. If there is none, but a volume has pinned one, that one has to come back; a new
-//! one would be another chain. Only if no volume knows a genesis, and every validator has proven its key, is one
-//! composed: from one list of all pods, each with the uid of the claim its key is on.
+//! An existing genesis is authoritative. If it is missing but a volume is pinned to one, that genesis must be restored,
+//! because a new one would start a different chain. A genesis is composed only if no volume is pinned and every
+//! validator has proven its key. The keys come from a single list of all pods, each with the UID of the PVC that holds
+//! its key.
 
 use std::collections::BTreeSet;
 
@@ -27,25 +28,25 @@ use crate::{
 /// Voting power of each genesis validator.
 const POWER: &str = "1";
 
-/// Where the ceremony is.
+/// The state of the ceremony.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ceremony {
-    /// There is a genesis, and it is this network's.
+    /// A genesis exists and belongs to this network.
     Done {
         /// The genesis.
         genesis: Genesis,
         /// Its hash, lower-case hex.
         hash: String,
     },
-    /// Every validator has proven its key; this is to be the genesis.
+    /// Every validator has proven its key, and this genesis is to be created.
     Compose(Genesis),
-    /// These validators have not reported a key yet; if it is none of them, the owners have none.
+    /// These validators have not reported a key yet. If the list is empty, the owners' seed is missing.
     Waiting(Vec<String>),
-    /// Somebody has to change something.
+    /// A person must intervene.
     Stalled(Reason),
 }
 
-/// Names of a network's genesis validators, in order: those of its genesis if there is one.
+/// Names of a network's genesis validators, in order. They come from the genesis if there is one.
 pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec<String> {
     match config_map.map(|config_map| genesis_of(network, config_map)) {
         Some(Ok((genesis, _))) => genesis.validators.into_iter().map(|validator| validator.name).collect(),
@@ -53,7 +54,8 @@ pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec
     }
 }
 
-/// Power of one of the network's own validators: by its node's status, or else by the genesis; before there is one, all have the same.
+/// The power of one of the network's own validators, from its node's status or else from the genesis. Before the
+/// genesis exists, all powers are equal.
 pub(super) fn power(ceremony: &Ceremony, name: &str, node: Option<&BizraNode>) -> u64 {
     let told = node.and_then(|node| node.status.as_ref()?.power.as_ref()?.parse().ok());
     told.unwrap_or_else(|| match ceremony {
@@ -77,7 +79,7 @@ pub fn parse(file: &str) -> Result<Genesis, CeremonyError> {
     CHECKED.result(&[file.as_bytes()], || Genesis::parse(file.as_bytes()))
 }
 
-/// The genesis in a `ConfigMap` and its hash, if it is this network's and can have as many validators as the spec asks for.
+/// The genesis in a `ConfigMap` and its hash, if it belongs to this network and is compatible with `spec.validators`.
 pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis, String), Reason> {
     let (genesis, hash) = chain_of(network, config_map)?;
     let count = genesis.validators.len();
@@ -85,38 +87,38 @@ pub fn genesis_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis,
         return Err(Reason::new(
             "ValidatorsFixed",
             format!(
-                "the genesis names no owners of its {count} validators, so none can leave and no other is one of them; set spec.validators to {count}, or make a BizraNode and a Validator"
+                "the genesis names no owners for its {count} validators, so spec.validators cannot add or remove any; set spec.validators to {count}, or create a BizraNode and a Validator to add one"
             ),
         ));
     }
     Ok((genesis, hash))
 }
 
-/// The genesis in a `ConfigMap` and its hash, if it is that of this network's chain.
+/// The genesis in a `ConfigMap` and its hash, if it belongs to this network's chain.
 pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Genesis, String), Reason> {
     let name = config_map.name_any();
     let Some(file) = config_map.data.as_ref().and_then(|data| data.get(genesis::FILE)) else {
         return Err(Reason::new("InvalidGenesis", format!("ConfigMap {name} has no {}; restore it", genesis::FILE)));
     };
     let genesis = parse(file).map_err(|error| {
-        Reason::new("InvalidGenesis", format!("the genesis in ConfigMap {name} is not valid: {error}; restore it"))
+        Reason::new("InvalidGenesis", format!("the genesis in ConfigMap {name} is invalid: {error}; restore it"))
     })?;
     let other = |what: String| {
         Reason::new(
             "DataFromAnotherChain",
             format!(
-                "ConfigMap {name} is the genesis of another chain: {what}; to go on with that chain, delete this Network, which leaves its data alone, and apply one with the spec it was made of; or delete the ConfigMap and the volume claims if their data may be lost"
+                "ConfigMap {name} holds the genesis of another chain: {what}; to continue that chain, delete this Network (the chain's data is kept) and apply one with the original spec; or delete the ConfigMap and the PVCs if their data is not needed"
             ),
         )
     };
     if genesis.chain_id != network.spec.chain_id {
-        return Err(other(format!("its chain id is {}, not {}", genesis.chain_id, network.spec.chain_id)));
+        return Err(other(format!("its chain ID is {}, not {}", genesis.chain_id, network.spec.chain_id)));
     }
     let wanted = &network.spec.genesis;
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let ours: BTreeSet<_> = wanted.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     if !ours.is_subset(&theirs) || theirs.len() - ours.len() != owners::spare_accounts(&genesis, wanted) {
-        return Err(other("its accounts are not those of spec.genesis".to_owned()));
+        return Err(other("its accounts differ from spec.genesis".to_owned()));
     }
     let is_ours = |(ordinal, validator): (i32, &GenesisValidator)| {
         validator.name == names::validator(&network.name_any(), ordinal)
@@ -128,7 +130,7 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     Ok((genesis, hash))
 }
 
-/// Judges where the ceremony is.
+/// Determines the state of the ceremony.
 pub fn assess(
     network: &Network,
     config_map: Option<&ConfigMap>,
@@ -152,7 +154,7 @@ pub fn assess(
                 Some((holder, pinned)) => Ceremony::Stalled(Reason::new(
                     "DataFromAnotherChain",
                     format!(
-                        "{holder} has pinned genesis {pinned}, ConfigMap {} has genesis {hash}; restore the former genesis, or delete the volume claim if its data may be lost",
+                        "{holder} is pinned to genesis {pinned}, but ConfigMap {} has genesis {hash}; restore the previous genesis, or delete the PVC if its data is not needed",
                         config_map.name_any()
                     ),
                 )),
@@ -164,7 +166,7 @@ pub fn assess(
     }
 }
 
-/// A genesis was pinned, and its file is gone: it cannot be made again from its hash.
+/// Reports a pinned genesis whose file is missing. The file cannot be rebuilt from its hash.
 fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
     let hashes: BTreeSet<&str> = pinned.iter().map(|(_, hash)| hash.as_str()).collect();
     let hashes: Vec<&str> = hashes.into_iter().collect();
@@ -173,21 +175,21 @@ fn genesis_lost(network: &Network, pinned: &[(String, String)]) -> Reason {
         [one] => Reason::new(
             "GenesisLost",
             format!(
-                "the volumes have pinned genesis {one}, but ConfigMap {config_map} is gone; restore it (its {} has this SHA-256), or delete the volume claims if their data may be lost",
+                "the volumes are pinned to genesis {one}, but ConfigMap {config_map} is missing; restore it (its {} must have this SHA-256), or delete the PVCs if their data is not needed",
                 genesis::FILE
             ),
         ),
         many => Reason::new(
             "DataFromAnotherChain",
             format!(
-                "the volumes have pinned different genesis files ({}); delete the claims of the chain that may be lost",
+                "the volumes are pinned to different genesis files ({}); delete the PVCs of the chain that is not needed",
                 many.join(", ")
             ),
         ),
     }
 }
 
-/// What one validator reports.
+/// Reads one validator's key report.
 fn read(name: String, chain_id: &str, pods: &[Pod], claims: &[PersistentVolumeClaim]) -> (String, KeyReading) {
     let claim_name = names::claim(&name);
     let volume_id = named(claims, &claim_name).and_then(kube::ResourceExt::uid);
@@ -199,7 +201,7 @@ fn read(name: String, chain_id: &str, pods: &[Pod], claims: &[PersistentVolumeCl
     (name, reading)
 }
 
-/// Every genesis hash a volume is known to have pinned, with who says so.
+/// Every genesis hash that a volume is known to be pinned to, with the node or PVC that reports it.
 fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeClaim]) -> Vec<(String, String)> {
     let reported = readings.iter().filter_map(|(name, reading)| match reading {
         KeyReading::Reported(report) => Some((format!("node {name}"), report.genesis_hash.clone()?)),
@@ -207,7 +209,7 @@ fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeCl
     });
     let labelled = claims.iter().filter_map(|claim| {
         let hash = pod::annotation(&claim.metadata, labels::GENESIS_HASH)?;
-        Some((format!("volume claim {}", claim.name_any()), hash.to_owned()))
+        Some((format!("PVC {}", claim.name_any()), hash.to_owned()))
     });
     reported.chain(labelled).collect()
 }
@@ -227,7 +229,7 @@ fn compose(
             KeyReading::Invalid(why) => {
                 return Ceremony::Stalled(Reason::new(
                     "InvalidKeyReport",
-                    format!("node {name} reports a key that cannot be used: {why}"),
+                    format!("node {name} reported an invalid key: {why}"),
                 ));
             }
         }
@@ -259,7 +261,7 @@ fn compose(
     };
     match genesis.check() {
         Ok(()) => Ceremony::Compose(genesis),
-        Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("no genesis can be made: {error}"))),
+        Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("cannot create the genesis: {error}"))),
     }
 }
 

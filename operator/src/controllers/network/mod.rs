@@ -1,4 +1,5 @@
-//! `Network`: what all nodes share, the genesis validators, the ceremony that makes a chain of them, certificates.
+//! The `Network` controller. It manages the resources that all nodes share, the genesis validators, the genesis
+//! ceremony and certificates.
 
 pub(super) mod act;
 pub mod authorities;
@@ -32,36 +33,33 @@ use crate::{
     runtime::{Announcement, Severity},
 };
 
-/// How soon a network is looked at again while a permit is out or an authority is being replaced.
-const UNDER_WAY: Duration = Duration::from_secs(2);
+/// Requeue delay while a permit is active or a CA is being rotated.
+const REQUEUE_IN_PROGRESS: Duration = Duration::from_secs(2);
 
-/// How soon another operator's network is looked at again.
-const SWEEP: Duration = Duration::from_mins(5);
+/// Requeue delay for a network that another operator manages.
+const REQUEUE_UNMANAGED: Duration = Duration::from_mins(5);
 
-/// How soon a network is looked at again that is not as it should be.
-const SOON: Duration = Duration::from_secs(15);
+/// Requeue delay for a network that has not reached its desired state.
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
-/// One reconciliation.
+/// Reconciles one `Network`.
 pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = network.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &network).await?;
-    if looked.as_ref().is_some_and(|(network, _, plan)| plan.needs_live_reads(network)) {
-        looked = look(&context, Source::Live, &network).await?;
+    let mut planned = observe_and_plan(&context, Source::Cache, &network).await?;
+    if planned.as_ref().is_some_and(|(network, _, plan)| plan.needs_live_reads(network)) {
+        planned = observe_and_plan(&context, Source::Live, &network).await?;
     }
-    let Some((network, observed, plan)) = looked else {
+    let Some((network, observed, plan)) = planned else {
         context.probes.distrust(&uid);
         context.forget(&uid);
         return Ok(Action::await_change());
     };
-    // Whoever has its authorities has been given it.
-    if !context.looks_after(Some(&network))
-        && observed.authorities.is_empty()
-        && observed.unreadable_authority.is_none()
-    {
+    // An operator that has the network's CA Secrets has been handed the network.
+    if !context.manages(Some(&network)) && observed.authorities.is_empty() && observed.unreadable_authority.is_none() {
         context.announcer.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
-        return Ok(Action::requeue(SWEEP));
+        return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
-    // Before anybody is asked.
+    // This must precede the first poll of any node.
     if let Some((genesis, hash)) = own_genesis(&network, &observed, &plan)
         && let Some(digest) = decode_hex(&hash)
     {
@@ -82,11 +80,11 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     let replaces = plan.authorities.trusted.len() > 1;
     let is_held_up = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
     let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
-        UNDER_WAY
+        REQUEUE_IN_PROGRESS
     } else if ready && !is_held_up && !projections::are_late(&network, &observed) {
         context.settings.status_interval
     } else {
-        SOON.min(context.settings.status_interval)
+        REQUEUE_NOT_READY.min(context.settings.status_interval)
     };
     let wait = super::context::jittered(wait, &uid);
     let now = u64::try_from(observed.now.as_second()).unwrap_or(0);
@@ -94,19 +92,19 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     Ok(Action::requeue(due.map_or(wait, |due| wait.min(due))))
 }
 
-/// What to say of a network that this operator leaves alone.
+/// The Event for a network that another operator manages.
 fn elsewhere(network: &Network, own: &str) -> Announcement {
     let other = network.status.as_ref().and_then(|status| status.operator.as_deref()).unwrap_or_default();
     let name = network.name_any();
     let note = format!(
-        "the operator in namespace {other} looks after this network, and the one in {own} leaves it alone; to move it, copy the Secrets labelled {}={name} from {other} to {own} (docs/install.md, Moving)",
+        "this network is managed by the operator in namespace {other}, so the operator in {own} ignores it; to move it, copy the Secrets labeled {}={name} from {other} to {own} (docs/install.md, Moving)",
         labels::NETWORK
     );
     Announcement { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }
 }
 
-/// The genesis that the chain begins with, and its hash: also the one that is about to be made, because nodes may run a moment later. While
-/// something else is in the network's way, it is still the one that was its own before.
+/// The chain's genesis and its hash. This includes a genesis that is about to be created, because nodes may start a
+/// moment later. While the network is stalled for another reason, its previously recorded genesis still applies.
 fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Plan) -> Option<(Genesis, String)> {
     if let Ceremony::Compose(genesis) = &plan.ceremony {
         let made = genesis::config_map(&network.name_any(), &network.namespace().unwrap_or_default(), genesis);
@@ -117,8 +115,8 @@ fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Pla
     (matches!(plan.ceremony, Ceremony::Done { .. }) || noted == Some(&hash)).then_some((genesis, hash))
 }
 
-/// The network, what there is of it and what is to be done; none if it is gone or another one.
-async fn look(
+/// Reads the network and its resources, and makes a plan. Returns `None` if the network was deleted or recreated.
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     network: &Network,

@@ -1,5 +1,6 @@
-//! `NodePool`: full nodes that are alike. They hold no vote, so nothing of them needs a permit; how many may be out of sync
-//! at once while they are changed is the pool's own bound. Whoever has become a validator is not removed with a pool that shrinks.
+//! The `NodePool` controller. It manages a set of identical full nodes. They do not vote, so they need no permits, and
+//! the pool's own limit bounds how many may be out of sync during an update. Scaling down never removes a node that has
+//! become a validator.
 
 mod act;
 pub mod observe;
@@ -17,22 +18,22 @@ use crate::{
     planted::{self, Bug},
 };
 
-/// How soon a pool is looked at again that is not as it should be.
-const SOON: Duration = Duration::from_secs(15);
+/// Requeue delay for a pool that has not reached its desired state.
+const REQUEUE_NOT_READY: Duration = Duration::from_secs(15);
 
-/// One reconciliation.
+/// Reconciles one `NodePool`.
 pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let uid = pool.uid().unwrap_or_default();
-    let mut looked = look(&context, Source::Cache, &pool).await?;
-    if looked.as_ref().is_some_and(|(_, _, plan)| plan.needs_live_reads()) {
-        looked = look(&context, Source::Live, &pool).await?;
+    let mut planned = observe_and_plan(&context, Source::Cache, &pool).await?;
+    if planned.as_ref().is_some_and(|(_, _, plan)| plan.needs_live_reads()) {
+        planned = observe_and_plan(&context, Source::Live, &pool).await?;
     }
-    let Some((pool, observed, mut plan)) = looked else {
+    let Some((pool, observed, mut plan)) = planned else {
         context.forget(&uid);
         return Ok(Action::await_change());
     };
     if pool.metadata.deletion_timestamp.is_some() {
-        // The garbage collector takes the nodes; their volumes have no owner and stay.
+        // The garbage collector deletes the nodes. Their volumes have no owner and are kept.
         return Ok(Action::await_change());
     }
     if planted::is(Bug::StatusFirst) {
@@ -47,19 +48,21 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
     let ready = report::report(&context, &pool, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
     context.succeeded(&uid);
-    let wait = if ready { context.settings.status_interval } else { SOON.min(context.settings.status_interval) };
+    let wait =
+        if ready { context.settings.status_interval } else { REQUEUE_NOT_READY.min(context.settings.status_interval) };
     Ok(Action::requeue(super::context::jittered(wait, &uid)))
 }
 
-/// The pool, what there is of it and what is to be done; none if it is gone or another one, or another operator's.
-async fn look(
+/// Reads the pool and its resources, and makes a plan. Returns `None` if the pool was deleted or recreated, or if
+/// another operator manages it.
+async fn observe_and_plan(
     context: &Context,
     source: Source,
     pool: &NodePool,
 ) -> Result<Option<(NodePool, observe::Observed, plan::Plan)>, ReconcileError> {
     let Some(pool) = observe::pool(context, source, pool).await? else { return Ok(None) };
     let observed = observe::observe(context, source, &pool).await?;
-    if !context.looks_after(observed.network.as_ref()) {
+    if !context.manages(observed.network.as_ref()) {
         return Ok(None);
     }
     let plan = plan::plan(&pool, &observed, &context.settings.default_image)?;

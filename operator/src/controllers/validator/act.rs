@@ -1,4 +1,4 @@
-//! Does what was planned: at most one write to the API server, or one transaction handed to the nodes.
+//! Executes the plan: at most one write to the API server, or one transaction submitted to the nodes.
 
 use bizra_transaction::{Address, ChainId, Operation, Terms, TransactionId};
 use kube::{Resource as _, ResourceExt as _};
@@ -17,14 +17,14 @@ use crate::{
     runtime::{Announcement, Write, WriteOutcome},
 };
 
-/// How many blocks a transaction may wait for its turn.
+/// Number of blocks after which a transaction expires.
 pub(super) const EXPIRY_BLOCKS: u64 = 1_000;
 
-/// What came of a step.
+/// The outcome of a step.
 pub enum Outcome {
     /// It was done, or there was nothing to do.
     Done,
-    /// A transaction was signed, and the status has to hold it before it is submitted.
+    /// A transaction was signed. It must be recorded in the status before it is submitted.
     Prepared(Box<PendingTransaction>),
     /// Nothing was done, for this reason.
     NotYet(Reason),
@@ -40,7 +40,7 @@ pub(super) async fn act(
     match step {
         None => Ok(Outcome::Done),
         Some(Step::Hold) => finalizers(context, validator, true).await,
-        Some(Step::LetGo) => finalizers(context, validator, false).await,
+        Some(Step::RemoveFinalizer) => finalizers(context, validator, false).await,
         Some(Step::Prepare(operation)) => prepare(validator, observed, operation).await,
         Some(Step::Write(write, event)) => {
             if context.write(write).await? == WriteOutcome::Written
@@ -101,7 +101,7 @@ async fn prepare(
     Ok(Outcome::Prepared(Box::new(signed)))
 }
 
-/// The transaction of a step, with the nonce of what was read.
+/// Signs the transaction for a step, with the observed nonce.
 pub(super) fn sign(
     validator: &Validator,
     chain_id: &str,
@@ -109,7 +109,7 @@ pub(super) fn sign(
     owner: &OwnerKey,
     (step, operation): (SagaStep, &Operation),
 ) -> Result<PendingTransaction, ReconcileError> {
-    let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the chain id of the Network is none"))?;
+    let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the Network's chain ID is invalid"))?;
     let expiry_height = view.height.saturating_add(EXPIRY_BLOCKS);
     let fee = validator.spec.fee.parse().map_err(|error| build_error(&error))?;
     let terms = Terms { chain, nonce: view.nonce, fee, expiry_height };
@@ -131,7 +131,7 @@ async fn prove(
 ) -> Result<bizra_transaction::KeyProof, Reason> {
     let node = replacement::meant(validator);
     let not_ready = |why: String| Reason::new("NodeNotReady", why);
-    let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} cannot be reached")))?;
+    let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} is unreachable")))?;
     ledger::prove_key(node, channel, owner).await.map_err(|error| not_ready(error.to_string()))
 }
 

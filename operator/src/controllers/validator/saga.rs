@@ -1,38 +1,41 @@
-//! The registration saga: which transaction of the owner comes next. Pure.
+//! The registration saga, which chooses the owner's next transaction. Performs no I/O.
 //!
-//! There is no place in a program to lose: every step is read off the finalised state. What a validator has reserved,
-//! registered and activated says what is left, in either direction, so whoever comes next goes on where the last one stopped, and
-//! a step that was done twice is done once. `ReserveStake → RegisterValidator → ActivateValidator` one way,
-//! `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake` the other; a move to another node is both.
+//! The saga has no program state to lose: every step is derived from the finalized state. What is reserved, registered
+//! and activated determines what remains, in either direction, so any operator can resume and repeating a step has no
+//! further effect.
+//!
+//! * Joining: `ReserveStake → RegisterValidator → ActivateValidator`.
+//! * Leaving: `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake`.
+//! * Moving to another node does both.
 
 use crate::{api::SagaStep, domain::conditions::Reason, ledger::OwnerView};
 
-/// What the owner wants of the chain.
+/// The owner's desired state on the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish<'a> {
-    /// To validate with this node.
+pub enum DesiredState<'a> {
+    /// Validate with this node.
     Member {
         /// Its name.
         node: &'a str,
-        /// Its consensus key, by its own word; none while it does not say.
+        /// The consensus key that the node reports. `None` until it reports one.
         key: Option<[u8; 32]>,
         /// Stake in base units.
         stake: u64,
     },
-    /// To be out, with the stake on its way back to the balance.
+    /// Leave, and return the stake to the balance.
     Out,
 }
 
-/// What comes next.
+/// The saga's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// This transaction.
+    /// Send this transaction.
     Step(Operation),
-    /// Nothing, until something passes.
+    /// Wait for a temporary condition to clear.
     Wait(Reason),
-    /// Nothing, until somebody acts.
+    /// Stop until a person intervenes.
     Stop(Reason),
-    /// Nothing: it is as it should be.
+    /// The desired state is reached.
     Done,
 }
 
@@ -73,19 +76,20 @@ impl Operation {
     }
 }
 
-/// What a refusal by the chain means.
+/// How to handle a transaction that the chain rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
-    /// The state was not what it was thought to be; the next look tells what to do.
-    LookAgain,
-    /// The same will be refused again until somebody changes something.
+pub enum FailureKind {
+    /// The observed state was stale. The next reconcile decides again.
+    Retry,
+    /// The transaction will be rejected again until a person changes something.
     Definite,
 }
 
-/// Judges a receipt's failure.
-pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
+/// Classifies a receipt's failure.
+pub fn meaning(step: SagaStep, failure: &str) -> FailureKind {
     match failure {
-        // Somebody else used the nonce, the transaction came too late, or a proof did; a block was busy; it was done already.
+        // The nonce was used elsewhere, the transaction or proof came too late, the block was busy, or the step was
+        // already done.
         "BadNonce"
         | "Expired"
         | "StaleKeyProof"
@@ -96,26 +100,26 @@ pub fn meaning(step: SagaStep, failure: &str) -> Meaning {
         | "NotRegistered"
         | "StillValidating"
         | "TooManyReleases"
-        | "InsufficientBalance" => Meaning::LookAgain,
-        // Money went elsewhere between the look and the block.
-        "InsufficientStake" if step == SagaStep::ReleaseStake => Meaning::LookAgain,
-        _ => Meaning::Definite,
+        | "InsufficientBalance" => FailureKind::Retry,
+        // The funds moved between the read and the block.
+        "InsufficientStake" if step == SagaStep::ReleaseStake => FailureKind::Retry,
+        _ => FailureKind::Definite,
     }
 }
 
-/// Most parts of one stake that unbond at the same time, by the rules of the chain.
+/// Maximum number of concurrent unbonding entries per stake, as set by the chain.
 const UNBONDING_MAX: usize = 32;
 
 const INACTIVE: &str = "Inactive";
 const ACTIVE: &str = "Active";
-/// What the chain calls a validator that signed two conflicting votes.
+/// The chain's status for a validator that signed two conflicting votes.
 pub const JAILED: &str = "Jailed";
 
-/// What comes next for this owner. `fee` is paid with each transaction.
-pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &Wish<'_>, fee: u64) -> Next {
+/// The next action for this owner. `fee` is paid with each transaction.
+pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &DesiredState<'_>, fee: u64) -> Next {
     let next = match wish {
-        Wish::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
-        Wish::Out => outwards(view, owner),
+        DesiredState::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
+        DesiredState::Out => outwards(view, owner),
     };
     match next {
         Next::Step(operation) => affordable(view, operation, fee),
@@ -123,9 +127,9 @@ pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &Wish<'_>, fee: u64) -> Ne
     }
 }
 
-/// A transaction that cannot be paid is not sent.
+/// Holds back a transaction that the owner cannot pay for.
 fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
-    // What has unbonded pays for a reservation, too.
+    // Unbonded stake can also fund a reservation.
     let (amount, mature) = if let Operation::Reserve(amount) = operation { (amount, mature(view)) } else { (0, 0) };
     let needed = u128::from(amount) + u128::from(fee);
     let there = u128::from(view.balance) + u128::from(mature);
@@ -134,14 +138,14 @@ fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
     }
     let missing = needed.saturating_sub(there).max(u128::from(fee.saturating_sub(view.balance)));
     let message = format!(
-        "the owner's account has {} and needs {needed} for {:?}; {missing} are missing",
+        "the owner's account has {} and needs {needed} for {:?}; add at least {missing}",
         view.balance,
         operation.step()
     );
     Next::Wait(Reason::new("InsufficientBalance", message))
 }
 
-/// What can be collected now.
+/// The amount that can be collected now.
 fn mature(view: &OwnerView) -> u64 {
     let parts = view.validator.unbonding.iter().filter(|part| part.epoch <= view.set.epoch);
     parts.map(|part| part.amount).fold(0, u64::saturating_add)
@@ -150,11 +154,11 @@ fn mature(view: &OwnerView) -> u64 {
 fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option<[u8; 32]>, stake: u64) -> Next {
     let validator = &view.validator;
     if validator.status == JAILED {
-        let message = "the validator signed two conflicting votes and is jailed: its key never votes again. Find out how that came about, acknowledge it in the Network's spec.acknowledgedJailings, and delete this Validator";
+        let message = "the validator is jailed for signing two conflicting votes, and its key can never vote again. Find the cause, acknowledge the jailing in the Network's spec.acknowledgedJailings, and delete this Validator";
         return Next::Stop(Reason::new("Jailed", message));
     }
     if validator.registered && validator.node_name != node {
-        // One after the other: there is never a key of each in the set.
+        // Leave first, so that the keys of both nodes are never in the set together.
         return leave(view, owner);
     }
     if validator.reserved_stake < stake {
@@ -164,7 +168,7 @@ fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Optio
         return Next::Step(Operation::Register(node.to_owned()));
     }
     let Some(key) = key else {
-        let message = format!("BizraNode {node} has to be in sync and say its key");
+        let message = format!("waiting for BizraNode {node} to sync and report its key");
         return Next::Wait(Reason::new("NodeNotReady", message));
     };
     match validator.status.as_str() {
@@ -181,31 +185,31 @@ fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Optio
     let member = view.member(owner);
     let power = validator.power;
     match member {
-        // An earlier version of the nodes does not say what power the stake gives.
+        // Earlier node versions do not report the power that the stake gives.
         Some(member) if member.consensus_key == key && (power == 0 || member.power == power) => Next::Done,
         _ => Next::Wait(queued(view, member.map_or(0, |member| member.power), power)),
     }
 }
 
-/// Why the set is not as the registry says (E3, E4).
+/// Explains why the validator set differs from the registry (E3, E4).
 fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
     let total: u128 = view.set.members.iter().map(|member| u128::from(member.power)).sum();
     let (held, power) = (u128::from(held), u128::from(power));
     let after = total.saturating_sub(held).saturating_add(power);
     if 3 * power >= after && power * total > held * after {
         let message = format!(
-            "the stake gives it power {power} of {after}, and nobody comes to hold a third: until others have more it keeps the power {held} that it has in the set; or ask for less stake"
+            "the stake would give it power {power} of {after}, but no validator may reach a third; it keeps power {held} until the others have more; wait, or lower spec.stake"
         );
         return Reason::new("ShareTooLarge", message);
     }
     let epoch = view.set.epoch.saturating_add(1);
     let message = format!(
-        "the set has it with power {held}, and the next epoch's, {epoch}, as the stake says, unless changes of a third of the power come before it; then it waits its turn"
+        "its current power is {held}; the change takes effect in epoch {epoch}, or later if the changes queued before it amount to a third of the power"
     );
     Reason::new("Queued", message)
 }
 
-/// Takes a registered validator out of set and registry.
+/// Removes a registered validator from the set and then from the registry.
 fn leave(view: &OwnerView, owner: &[u8; 32]) -> Next {
     if view.validator.status == ACTIVE {
         return Next::Step(Operation::Deactivate);
@@ -213,20 +217,20 @@ fn leave(view: &OwnerView, owner: &[u8; 32]) -> Next {
     if view.may_vote(owner) {
         let epoch = view.set.epoch;
         let message = format!(
-            "it may still vote; the set of epoch {epoch} is the last there is, and it leaves with one whose changes are below a third of the power and that keeps four validators"
+            "the validator can still vote (latest validator set: epoch {epoch}); it leaves in the first epoch whose changes stay below a third of the power and leave at least four validators"
         );
         return Next::Wait(Reason::new("Leaving", message));
     }
     Next::Step(Operation::Deregister)
 }
 
-/// The chain keeps a bounded number of parts; what has unbonded makes room.
+/// Releases stake. The chain limits the number of unbonding entries, and matured entries free their slots.
 fn release(view: &OwnerView, amount: u64) -> Next {
     if view.validator.unbonding.len() < UNBONDING_MAX || mature(view) > 0 {
         return Next::Step(Operation::Release(amount));
     }
     let message =
-        format!("{UNBONDING_MAX} parts of the stake unbond already; the next is released when one of them is back");
+        format!("{UNBONDING_MAX} stake releases are already unbonding; the next starts when one of them completes");
     Next::Wait(Reason::new("Unbonding", message))
 }
 
@@ -245,7 +249,7 @@ fn outwards(view: &OwnerView, owner: &[u8; 32]) -> Next {
         None => Next::Done,
         Some(last) => {
             let message = format!(
-                "the stake is back on the balance at epoch {last}; the set of epoch {} is the last there is",
+                "the stake returns to the balance in epoch {last}; the latest validator set is for epoch {}",
                 view.set.epoch
             );
             Next::Wait(Reason::new("Unbonding", message))

@@ -190,7 +190,7 @@ async fn a_fifth_validator_joins_changes_its_stake_moves_and_leaves_with_its_mon
     wait_until(&stage.scene, "the operator asks for the right", asks).await?;
     let told = status(&stage.scene).await?;
     let message = find(&told.conditions, condition::STALLED).unwrap().message.clone();
-    let command = message.split_once("allow it: ").unwrap().1.to_owned();
+    let command = message.split_once("to grant access, run: ").unwrap().1.to_owned();
     let namespace = stage.scene.namespace.clone();
     assert!(
         command.starts_with("kubectl create rolebinding") && command.ends_with(&format!("--namespace {namespace}"))
@@ -537,7 +537,7 @@ async fn after_a_jailing_nobody_else_is_changed_until_somebody_acknowledges_it()
     assert!(message.contains(&jailing.id), "{message}");
     let guess = format!("{}@1", jailing.public_key);
     let refused = stage.change(json!({"acknowledgedJailings": [guess]})).await.unwrap_err();
-    assert!(refused.to_string().contains("add only what status.jailings shows"), "{refused}");
+    assert!(refused.to_string().contains("add only IDs that are listed in status.jailings"), "{refused}");
     stage.change(json!({"acknowledgedJailings": [jailing.id]})).await?;
     stage.scene.wait_condition(NETWORK, condition::UP_TO_DATE, "RevisionCurrent", 240).await?;
     assert!(uids(&stage.scene).await?.iter().zip(&before).all(|(now, before)| now != before));
