@@ -31,7 +31,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let chosen = self.data.select(self.now, ancestors, may_name);
         let question = self.holding.question(&unsure, *me);
         if !question.is_empty() {
-            self.send(Destination::All, PeerMessage::FetchHeld(question));
+            self.turn.send(Destination::All, PeerMessage::FetchHeld(question));
         }
         chosen
     }
@@ -42,28 +42,27 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.holding.ordered(&blocks, |digest| data.get(*digest));
         let height = self.core.anchor().height();
         self.undecided.retain(|_, awaited| awaited.block.height > height);
-        self.to_execute.extend(blocks.iter().cloned());
-        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(&self.to_execute));
-        self.changes.push(Change::Finalize(blocks, certificate));
-        self.must_sync = true;
+        self.execution.enqueue(&blocks);
+        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue()));
+        self.turn.finalize(blocks, certificate);
         // Nothing of the next epoch helps who lacks the end of this one.
         if self.core.is_over() {
             self.forward();
         }
         // More may be waiting where this came from.
-        self.range_due = self.range_due.map(|_| self.now);
+        self.catch_up.expedite_range(self.now);
     }
 
     /// D3 and V7 for ancestors at or below the last finalised block; those above are the core's to compare.
     pub(crate) fn await_bodies(&mut self, block: Block, leader: ValidatorIndex) -> Result<(), Halt> {
         for batch in &block.batches {
             if !planted(Bug::BatchOrderedTwice) && self.is_ordered(*batch)? {
-                self.events.push_back(Event::Checked(block.digest(), Verdict::Invalid));
+                self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
                 return Ok(());
             }
         }
         if self.is_ahead(&block) || !self.contradictions_hold(&block)? {
-            self.events.push_back(Event::Checked(block.digest(), Verdict::Invalid));
+            self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
             return Ok(());
         }
         self.undecided.insert(block.digest(), Awaited { block, leader });
@@ -80,11 +79,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// True if a finalised block orders the batch, also one of this very turn.
     pub(crate) fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError> {
-        let this_turn = self.changes.iter().any(|change| match change {
-            Change::Finalize(blocks, _) => blocks.iter().any(|block| block.batches.contains(&batch)),
-            _ => false,
-        });
-        Ok(this_turn || self.disk.is_ordered(batch)?)
+        Ok(self.turn.orders(batch) || self.disk.is_ordered(batch)?)
     }
 
     /// D2, H1: which of the awaited blocks have all their bodies and name a state that is executed here.
@@ -92,7 +87,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if self.undecided.is_empty() {
             return Ok(());
         }
-        let with = Some((self.data.version(), self.applied, self.snapshot_root()?));
+        let with = Some((self.data.version(), self.execution.applied(), self.snapshot_root()?));
         if self.decided_with == with {
             return Ok(());
         }
@@ -112,28 +107,24 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         for (digest, verdict) in decided {
             self.undecided.remove(&digest);
-            self.events.push_back(Event::Checked(digest, verdict));
+            self.turn.push_event(Event::Checked(digest, verdict));
         }
         Ok(())
     }
 
     /// Executes finalised blocks whose bodies are held, in order.
     pub(crate) fn execute(&mut self) {
-        while let Some(block) = self.to_execute.front().cloned() {
-            let Some(bodies) = self.data.bodies(&block) else {
-                return self.fetch_ahead();
-            };
-            self.data.release(&block);
-            self.to_execute.pop_front();
-            self.executed = block.height;
-            self.changes.push(Change::Execute(block, bodies));
+        while let Some(change) = self.execution.take_ready(&mut self.data) {
+            self.turn.push_change(change);
         }
+        self.fetch_ahead();
     }
 
     /// Asks for bodies of the next finalised blocks together, not one block after the other.
     pub(crate) fn fetch_ahead(&mut self) {
         let missing: Vec<Digest> = self
-            .to_execute
+            .execution
+            .queue()
             .iter()
             .take(64)
             .flat_map(|block| block.batches.iter().copied())
@@ -169,7 +160,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn add_payload(&mut self, payload: Bytes) {
         let Config { me, epoch, .. } = *self.core.config();
         let Some(origin) = me.filter(|_| self.settings.fence == Fence::Open) else {
-            self.output.returned.push(payload);
+            self.turn.return_payload(payload);
             return;
         };
         let sequence = self.next_sequence;
@@ -177,7 +168,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut batch = Batch { epoch, origin, sequence, payload, signature: Signature([0; 64]) };
         let digest = self.digest_of(&batch);
         batch.signature = self.keys.sign(&digest.0);
-        self.send(Destination::All, PeerMessage::Batch(batch.clone()));
+        self.turn.send(Destination::All, PeerMessage::Batch(batch.clone()));
         self.keep(digest, batch);
     }
 
@@ -188,7 +179,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return;
         }
         let digests = forgotten.iter().map(|(digest, _)| *digest).collect();
-        self.push_change(Change::Forget(digests));
+        self.turn.push_change(Change::Forget(digests));
         let own = self.keys.public_key();
         forgotten.retain(|(_, batch)| own.is_some() && self.author(batch) == own);
         forgotten.sort_by_key(|(_, batch)| batch.sequence);
@@ -202,7 +193,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let Some(own) = self.keys.public_key() else { return };
         let late = self.reminder.take(self.now, self.data.lines(), own);
         if !late.is_empty() {
-            self.send(Destination::All, PeerMessage::FetchHeld(late));
+            self.turn.send(Destination::All, PeerMessage::FetchHeld(late));
         }
     }
 
@@ -210,14 +201,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// whose time runs with everybody else. It asks for what it lacks.
     pub(crate) fn tell_leader(&mut self) {
         let view = (self.core.config().epoch, self.core.view());
-        if !self.work || self.told == Some(view) || planted(Bug::LeaderNotTold) {
+        if !self.pacing.should_notify(view) || planted(Bug::LeaderNotTold) {
             return;
         }
         let leader = self.core.suspected_leader().and_then(|leader| self.roster()?.node(leader));
         if let Some(leader) = leader {
-            self.told = Some(view);
+            self.pacing.note_notified(view);
             let digests = self.data.unordered_digests().take(HELD_MAX).collect();
-            self.send(Destination::One(leader), PeerMessage::FetchHeld(digests));
+            self.turn.send(Destination::One(leader), PeerMessage::FetchHeld(digests));
         }
     }
 
@@ -227,7 +218,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let is_own = |batch: &&Batch| self.author(batch) == Some(own);
         let batches: Vec<Batch> = self.data.unordered().filter(is_own).cloned().collect();
         for batch in batches {
-            self.send(Destination::All, PeerMessage::Batch(batch));
+            self.turn.send(Destination::All, PeerMessage::Batch(batch));
         }
     }
 
@@ -235,8 +226,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let author = self.author(&batch);
         if self.data.hold(self.now, digest, batch.clone(), author) {
             self.holding.arrived(digest, &batch);
-            self.changes.push(Change::Batch(digest, batch));
-            if let Some(block) = self.to_execute.iter().find(|block| block.batches.contains(&digest)) {
+            self.turn.push_change(Change::Batch(digest, batch));
+            if let Some(block) = self.execution.block_ordering(digest) {
                 self.data.order(std::slice::from_ref(block));
             }
         }
@@ -245,8 +236,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn batch_verified(&mut self, digest: Digest, batch: Batch, valid: bool) -> Result<(), Halt> {
         if !valid && !planted(Bug::InvalidBatchTaken) {
             self.data.check_failed(digest);
-            let origin = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin));
-            self.output.blamed.extend(origin);
+            if let Some(origin) = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) {
+                self.turn.blame(origin);
+            }
         } else if self.awaits_execution(digest) || (batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?) {
             self.keep(digest, batch);
         } else {
@@ -257,6 +249,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     }
 
     pub(crate) fn awaits_execution(&self, digest: Digest) -> bool {
-        self.to_execute.iter().any(|block| block.batches.contains(&digest))
+        self.execution.block_ordering(digest).is_some()
     }
 }

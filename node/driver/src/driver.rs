@@ -1,34 +1,35 @@
 //! The driver: feeds the core, makes what it orders durable, and only then lets anything out.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
 use bizra_simplex::{
-    Anchor, BestTip, Block, Checkpoint, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote,
-    State, Timing, Version, Vote, VoteKind, Want,
+    Anchor, Block, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote, State, Timing, Version,
+    Vote, VoteKind, Want,
 };
 use bytes::Bytes;
 
 use crate::batch::Batch;
 use crate::bodies::Awaited;
+use crate::catch_up::CatchUp;
 use crate::data::Data;
 use crate::epochs::{self, Early, Rosters};
+use crate::execution::Execution;
 use crate::forwarding::Forwarding;
 use crate::holding::Holding;
 use crate::light::cutoff;
 use crate::lines::Reminder;
+use crate::pacing::Pacing;
 use crate::peers::Whom;
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::restart::Restarts;
 use crate::roster::Roster;
-use crate::signing_record::{BlockWrite, RecordError, SigningRecord, VOTES_PER_SLOT_MAX};
-use crate::startup::{Lock, stamp};
+use crate::signer::Signer;
+use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
+use crate::turn::Turn;
 use crate::wire::PeerMessage;
-
-/// So many bytes that wait to be ordered are many (T4): some 3,000 transfers a second.
-const MUCH_WORK_BYTES: usize = 20 << 10;
 
 /// A node as the driver knows it: its number among this node's peers, whatever it may be in an epoch.
 pub type NodeIndex = u16;
@@ -166,82 +167,35 @@ pub enum Signing {
 }
 
 /// One node without its I/O.
-#[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on each other")]
 pub struct Driver<D, K> {
     pub(crate) core: State,
     pub(crate) disk: D,
     pub(crate) keys: K,
     pub(crate) settings: Settings,
     pub(crate) rosters: Rosters,
-    pub(crate) record: Option<SigningRecord>,
-    pub(crate) lock: Lock,
-    /// What tells this start's questions from those of earlier ones.
-    pub(crate) stamp: PublicKey,
-    /// True if the core knows that it may sign.
-    pub(crate) signing_released: bool,
+    pub(crate) turn: Turn,
+    pub(crate) signer: Signer,
+    pub(crate) catch_up: CatchUp,
+    pub(crate) execution: Execution,
+    pub(crate) pacing: Pacing,
     pub(crate) data: Data,
     pub(crate) holding: Holding,
-    /// Finalised blocks that wait for their bodies or their turn to be executed.
-    pub(crate) to_execute: VecDeque<Block>,
-    pub(crate) executed: Height,
-    /// Up to here the effects of execution are committed and can be read.
-    pub(crate) applied: Height,
-    /// The newest checkpoint at or below that.
-    pub(crate) checkpoint: Checkpoint,
-    /// The checkpoint of a finalised header that was compared last.
-    pub(crate) vouched: Checkpoint,
     /// What came of the next epoch, by sender.
     pub(crate) early: BTreeMap<NodeIndex, Early>,
     /// When a peer was last asked for batches that it had named, and for how many.
     pub(crate) hinted: BTreeMap<NodeIndex, (Millis, usize)>,
     /// Blocks whose bodies are awaited for a vote.
     pub(crate) undecided: BTreeMap<Digest, Awaited>,
-    pub(crate) heights: BTreeMap<NodeIndex, Height>,
-    pub(crate) highest_votes: BTreeMap<PublicKey, SignedVote>,
-    /// The keys of those that are not on the disk yet.
-    unwritten_votes: BTreeSet<PublicKey>,
     pub(crate) forwarding: Forwarding,
     /// Contradictions that a block may still report (V7), by the key that signed both votes and the epoch.
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
-    /// When to ask for finalised blocks next; `None` while nothing shows that some are missing.
-    pub(crate) range_due: Option<Millis>,
-    pub(crate) range_asked: Millis,
-    pub(crate) ranges_paused: bool,
-    pub(crate) attempts: u64,
-    pub(crate) next_status: Millis,
     core_timer: Option<Millis>,
-    last_voted: Height,
-    /// There is something to order.
-    pub(crate) work: bool,
-    /// There is [`MUCH_WORK_BYTES`] of it.
-    much_work: bool,
-    /// The view whose leader was told of it.
-    pub(crate) told: Option<(Epoch, View)>,
-    /// Nothing may be ordered until a snapshot is made.
-    paused: bool,
-    /// What `work` was found from.
-    work_seen: Option<(u64, BestTip)>,
     /// What the undecided blocks were last examined with: bodies, executed height and snapshot. `None` if a block is new.
     pub(crate) decided_with: Option<(u64, Height, Option<Digest>)>,
     pub(crate) now: Millis,
     pub(crate) wall_milliseconds: u64,
-    // Collected during a turn.
-    pub(crate) events: VecDeque<Event>,
-    /// Answers to the checks that the core has asked for.
-    checked: VecDeque<Event>,
-    /// Who sent the messages among these events, in their order.
-    heard: VecDeque<NodeIndex>,
-    /// Who sent the message that the core is at.
-    hearing: Option<NodeIndex>,
-    pub(crate) changes: Vec<Change>,
-    to_sign: Vec<Vote>,
-    held_back: Vec<(Destination, PeerMessage)>,
-    pub(crate) must_sync: bool,
-    /// Something was committed since the last sync.
-    unsynced: bool,
-    pub(crate) output: Output,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
@@ -257,12 +211,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     ) -> Result<(Self, Output), Halt> {
         let recovered = disk.recover()?;
         let last = &recovered.anchor.block;
-        let mut to_execute = VecDeque::new();
-        for height in recovered.executed.0 + 1..=last.height.0 {
-            let block = disk.finalized_block(Height(height))?;
-            to_execute
-                .push_back(block.ok_or_else(|| DiskError::Corrupt(format!("finalised block {height} is missing")))?);
-        }
+        let queue = Execution::read_queue(&disk, recovered.executed, last.height)?;
         // An epoch whose last block is final and executed far enough is left behind at once.
         let next = match settings.restarts.after(last) {
             Some(next) => epochs::rosters(next, &disk, &keys, &settings)?.map(|rosters| (next, rosters)),
@@ -278,71 +227,38 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let roster = rosters.get(&epoch).ok_or_else(|| DiskError::Corrupt("no validators".to_owned()))?;
         let protocol = epochs::protocol(epoch, &disk, &settings)?;
         let core = epochs::core(epoch, roster, (&settings, protocol), record.as_ref(), anchor, recovered.records);
-        let lock = Lock::new(settings.fence, core.config().me, &core.config().validators);
-        let newest = Height(recovered.executed.0 - recovered.executed.0 % CHECKPOINT_INTERVAL);
-        let checkpoint = match newest {
-            Height(0) => Checkpoint::default(),
-            newest => disk.checkpoint(newest)?.unwrap_or_default(),
-        };
+        let signer = Signer::new(record, settings.fence, core.config(), recovered.highest_votes, wall_milliseconds);
+        let execution = Execution::recover(&disk, recovered.executed, queue)?;
         let mut driver = Self {
             core,
             disk,
             keys,
             settings,
             rosters,
-            record,
-            lock,
-            stamp: stamp(wall_milliseconds),
-            signing_released: false,
+            turn: Turn::new(),
+            signer,
+            catch_up: CatchUp::new(now),
+            execution,
+            pacing: Pacing::default(),
             data: Data::default(),
             holding: Holding::default(),
-            to_execute,
-            executed: recovered.executed,
-            applied: recovered.executed,
-            checkpoint,
-            vouched: Checkpoint::default(),
             early: BTreeMap::new(),
             hinted: BTreeMap::new(),
             undecided: BTreeMap::new(),
-            heights: BTreeMap::new(),
-            highest_votes: recovered.highest_votes.into_iter().collect(),
-            unwritten_votes: BTreeSet::new(),
             forwarding: Forwarding::default(),
             evidence: recovered.evidence.into_iter().map(|(key, told)| ((key, told.of().0), told)).collect(),
             next_sequence: wall_milliseconds << 20,
             reminder: Reminder::default(),
-            range_due: None,
-            range_asked: Millis(0),
-            ranges_paused: false,
-            attempts: 0,
-            next_status: now,
             core_timer: None,
-            last_voted: Height(0),
-            work: false,
-            much_work: false,
-            told: None,
-            paused: false,
-            work_seen: None,
             decided_with: None,
             now,
             wall_milliseconds,
-            events: VecDeque::new(),
-            checked: VecDeque::new(),
-            heard: VecDeque::new(),
-            hearing: None,
-            changes: Vec::new(),
-            to_sign: Vec::new(),
-            held_back: Vec::new(),
-            // What the process before wrote may not be durable: nothing rests on it until it is.
-            must_sync: !planted(Bug::StartNotSynced),
-            unsynced: true,
-            output: Output::default(),
         };
         for batch in recovered.batches.into_iter().filter(|_| !planted(Bug::UnorderedBatchLost)) {
             let (digest, author) = (driver.digest_of(&batch), driver.author(&batch));
             driver.data.hold(now, digest, batch, author);
         }
-        for block in driver.to_execute.clone() {
+        for block in driver.execution.queue().clone() {
             driver.load_bodies(&block)?;
         }
         driver.leave_behind(epoch);
@@ -355,21 +271,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// The core is new: at the start, and in each epoch.
     pub(crate) fn begin(&mut self) {
         self.core_timer = None;
-        (self.work, self.much_work) = (false, false);
-        self.work_seen = None;
-        self.events.push_back(Event::Started);
-        self.signing_released = false;
+        self.pacing.reset();
+        self.turn.push_event(Event::Started);
         self.release_signing();
-    }
-
-    /// Hands the core a message of a peer.
-    pub(crate) fn hear(&mut self, from: NodeIndex, message: Message) {
-        self.heard.push_back(from);
-        self.events.push_back(Event::Received(message));
-    }
-
-    pub(crate) fn push_change(&mut self, change: Change) {
-        self.changes.push(change);
     }
 
     /// The validators of the present epoch.
@@ -388,7 +292,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.wall_milliseconds = wall_milliseconds;
         for input in inputs {
             match input {
-                Input::Tick => self.events.push_back(Event::Tick),
+                Input::Tick => self.turn.push_event(Event::Tick),
                 Input::Message(from, message) => self.receive(from, message)?,
                 Input::Holder(node, key) => self.note_holder(node, key),
                 Input::Payload(payload) => self.add_payload(payload),
@@ -399,103 +303,77 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         loop {
             self.settle()?;
             let (signed, executed) = self.flush()?;
-            self.applied(&executed)?;
+            self.execution.note_applied(&self.disk, &executed)?;
             let entered = self.enter_next_epoch()?;
             let may_decide = !executed.is_empty() && !self.undecided.is_empty();
             if signed.is_empty() && !entered && !may_decide {
                 break;
             }
-            self.events.extend(signed.into_iter().map(Event::Signed));
+            for vote in signed {
+                self.turn.push_event(Event::Signed(vote));
+            }
         }
         self.tell_leader();
         self.timers();
-        self.output.sends.append(&mut self.held_back);
-        self.output.wake = [
+        let wake = [
             self.core_timer,
             self.forwarding.due(),
             self.data.next_fetch(),
             self.reminder.next(),
-            self.lock.next_question(),
-            self.range_due.filter(|_| !self.ranges_paused),
-            Some(self.next_status),
+            self.signer.next_query(),
+            self.catch_up.range_due(),
+            Some(self.catch_up.next_status()),
         ]
         .into_iter()
         .flatten()
         .min();
-        Ok(std::mem::take(&mut self.output))
+        Ok(self.turn.finish(wake))
     }
 
     /// Runs core and data until nothing is left to do but to write.
     fn settle(&mut self) -> Result<(), Halt> {
         loop {
-            // What was checked is known before the next message: of many copies of a certificate only the first one is checked.
-            while let Some(event) = self.next_event() {
-                self.hearing = if matches!(event, Event::Received(_)) { self.heard.pop_front() } else { None };
+            while let Some(event) = self.turn.next_event() {
                 for effect in self.core.step(self.now, event) {
                     self.apply(effect)?;
                 }
             }
             self.decide()?;
             self.execute();
-            let seen = (self.data.version(), self.core.best_tip());
-            if self.paused || self.work_seen != Some(seen) {
-                self.work_seen = Some(seen);
-                let best_chain = if self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
-                let waiting = self.data.work(&best_chain);
-                let much = waiting.is_some_and(|bytes| bytes >= MUCH_WORK_BYTES);
-                if much != self.much_work {
-                    self.much_work = much;
-                    self.events.push_back(Event::MuchWork(much));
-                }
-                self.paused = waiting.is_some() && self.is_paused(&best_chain)?;
-                let work = waiting.is_some() && !self.paused;
-                if work != self.work {
-                    self.work = work;
-                    self.events.push_back(Event::Work(work));
-                }
-            }
-            if self.events.is_empty() {
+            self.report_work()?;
+            if !self.turn.has_events() {
                 return Ok(());
             }
         }
     }
 
-    fn next_event(&mut self) -> Option<Event> {
-        if planted(Bug::CopiesChecked) && !self.events.is_empty() {
-            return self.events.pop_front();
+    /// Notifies the core if the amount of work that waits to be ordered has changed.
+    fn report_work(&mut self) -> Result<(), DiskError> {
+        let inputs = (self.data.version(), self.core.best_tip());
+        if !self.pacing.is_stale(inputs) {
+            return Ok(());
         }
-        self.checked.pop_front().or_else(|| self.events.pop_front())
+        let best_chain = if self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
+        let waiting = self.data.work(&best_chain);
+        let paused = waiting.is_some() && self.is_paused(&best_chain)?;
+        for event in self.pacing.update(inputs, waiting, paused) {
+            self.turn.push_event(event);
+        }
+        Ok(())
     }
 
     /// S4: one database sync and one signer sync, in parallel but for finalize votes, then signatures and messages. Says what was signed and executed.
     fn flush(&mut self) -> Result<(Vec<SignedVote>, Vec<Block>), Halt> {
-        // What does not fit one slot of the record (S3) waits for the next round of this turn.
-        let fitting = self.to_sign.len().min(VOTES_PER_SLOT_MAX);
-        let votes: Vec<Vote> = self.to_sign.drain(..fitting).collect();
-        for vote in votes.iter().filter(|vote| matches!(vote.kind, VoteKind::Notarize | VoteKind::Finalize)) {
-            if let Some(block) = self.core.block(vote.digest) {
-                self.last_voted = self.last_voted.max(block.height);
-            }
-        }
-        let signing = match &mut self.record {
-            Some(record) => record.reserve(&votes)?,
-            None => Vec::new(),
-        };
-        let mut changes = std::mem::take(&mut self.changes);
-        let executed = changes.iter().filter_map(|change| match change {
-            Change::Execute(block, _) => Some(block.clone()),
-            _ => None,
-        });
-        let executed: Vec<Block> = executed.collect();
-        // D2: a vote that is recorded already needs no slot, but its bodies may have come in this turn or a late one.
-        let promises =
-            votes.iter().any(|vote| vote.kind != VoteKind::Nullify) && (self.unsynced || !changes.is_empty());
+        let votes = self.turn.take_votes();
+        let signing = self.signer.reserve(&votes, &self.core)?;
+        let promises = self.turn.votes_need_sync(&votes);
+        let executed: Vec<Block> = self.turn.executed_blocks().cloned().collect();
+        let mut changes = self.turn.take_changes();
         // S5: votes of others are worth no write of their own while another is near.
-        let votes_due = !self.unwritten_votes.is_empty() && self.next_status <= self.now;
-        if !changes.is_empty() || !signing.is_empty() || promises || self.must_sync || votes_due {
-            let highest = |key| Some(Change::HighestVote(key, *self.highest_votes.get(&key)?));
-            changes.extend(std::mem::take(&mut self.unwritten_votes).into_iter().filter_map(highest));
-            let sync = self.must_sync || !signing.is_empty() || promises;
+        let votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
+        if !changes.is_empty() || !signing.is_empty() || promises || self.turn.must_sync() || votes_due {
+            changes.extend(self.signer.take_unwritten_votes());
+            let sync = self.turn.must_sync() || !signing.is_empty() || promises;
             let sync = sync && !planted(Bug::VoteBeforeSync);
             let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
             // A recorded finalize forbids to nullify its view for ever (V3). If a crash kept it and lost the notarization it
@@ -507,10 +385,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             } else {
                 self.write(changes, signing, sync)?;
             }
-            self.must_sync = false;
-            self.unsynced = !sync;
+            self.turn.note_written(sync);
         }
-        self.output.sends.append(&mut self.held_back);
+        self.turn.release_messages();
         let Some(me) = self.core.config().me else { return Ok((Vec::new(), executed)) };
         let signed = votes
             .into_iter()
@@ -529,14 +406,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    pub(crate) fn send(&mut self, to: Destination, message: PeerMessage) {
-        self.held_back.push((to, message));
-    }
-
     /// R1: sends the certificates that wait.
     pub(crate) fn forward(&mut self) {
         for certificate in self.forwarding.take() {
-            self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+            self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
         }
     }
 
@@ -548,27 +421,20 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     for vote in &votes {
                         self.note_highest(vote);
                     }
-                } else {
-                    // Votes come from who signed them, certificates and proposals from who has checked them.
-                    self.output.blamed.extend(self.hearing);
                 }
-                self.checked.push_back(Event::Verified(token, valid));
+                self.turn.push_verified(token, valid);
             }
-            // S2: reserved, synced and signed at the end of the turn.
-            Effect::Sign(vote) => self.to_sign.push(vote),
-            // R1, R2.
+            Effect::Sign(vote) => self.turn.push_vote(vote),
             Effect::Persist(record) => {
                 self.note_nullification(&record);
-                // Nothing follows from a block but a vote, and that has a sync of its own.
-                self.must_sync |= matches!(record, Record::Certificate(_));
-                self.changes.push(Change::Record(record));
+                self.turn.persist(record);
             }
             Effect::Broadcast(Message::Certificate(certificate)) => {
                 if let Some(certificate) = self.forwarding.defer(self.now, certificate) {
-                    self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+                    self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
                 }
             }
-            Effect::Broadcast(message) => self.send(Destination::All, PeerMessage::Consensus(message)),
+            Effect::Broadcast(message) => self.turn.send(Destination::All, PeerMessage::Consensus(message)),
             // D3, D4, H1, E1, V7.
             Effect::Build { view, parent, ancestors } => {
                 let batches = self.select(&ancestors);
@@ -577,10 +443,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let boundary = self.boundary()?;
                 // While the snapshot is being made, the chain goes on with the checkpoint that its parent names.
                 let waits = boundary.is_none() && next >= self.core.config().cutoff;
-                let checkpoint = if waits { None } else { self.own_checkpoint(next)? }.unwrap_or_default();
+                let checkpoint =
+                    if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
                 let contradictions = self.reportable(&ancestors)?;
                 let time_milliseconds = self.wall_milliseconds;
-                self.events.push_back(Event::Built {
+                self.turn.push_event(Event::Built {
                     view,
                     parent,
                     batches,
@@ -600,10 +467,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     Want::View(view) => PeerMessage::FetchView(view),
                 };
                 if let Some(peer) = self.choose_peer(hint, Whom::Anyone) {
-                    self.send(Destination::One(peer), message);
+                    self.turn.send(Destination::One(peer), message);
                 }
             }
-            Effect::CatchUp(_) => self.want_range(),
+            Effect::CatchUp(_) => self.catch_up.want_range(self.now),
             Effect::Commit(blocks, certificate) => self.commit(blocks, certificate),
             Effect::SetTimer(at) => self.core_timer = Some(at),
             // V6.
@@ -630,11 +497,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// S5: everyone keeps the highest signed vote seen of each key.
     fn note_highest(&mut self, vote: &SignedVote) {
-        let Some(key) = self.roster().and_then(|roster| roster.key(vote.signer)) else { return };
-        let rank = |vote: &Vote| (vote.epoch, vote.view, vote.kind);
-        if self.highest_votes.get(&key).is_none_or(|known| rank(&known.vote) < rank(&vote.vote)) {
-            self.highest_votes.insert(key, *vote);
-            self.unwritten_votes.insert(key);
+        if let Some(key) = self.roster().and_then(|roster| roster.key(vote.signer)) {
+            self.signer.note_vote(key, vote);
         }
     }
 
@@ -667,15 +531,15 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Height up to which blocks are executed.
     pub fn executed(&self) -> Height {
-        self.executed
+        self.execution.executed()
     }
 
     /// Highest finalised height that at least one honest validator must have, by what they report; at least the own.
     pub fn network_height(&self) -> Height {
         let validators = &self.core.config().validators;
-        let power_of = |node: &NodeIndex| validators.power(self.roster()?.validator(*node)?);
+        let power_of = |node: NodeIndex| validators.power(self.roster()?.validator(node)?);
         let mut reported: Vec<(Height, u64)> =
-            self.heights.iter().filter_map(|(node, height)| Some((*height, power_of(node)?.0))).collect();
+            self.catch_up.heights().filter_map(|(node, height)| Some((height, power_of(node)?.0))).collect();
         reported.sort_unstable_by(|left, right| right.cmp(left));
         let mut power = 0_u128;
         let believable = reported.into_iter().find(|(_, more)| {
@@ -689,29 +553,24 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// third of the power, this node included.
     pub fn knows_network(&self) -> bool {
         let Config { validators, me, .. } = self.core.config();
-        let heard = self.heights.keys().filter_map(|node| self.roster()?.validator(*node)).chain(*me);
+        let heard = self.catch_up.heights().filter_map(|(node, _)| self.roster()?.validator(node)).chain(*me);
         let power: u128 = heard.filter_map(|index| validators.power(index)).map(|power| u128::from(power.0)).sum();
         3 * power > u128::from(validators.total().0)
     }
 
     /// Last finalised height a peer has reported.
     pub fn reported_height(&self, node: NodeIndex) -> Height {
-        self.heights.get(&node).copied().unwrap_or_default()
+        self.catch_up.height(node)
     }
 
     /// Whether this node may sign.
     pub fn signing(&self) -> Signing {
-        match self.lock {
-            Lock::NotAValidator => Signing::NotAValidator,
-            Lock::Fenced => Signing::Fenced,
-            Lock::Open if self.signing_released => Signing::Allowed,
-            Lock::Asking { .. } | Lock::Open => Signing::Locked,
-        }
+        self.signer.status()
     }
 
     /// Height of the latest block this node notarized or finalized; 0 if none since the start.
     pub fn last_voted(&self) -> Height {
-        self.last_voted
+        self.signer.last_voted()
     }
 
     /// Verified batches that no finalised block orders yet.

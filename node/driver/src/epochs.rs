@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX, CONTRADICTION_EPOCHS};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Height};
-use bizra_simplex::{Anchor, Block, Boundary, Certificate, Checkpoint, Config, Message, Protocol, Record, State};
+use bizra_simplex::types::{Digest, Epoch};
+use bizra_simplex::{Anchor, Block, Boundary, Certificate, Config, Message, Protocol, Record, State};
 
 use crate::batch::Batch;
 use crate::driver::{Driver, Halt, NodeIndex, Settings};
@@ -13,7 +13,6 @@ use crate::holding::Holding;
 use crate::ports::{Disk, DiskError, Keys};
 use crate::roster::{Roster, validators_hash};
 use crate::signing_record::SigningRecord;
-use crate::startup::Lock;
 
 /// Messages of the next epoch kept for one peer until this node is there (R4). More would let a peer fill memory with
 /// messages of an epoch that may never come; what is dropped is sent again.
@@ -111,11 +110,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let present = self.core.config().epoch;
         let epoch = epoch_of(&message);
         if epoch <= present {
-            self.hear(from, message);
+            self.turn.push_message(from, message);
             return;
         }
         if !self.core.is_over() {
-            self.want_range();
+            self.catch_up.want_range(self.now);
         }
         if epoch == present.next() {
             let kept = &mut self.early.entry(from).or_default().messages;
@@ -140,14 +139,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// H1: the checkpoint at this height as executed here; `None` while that is not committed.
-    pub(crate) fn own_checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError> {
-        if height == self.checkpoint.height {
-            return Ok(Some(self.checkpoint));
-        }
-        if height > self.applied { Ok(None) } else { self.disk.checkpoint(height) }
-    }
-
     /// The root that this epoch's last block names: of the snapshot at the cut-off before (E1); `None` until it is made. An
     /// epoch that began with a genesis or a restart has no cut-off before it.
     pub(crate) fn snapshot_root(&self) -> Result<Option<Digest>, DiskError> {
@@ -161,7 +152,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// What to say of the next epoch, once its validators and the snapshot before are known (E1).
     pub(crate) fn boundary(&self) -> Result<Option<Boundary>, DiskError> {
         let next = self.core.config().epoch.next();
-        if self.applied < self.core.config().cutoff {
+        if self.execution.applied() < self.core.config().cutoff {
             return Ok(None);
         }
         let next_set = self.disk.validators(next)?.zip(self.disk.version(next)?).zip(self.snapshot_root()?);
@@ -186,7 +177,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Whether a header claims what was executed here; `None` while that is not executed.
     pub(crate) fn judge_header(&self, block: &Block) -> Result<Option<bool>, DiskError> {
-        let Some(own) = self.own_checkpoint(block.checkpoint.height)? else { return Ok(None) };
+        let Some(own) = self.execution.checkpoint_at(&self.disk, block.checkpoint.height)? else { return Ok(None) };
         if planted(Bug::StateNotCompared) {
             return Ok(Some(true));
         }
@@ -194,30 +185,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(Some(own == block.checkpoint));
         }
         Ok(self.boundary()?.map(|own| Some(own) == block.boundary))
-    }
-
-    /// After a commit: notes the newest checkpoint, and compares what finalised headers vouch for with what was executed.
-    /// A difference means that this node computes another state than a quorum does: nothing it says may be trusted.
-    pub(crate) fn applied(&mut self, executed: &[Block]) -> Result<(), Halt> {
-        let Some(last) = executed.last() else { return Ok(()) };
-        self.applied = last.height;
-        let newest = Height(last.height.0 - last.height.0 % CHECKPOINT_INTERVAL);
-        if newest > self.checkpoint.height {
-            let checkpoint = self.disk.checkpoint(newest)?;
-            self.checkpoint = checkpoint
-                .ok_or_else(|| DiskError::Corrupt(format!("the checkpoint of executed block {newest} is missing")))?;
-        }
-        for block in executed {
-            let named = block.checkpoint;
-            if named == self.vouched {
-                continue;
-            }
-            self.vouched = named;
-            if self.own_checkpoint(named.height)?.is_some_and(|own| own != named) {
-                return Err(Halt::Diverged(named.height));
-            }
-        }
-        Ok(())
     }
 
     /// E2: begins the next epoch once the last block of this one is final and its validators are known. False if
@@ -245,15 +212,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Err(Halt::Diverged(block.height));
         }
         let settings = (&self.settings, protocol(next, &self.disk, &self.settings)?);
-        let mut core = core(next, roster, settings, self.record.as_ref(), (Anchor::first(block), None), Vec::new());
+        let mut core = core(next, roster, settings, self.signer.record(), (Anchor::first(block), None), Vec::new());
         core.remember(&self.core, |index| roster.index(self.roster()?.key(index)?));
         self.core = core;
-        // S5 asks what this key has signed. Who voted to the end of the last epoch knows; who only followed asks again.
-        let voted = self.record.as_ref().is_some_and(|record| record.knows(ended));
-        let config = self.core.config();
-        if !(matches!(self.lock, Lock::Open) && voted && config.me.is_some()) {
-            self.lock = Lock::new(self.settings.fence, config.me, &config.validators);
-        }
+        self.signer.enter_epoch(ended, self.settings.fence, self.core.config());
         self.rosters = rosters;
         self.undecided.clear();
         self.forget_old_evidence();
@@ -263,12 +225,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.data.lines().retain(|author| rosters.values().any(|roster| roster.has(*author)));
         self.push_own_batches();
         // Now the blocks that follow prove themselves.
-        self.range_due = self.range_due.map(|_| self.now);
+        self.catch_up.expedite_range(self.now);
         self.begin();
         let early = std::mem::take(&mut self.early);
         for (from, Early { messages, batches, .. }) in early {
             for message in messages {
-                self.hear(from, message);
+                self.turn.push_message(from, message);
             }
             for batch in batches {
                 self.receive_batch(from, batch)?;

@@ -36,9 +36,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn accuse(&mut self, key: PublicKey, told: Contradiction) {
         let Contradiction { first, second } = told;
         if self.evidence.insert((key, told.of().0), told).is_none() {
-            self.push_change(Change::Evidence(key, first, second));
-            self.send(Destination::All, PeerMessage::Evidence(first, second));
-            self.output.evidence.push((first, second));
+            self.turn.push_change(Change::Evidence(key, first, second));
+            self.turn.send(Destination::All, PeerMessage::Evidence(first, second));
+            self.turn.report_evidence((first, second));
         }
     }
 
@@ -91,9 +91,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let epoch = self.core.config().epoch;
         let of_key = |told: &Contradiction| self.contradicting_key(told) == Some(key);
         let reports = |block: &Block| (doubtful || block.epoch == epoch) && block.contradictions.iter().any(of_key);
-        let this_turn = |change: &Change| matches!(change, Change::Execute(block, _) if reports(block));
-        Ok(self.to_execute.iter().any(reports)
-            || self.changes.iter().any(this_turn)
+        Ok(self.execution.queue().iter().any(reports)
+            || self.turn.executed_blocks().any(reports)
             || self.disk.is_reported(key, epoch)?)
     }
 

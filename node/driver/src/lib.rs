@@ -68,23 +68,28 @@
 
 pub mod batch;
 mod bodies;
+mod catch_up;
 pub mod codec;
 mod data;
 mod driver;
 mod epochs;
 mod evidence;
+mod execution;
 mod forwarding;
 #[cfg(test)]
 mod golden;
 mod holding;
 pub mod light;
 mod lines;
+mod pacing;
 mod peers;
 mod ports;
 pub mod restart;
 mod roster;
+mod signer;
 pub mod signing_record;
 mod startup;
+mod turn;
 pub mod wire;
 
 pub use batch::Batch;

@@ -8,11 +8,8 @@ use crate::batch::Batch;
 use crate::driver::{Destination, Driver, Halt, NodeIndex};
 use crate::holding::HELD_MAX;
 use crate::ports::{Disk, Keys, PublicKey};
-use crate::startup::{Answer, Lock};
+use crate::startup::Answer;
 use crate::wire::PeerMessage;
-
-/// Time between two requests for a range, in milliseconds.
-const RANGE_INTERVAL: u64 = 500;
 
 /// Finalised blocks that wait for their bodies (R4): with more, no further range is asked for. A peer that serves blocks and
 /// withholds their bodies would fill the memory.
@@ -33,7 +30,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let Some(origin) = self.author(&batch) else {
             // Epochs may follow each other faster than their blocks are executed: the digest that a final block names vouches for a batch
             // whose validators are not kept any more.
-            let digest = (!self.to_execute.is_empty()).then(|| self.digest_of(&batch));
+            let digest = (!self.execution.queue().is_empty()).then(|| self.digest_of(&batch));
             match digest.filter(|digest| self.awaits_execution(*digest)) {
                 Some(digest) => self.keep(digest, batch),
                 None => self.keep_early(from, batch),
@@ -53,7 +50,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.keep(digest, batch);
         } else if batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
             self.data.start_check(digest, &batch);
-            self.output.verify.push((digest, batch));
+            self.turn.request_verification(digest, batch);
         }
         Ok(())
     }
@@ -62,12 +59,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         match message {
             PeerMessage::Consensus(message) => self.receive_consensus(from, message),
             PeerMessage::Batch(batch) => self.receive_batch(from, batch)?,
-            PeerMessage::Block(block) => self.events.push_back(Event::Fetched(block)),
-            PeerMessage::Range(blocks, certificate) => self.events.push_back(Event::Range(blocks, certificate)),
+            PeerMessage::Block(block) => self.turn.push_event(Event::Fetched(block)),
+            PeerMessage::Range(blocks, certificate) => self.turn.push_event(Event::Range(blocks, certificate)),
             PeerMessage::Status(height) => {
-                self.heights.insert(from, height);
+                self.catch_up.note_height(from, height);
                 if self.network_height().0 > self.core.anchor().height().0 + STATUS_GAP {
-                    self.want_range();
+                    self.catch_up.want_range(self.now);
                 }
             }
             // R2.
@@ -80,7 +77,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     },
                 };
                 if let Some(block) = block {
-                    self.send(Destination::One(from), PeerMessage::Block(block));
+                    self.turn.send(Destination::One(from), PeerMessage::Block(block));
                 }
             }
             PeerMessage::FetchView(view) => self.serve_view(from, view),
@@ -91,7 +88,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     None => self.disk.batch(digest)?,
                 };
                 if let Some(batch) = batch.filter(|_| !planted(Bug::BatchNotServed)) {
-                    self.send(Destination::One(from), PeerMessage::Batch(batch));
+                    self.turn.send(Destination::One(from), PeerMessage::Batch(batch));
                 }
             }
             PeerMessage::FetchRange(height) => self.serve_range(from, height)?,
@@ -109,10 +106,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let room = bound.saturating_sub(asked.1);
                 asked.1 += lacking.len().min(room);
                 for digest in lacking.into_iter().take(room) {
-                    self.send(Destination::One(from), PeerMessage::FetchBatch(digest));
+                    self.turn.send(Destination::One(from), PeerMessage::FetchBatch(digest));
                 }
                 if !held.is_empty() {
-                    self.send(Destination::One(from), PeerMessage::Held(held));
+                    self.turn.send(Destination::One(from), PeerMessage::Held(held));
                 }
             }
             PeerMessage::Held(digests) => {
@@ -123,9 +120,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // S5: answered also while this node asks itself, so that a full restart does not wait in a circle.
             PeerMessage::FetchHighestVote(key) => {
                 // Who asks has just started: it should not sign before it knows how far the others are.
-                self.send(Destination::One(from), PeerMessage::Status(self.core.anchor().height()));
-                let highest = self.highest_votes.get(&key).copied();
-                self.send(Destination::One(from), PeerMessage::HighestVote(key, highest));
+                self.turn.send(Destination::One(from), PeerMessage::Status(self.core.anchor().height()));
+                let highest = self.signer.highest_vote(key);
+                self.turn.send(Destination::One(from), PeerMessage::HighestVote(key, highest));
             }
             PeerMessage::HighestVote(key, highest) => self.take_answer(from, key, highest)?,
             // Of snapshots the driver knows nothing: the node serves and takes them beside it.
@@ -150,7 +147,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             nodes.insert(key, node);
         }
         // What it said before, it said as somebody else.
-        self.heights.remove(&node);
+        self.catch_up.remove_peer(node);
         self.early.remove(&node);
         self.hinted.remove(&node);
         for roster in self.rosters.values_mut() {
@@ -166,7 +163,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.core.certificates(view).cloned().collect()
         };
         for certificate in certificates {
-            self.send(Destination::One(from), PeerMessage::Consensus(Message::Certificate(certificate)));
+            self.turn.send(Destination::One(from), PeerMessage::Consensus(Message::Certificate(certificate)));
         }
     }
 
@@ -188,16 +185,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         if let Some((count, certificate)) = proven.filter(|_| !planted(Bug::RangeNotServed)) {
             blocks.truncate(count);
-            self.send(Destination::One(to), PeerMessage::Range(blocks, certificate));
+            self.turn.send(Destination::One(to), PeerMessage::Range(blocks, certificate));
         }
         Ok(())
     }
 
     fn take_answer(&mut self, from: NodeIndex, key: PublicKey, highest: Option<SignedVote>) -> Result<(), Halt> {
-        let (Some(me), Some(record)) = (self.core.config().me, &self.record) else { return Ok(()) };
+        if self.core.config().me.is_none() || self.signer.record().is_none() {
+            return Ok(());
+        }
         let Some(from) = self.roster().and_then(|roster| roster.validator(from)) else { return Ok(()) };
-        if key == self.stamp {
-            self.lock.note_present(from);
+        if key == self.signer.stamp() {
+            self.signer.note_present(from);
             return Ok(());
         }
         // A claim counts only with the vote itself, whatever index the key had when it signed.
@@ -205,8 +204,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if self.keys.public_key() != Some(key) || highest.is_some_and(|vote| !sound(vote)) {
             return Ok(());
         }
-        let validators = &self.core.config().validators;
-        match self.lock.answer(from, highest, me, validators, record) {
+        match self.signer.answer(from, highest, self.core.config()) {
             Answer::Wait => {}
             Answer::Open => self.release_signing(),
             Answer::Elsewhere(vote) => return Err(Halt::SignedElsewhere(vote.vote.epoch, vote.vote.view)),
@@ -218,59 +216,51 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// helps nobody, and after the loss of a database the record alone would stand between it and an old view.
     pub(crate) fn release_signing(&mut self) {
         let behind = self.network_height().0 > self.core.anchor().height().0 + STATUS_GAP;
-        if matches!(self.lock, Lock::Open) && !self.signing_released && !behind {
-            self.signing_released = true;
-            self.events.push_back(Event::SigningAllowed);
+        if !behind && self.signer.release() {
+            self.turn.push_event(Event::SigningAllowed);
         }
     }
 
     /// While a snapshot is on its way, the blocks below it are not asked for.
     pub fn pause_ranges(&mut self, paused: bool) {
-        self.ranges_paused = paused;
-    }
-
-    pub(crate) fn want_range(&mut self) {
-        self.range_due.get_or_insert(self.now.max(self.range_asked.plus(RANGE_INTERVAL)));
+        self.catch_up.pause_ranges(paused);
     }
 
     /// Everything that time alone brings.
     pub(crate) fn timers(&mut self) {
-        if self.lock.ask_now(self.now)
+        if self.signer.ask_now(self.now)
             && let Some(key) = self.keys.public_key()
         {
-            self.send(Destination::All, PeerMessage::FetchHighestVote(self.stamp));
-            self.send(Destination::All, PeerMessage::FetchHighestVote(key));
+            self.turn.send(Destination::All, PeerMessage::FetchHighestVote(self.signer.stamp()));
+            self.turn.send(Destination::All, PeerMessage::FetchHighestVote(key));
         }
         self.remind();
         if self.forwarding.due().is_some_and(|due| due <= self.now) {
             self.forward();
         }
-        if self.next_status <= self.now {
-            self.next_status = self.now.plus(self.core.config().timing.resend_milliseconds);
-            self.send(Destination::All, PeerMessage::Status(self.core.anchor().height()));
+        if self.catch_up.take_status(self.now, self.core.config().timing.resend_milliseconds) {
+            self.turn.send(Destination::All, PeerMessage::Status(self.core.anchor().height()));
         }
         for (digest, attempts, hint) in self.data.due_fetches(self.now) {
             let peer = self.choose_peer(hint.filter(|_| attempts == 0), Whom::Ahead);
             if let Some(peer) = peer {
-                self.send(Destination::One(peer), PeerMessage::FetchBatch(digest));
+                self.turn.send(Destination::One(peer), PeerMessage::FetchBatch(digest));
             }
         }
-        if !self.ranges_paused && self.range_due.is_some_and(|due| due <= self.now) {
-            self.range_asked = self.now;
+        if self.catch_up.range_due().is_some_and(|due| due <= self.now) {
             let behind = self.network_height() > self.core.anchor().height();
-            self.range_due = behind.then(|| self.now.plus(RANGE_INTERVAL));
+            self.catch_up.note_range_requested(self.now, behind);
             let next = self.core.anchor().height().next();
             // Blocks come faster than bodies: what cannot be executed yet is not added to. And what follows the last block
             // of an epoch proves nothing to this node before it has executed enough to know who validates then.
-            let room = self.to_execute.len() < WAITING_BLOCKS_MAX && !self.core.is_over();
+            let room = self.execution.queue().len() < WAITING_BLOCKS_MAX && !self.core.is_over();
             if let Some(peer) = self.choose_peer(None, Whom::Ahead).filter(|_| room) {
-                self.send(Destination::One(peer), PeerMessage::FetchRange(next));
+                self.turn.send(Destination::One(peer), PeerMessage::FetchRange(next));
             }
         }
     }
 
-    /// The hinted peer, or any other of those to ask. Not in turn: with as many questions a round as there are peers, each question would
-    /// meet the same peer every time, and a liar among them would never be passed by.
+    /// Returns the hinted peer if there is one, and otherwise picks one of the candidates.
     pub(crate) fn choose_peer(&mut self, hint: Option<ValidatorIndex>, whom: Whom) -> Option<NodeIndex> {
         let height = self.core.anchor().height();
         let behind = whom == Whom::Ahead && self.network_height() > height;
@@ -290,8 +280,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // Validators with more than a third of the power say that they are ahead, so an honest one is among them.
             others.retain(|node| self.reported_height(*node) > height);
         }
-        self.attempts = self.attempts.wrapping_add(1);
-        (!others.is_empty()).then(|| others[(scatter(self.attempts) % others.len() as u64) as usize])
+        self.catch_up.pick(&others)
     }
 }
 
@@ -302,12 +291,4 @@ pub(crate) enum Whom {
     Anyone,
     /// While this node is behind, only those that say they have what it lacks.
     Ahead,
-}
-
-/// Spreads consecutive numbers evenly (the finaliser of `SplitMix64`, Steele et al. 2014).
-fn scatter(number: u64) -> u64 {
-    let number = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    number ^ (number >> 31)
 }

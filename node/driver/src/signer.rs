@@ -1,0 +1,144 @@
+//! Decides whether this node may sign, and tracks what each key has signed (S2, S3, S5).
+//!
+//! The signer owns the signing record, the startup lock and the highest vote seen from each key. It performs no I/O:
+//! it returns the blocks and changes that the driver must write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bizra_simplex::types::{Epoch, Height, Millis, ValidatorIndex};
+use bizra_simplex::{Config, SignedVote, State, Vote, VoteKind};
+
+use crate::driver::{Fence, Signing};
+use crate::ports::{Change, PublicKey};
+use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
+use crate::startup::{Answer, Lock, stamp};
+
+/// The signing state of this node.
+pub(crate) struct Signer {
+    /// `None` for a node that never votes.
+    record: Option<SigningRecord>,
+    lock: Lock,
+    /// Distinguishes the requests of this start from those of earlier starts.
+    stamp: PublicKey,
+    /// True if the current core has been notified that it may sign.
+    released: bool,
+    highest_votes: BTreeMap<PublicKey, SignedVote>,
+    /// The keys whose entry in `highest_votes` is not on disk yet.
+    unwritten_votes: BTreeSet<PublicKey>,
+    last_voted: Height,
+}
+
+impl Signer {
+    pub(crate) fn new(
+        record: Option<SigningRecord>,
+        fence: Fence,
+        config: &Config,
+        highest_votes: impl IntoIterator<Item = (PublicKey, SignedVote)>,
+        wall_milliseconds: u64,
+    ) -> Self {
+        Self {
+            record,
+            lock: Lock::new(fence, config.me, &config.validators),
+            stamp: stamp(wall_milliseconds),
+            released: false,
+            highest_votes: highest_votes.into_iter().collect(),
+            unwritten_votes: BTreeSet::new(),
+            last_voted: Height(0),
+        }
+    }
+
+    pub(crate) fn record(&self) -> Option<&SigningRecord> {
+        self.record.as_ref()
+    }
+
+    pub(crate) fn stamp(&self) -> PublicKey {
+        self.stamp
+    }
+
+    pub(crate) fn last_voted(&self) -> Height {
+        self.last_voted
+    }
+
+    pub(crate) fn status(&self) -> Signing {
+        match self.lock {
+            Lock::NotAValidator => Signing::NotAValidator,
+            Lock::Fenced => Signing::Fenced,
+            Lock::Open if self.released => Signing::Allowed,
+            Lock::Asking { .. } | Lock::Open => Signing::Locked,
+        }
+    }
+
+    /// Prepares for the core of a new epoch. A node that voted in the epoch that `ended` knows what its key has signed.
+    /// A node that only followed that epoch queries its peers again (S5).
+    pub(crate) fn enter_epoch(&mut self, ended: Epoch, fence: Fence, config: &Config) {
+        let voted = self.record.as_ref().is_some_and(|record| record.knows(ended));
+        if !(matches!(self.lock, Lock::Open) && voted && config.me.is_some()) {
+            self.lock = Lock::new(fence, config.me, &config.validators);
+        }
+        self.released = false;
+    }
+
+    /// Returns true if the lock is open and the core must be notified. This happens at most once for each core.
+    pub(crate) fn release(&mut self) -> bool {
+        let release = matches!(self.lock, Lock::Open) && !self.released;
+        self.released |= release;
+        release
+    }
+
+    /// Returns true if the peers must be queried (again) now, and schedules the next query.
+    pub(crate) fn ask_now(&mut self, now: Millis) -> bool {
+        self.lock.ask_now(now)
+    }
+
+    /// Returns the time of the next query, while the lock waits for responses.
+    pub(crate) fn next_query(&self) -> Option<Millis> {
+        self.lock.next_question()
+    }
+
+    /// Records that a validator responded to the request for this start's stamp.
+    pub(crate) fn note_present(&mut self, from: ValidatorIndex) {
+        self.lock.note_present(from);
+    }
+
+    /// Handles a validator's report of the highest vote of this node's key. The caller has verified the signature.
+    pub(crate) fn answer(&mut self, from: ValidatorIndex, highest: Option<SignedVote>, config: &Config) -> Answer {
+        let (Some(me), Some(record)) = (config.me, &self.record) else { return Answer::Wait };
+        self.lock.answer(from, highest, me, &config.validators, record)
+    }
+
+    /// Reserves votes in the signing record. The returned blocks must be synced before the votes are signed (S2).
+    pub(crate) fn reserve(&mut self, votes: &[Vote], core: &State) -> Result<Vec<BlockWrite>, RecordError> {
+        for vote in votes.iter().filter(|vote| matches!(vote.kind, VoteKind::Notarize | VoteKind::Finalize)) {
+            if let Some(block) = core.block(vote.digest) {
+                self.last_voted = self.last_voted.max(block.height);
+            }
+        }
+        match &mut self.record {
+            Some(record) => record.reserve(votes),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    pub(crate) fn highest_vote(&self, key: PublicKey) -> Option<SignedVote> {
+        self.highest_votes.get(&key).copied()
+    }
+
+    /// Keeps a verified vote if it is the highest one seen from its key (S5).
+    pub(crate) fn note_vote(&mut self, key: PublicKey, vote: &SignedVote) {
+        let rank = |vote: &Vote| (vote.epoch, vote.view, vote.kind);
+        if self.highest_votes.get(&key).is_none_or(|known| rank(&known.vote) < rank(&vote.vote)) {
+            self.highest_votes.insert(key, *vote);
+            self.unwritten_votes.insert(key);
+        }
+    }
+
+    pub(crate) fn has_unwritten_votes(&self) -> bool {
+        !self.unwritten_votes.is_empty()
+    }
+
+    /// Takes the changes that persist the highest votes that are not on disk yet.
+    pub(crate) fn take_unwritten_votes(&mut self) -> impl Iterator<Item = Change> {
+        let keys = std::mem::take(&mut self.unwritten_votes);
+        keys.into_iter().filter_map(|key| Some(Change::HighestVote(key, self.highest_vote(key)?)))
+    }
+}
