@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
-# mutants.sh [FILTER]: changes the core and the signing record in one place at a time, and runs the quick tests of the crate on each
-# change. A change that no test notices must be explained in docs/mutants.md; fails if one is not, or if one that is explained there is
-# noticed now. FILTER, a regular expression, takes those mutants whose name, such as "state.rs:279:9: replace State::in_window -> bool with true",
-# matches. Everything else is said in .cargo/mutants.toml.
+# Usage: mutants.sh [FILTER]
+#
+# Mutates the consensus core and the signing record in one place at a time, and runs the crate's fast tests on each
+# mutant. Fails if a surviving mutant is not listed in tests/mutants-survivors.txt, or if a listed one no longer
+# survives. docs/development/testing.md explains the listed survivors, and .cargo/mutants.toml selects the files.
+#
+# FILTER is a regular expression that selects mutants by name, for example
+# "state.rs:279:9: replace State::in_window -> bool with true".
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"
@@ -10,6 +14,9 @@ cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 tool=$cache/tools/bin/cargo-mutants
 out=target/mutants
 filter=${1:-}
+accepted=tests/mutants-survivors.txt
+
+[[ -r $accepted ]] || { echo "cannot read $accepted" >&2; exit 1; }
 
 if [[ $("$tool" mutants --version 2>/dev/null) != "cargo-mutants 27.1.0" ]]; then
     scripts/step.sh install-cargo-mutants env CARGO_TARGET_DIR="$cache/target-tools" CARGO_PROFILE_RELEASE_OPT_LEVEL=0 \
@@ -17,13 +24,13 @@ if [[ $("$tool" mutants --version 2>/dev/null) != "cargo-mutants 27.1.0" ]]; the
     rm -rf "$cache/target-tools"
 fi
 
-# tried NAME PACKAGE TESTS...: the mutants of one package, each against these tests. Survivors (2) and tests that hang (3) are
-# results; anything else is no run.
-tried() {
+# run_mutants NAME PACKAGE ARGUMENTS...: tests the mutants of one package. The exit codes for survivors (2) and timeouts
+# (3) are results; any other failure aborts the run.
+run_mutants() {
     local name=$1 package=$2
     shift 2
-    # The tree is copied and built anew, in a folder that is gone afterwards. A mutant that allocates without end dies before
-    # the machine does; one that loops has a minute, where the tests take seconds.
+    # cargo-mutants builds a temporary copy of the tree. The memory limit stops a mutant that allocates without bound.
+    # The tests take seconds, so the timeout of one minute only stops a mutant that loops.
     scripts/step.sh "mutants-$name" env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 bash -c '
         ulimit -v 8388608
         "$@"
@@ -35,14 +42,13 @@ tried() {
 
 rm -rf "$out"
 mkdir -p "$out"
-tried signing-record bizra-driver -- --locked --lib -- signing_record golden
-# The file is the node's, whose tests need RocksDB and minutes; a test of the driver includes it by its path. Without a change the
-# tool would run the node's tests all the same; that this one passes then is for `make test` to say.
-tried record-file bizra-node --test-package bizra-driver --baseline skip -- --locked --test record_file
-tried simplex bizra-simplex -- --locked --lib --tests
+run_mutants signing-record bizra-driver -- --locked --lib -- signing_record golden
+# Build only the node's unit tests: its integration tests would be linked again for every mutant.
+run_mutants record-file bizra-node --cargo-arg=--lib -- --locked -- consensus::record_file
+run_mutants simplex bizra-simplex -- --locked --lib --tests
 
-# named: from "file:line:column: what" to what docs/mutants.md calls a survivor, which no change elsewhere in the file moves: the
-# file, what was changed, and the line of code, with the changed operator in double brackets.
+# named: converts "file:line:column: mutation" to the format of the survivors file, which does not depend on line
+# numbers: the file, the mutation, and the line of code with the mutated operator in double brackets.
 named() {
     local file line column what text operator
     while IFS=: read -r file line column what; do
@@ -61,16 +67,16 @@ list() {
     cat "$out"/*/mutants.out/"$1".txt 2>/dev/null
 }
 list missed | named | sort >"$out/survivors"
-awk '/^```/ {inside = $0 == "```survivors"; next} inside && NF' docs/mutants.md | sort >"$out/explained"
+grep -vE '^(#|[[:space:]]*$)' "$accepted" | sort >"$out/explained"
 new=$(comm -23 "$out/survivors" "$out/explained")
 gone=
 [[ -n $filter ]] || gone=$(comm -13 "$out/survivors" "$out/explained")
 if [[ -n $new ]]; then
-    printf 'no test notices, and docs/mutants.md does not explain:\n%s\n' "$new"
+    printf 'mutants that survived and are not listed in %s:\n%s\n' "$accepted" "$new"
 fi
 if [[ -n $gone ]]; then
-    printf 'explained in docs/mutants.md, but noticed or not there any more:\n%s\n' "$gone"
+    printf 'mutants listed in %s that are now caught or no longer exist:\n%s\n' "$accepted" "$gone"
 fi
 echo "mutants: $(list caught | wc -l) caught, $(list timeout | wc -l) hung, $(list unviable | wc -l) do not compile," \
-    "$(list missed | wc -l) survived; each with its log in $out"
+    "$(list missed | wc -l) survived; logs are in $out"
 [[ -z $new && -z $gone ]]

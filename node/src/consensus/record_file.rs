@@ -101,3 +101,7 @@ fn io(action: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Recor
     let path = path.to_owned();
     move |source| RecordFileError::Io { action, path, source }
 }
+
+#[cfg(test)]
+#[path = "record_file_tests.rs"]
+mod tests;

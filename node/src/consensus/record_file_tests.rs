@@ -1,37 +1,21 @@
-//! The file of the signing record, as the node has it. It needs nothing of the node, whose tests take minutes to build; here
-//! it meets its tests in seconds.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
+#![allow(clippy::unwrap_used, clippy::panic)]
 
-#[path = "../../src/folder.rs"]
-mod folder;
-#[path = "../../src/consensus/record_file.rs"]
-#[allow(unreachable_pub)]
-mod record_file;
-
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, FILE_BLOCKS, RecordError, SigningRecord};
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Vote, VoteKind};
-use record_file::{RecordFile, RecordFileError};
+
+use super::{RecordFile, RecordFileError};
 
 const BINDING: Binding = Binding { genesis_hash: Digest([1; 32]), volume: Digest([2; 32]), public_key: [3; 32] };
 const BYTES: usize = FILE_BLOCKS as usize * BLOCK_BYTES;
-
-/// A file that is not there.
-fn file(name: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-    if path.exists() {
-        std::fs::remove_file(&path).unwrap();
-    }
-    path
-}
 
 fn vote(view: u64) -> Vote {
     Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Notarize, digest: Digest([view as u8; 32]) }
 }
 
-fn refusal(path: &Path, binding: &Binding) -> RecordFileError {
+fn open_error(path: &Path, binding: &Binding) -> RecordFileError {
     match RecordFile::open(path, binding) {
         Ok(_) => panic!("opened"),
         Err(error) => error,
@@ -40,8 +24,9 @@ fn refusal(path: &Path, binding: &Binding) -> RecordFileError {
 
 /// S2, S3.
 #[test]
-fn what_was_written_is_there_when_the_file_is_opened_again() {
-    let path = file("written");
+fn written_votes_survive_reopening_the_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("record");
     RecordFile::create(&path, &BINDING).unwrap();
     assert_eq!(std::fs::metadata(&path).unwrap().len(), BYTES as u64, "preallocated");
     for view in 1..=3 {
@@ -51,13 +36,13 @@ fn what_was_written_is_there_when_the_file_is_opened_again() {
     }
     let record = RecordFile::read(&path, &BINDING).unwrap();
     assert_eq!(record.votes().copied().collect::<Vec<_>>(), [vote(1), vote(2), vote(3)]);
-    std::fs::remove_file(path).unwrap();
 }
 
-/// Each block is where the record says, in every slot.
+/// In every slot, each block is written at the index that the record specifies.
 #[test]
-fn every_block_is_written_to_its_place() {
-    let path = file("places");
+fn every_block_is_written_at_its_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("record");
     RecordFile::create(&path, &BINDING).unwrap();
     let mut expected = vec![0; BYTES];
     let mut place = |blocks: &[(u64, std::sync::Arc<[u8; BLOCK_BYTES]>)]| {
@@ -76,35 +61,36 @@ fn every_block_is_written_to_its_place() {
             assert!(expected == std::fs::read(&path).unwrap(), "after {view}");
         }
     }
-    std::fs::remove_file(path).unwrap();
 }
 
 #[test]
-fn a_record_that_is_missing_cut_longer_or_from_elsewhere_refuses_and_says_so() {
-    let path = file("refused");
-    assert!(matches!(refusal(&path, &BINDING), RecordFileError::Missing(missing) if missing == path));
-    assert!(matches!(refusal(&path.join("below"), &BINDING), RecordFileError::Missing(_)));
-    let folder = path.parent().unwrap();
-    assert!(matches!(refusal(folder, &BINDING), RecordFileError::Io { action: "open", .. }), "a folder is not missing");
+fn a_missing_truncated_oversized_or_foreign_record_is_rejected_with_the_reason() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("record");
+    assert!(matches!(open_error(&path, &BINDING), RecordFileError::Missing(missing) if missing == path));
+    assert!(matches!(open_error(&path.join("below"), &BINDING), RecordFileError::Missing(_)));
+    assert!(
+        matches!(open_error(directory.path(), &BINDING), RecordFileError::Io { action: "open", .. }),
+        "a directory is not missing"
+    );
 
     RecordFile::create(&path, &BINDING).unwrap();
-    let sound = std::fs::read(&path).unwrap();
-    let longer = |by: usize| [&sound[..], &vec![0; by]].concat();
+    let valid = std::fs::read(&path).unwrap();
+    let longer = |by: usize| [&valid[..], &vec![0; by]].concat();
     for (what, bytes, blocks) in [
         ("empty", Vec::new(), 0),
-        ("cut by a block", sound[..BYTES - BLOCK_BYTES].to_vec(), FILE_BLOCKS - 1),
-        ("cut within a block", sound[..BYTES - 1].to_vec(), FILE_BLOCKS - 1),
+        ("truncated by a block", valid[..BYTES - BLOCK_BYTES].to_vec(), FILE_BLOCKS - 1),
+        ("truncated within a block", valid[..BYTES - 1].to_vec(), FILE_BLOCKS - 1),
         ("longer by a byte", longer(1), FILE_BLOCKS),
         ("longer by a block", longer(BLOCK_BYTES), FILE_BLOCKS + 1),
         ("longer by more than is read", longer(3 * BLOCK_BYTES), FILE_BLOCKS + 1),
     ] {
         std::fs::write(&path, bytes).unwrap();
-        let RecordFileError::Refused(found) = refusal(&path, &BINDING) else { panic!("{what}") };
+        let RecordFileError::Refused(found) = open_error(&path, &BINDING) else { panic!("{what}") };
         assert_eq!(found, RecordError::Size(blocks), "{what}");
     }
-    std::fs::write(&path, &sound).unwrap();
+    std::fs::write(&path, &valid).unwrap();
     let elsewhere = Binding { volume: Digest([9; 32]), ..BINDING };
-    assert!(matches!(refusal(&path, &elsewhere), RecordFileError::Refused(RecordError::Foreign("volume"))));
+    assert!(matches!(open_error(&path, &elsewhere), RecordFileError::Refused(RecordError::Foreign("volume"))));
     assert!(RecordFile::open(&path, &BINDING).is_ok());
-    std::fs::remove_file(path).unwrap();
 }
