@@ -1,5 +1,4 @@
 //! One liar, whatever it does, leaves the others a fifth of their pace and costs them little more.
-#![allow(missing_docs)]
 
 use bizra_simulator::{Behaviour, pace};
 

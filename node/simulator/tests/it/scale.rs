@@ -1,5 +1,4 @@
 //! The happy path: three network delays from a proposal to finality, at every validator, whatever their number.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use bizra_simulator::absence;
 use bizra_simulator::scale::{self, Case};

@@ -1,7 +1,6 @@
 //! Restarts at random moments (E6): four drivers on disks in memory and a network that delays and loses, two of them gone from
 //! one moment to the next, a restart chosen from what the other two hold, and later the lost ones back, with copies of the
 //! survivors that know nothing of the restart. And two ways of doing it wrong, which these runs must notice.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

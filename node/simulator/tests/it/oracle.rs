@@ -1,5 +1,4 @@
 //! The oracle is not blind: it is shown histories that never may happen, and finds each fault.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Several states, instant or withheld messages, signatures that are always valid.
-#![allow(dead_code, unreachable_pub, missing_docs)]
+#![allow(unreachable_pub)]
 
 pub mod lone;
 

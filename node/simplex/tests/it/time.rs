@@ -1,12 +1,11 @@
 //! T3, T4, R3: when a leader proposes, when a follower gives up, and what is said again meanwhile.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::lone::{
+    Lone, block, builds, built, fetches, nullification, proposal, said, signed, signs, timer, vote,
+};
+use crate::cluster::{certificate, config, genesis};
 use bizra_simplex::types::{Digest, Height, Millis, View};
 use bizra_simplex::{Block, Config, Effect, Event, Message, Record, Safety, State, VoteKind, WALK_BLOCKS_MAX, Want};
-use cluster::lone::{Lone, block, builds, built, fetches, nullification, proposal, said, signed, signs, timer, vote};
-use cluster::{certificate, config, genesis};
 
 fn first() -> Block {
     block(&genesis().block, 1)
@@ -334,6 +333,6 @@ fn the_next_moment_at_which_something_is_due_is_armed() {
     assert_eq!(timer(&leader.tick(1_000)), Some(2_000), "not what is due now: that waits for an event");
 
     let mut over = Lone::signing(0);
-    over.finalize(&[Block { boundary: Some(cluster::NEXT_EPOCH), ..first() }], 1);
+    over.finalize(&[Block { boundary: Some(crate::cluster::NEXT_EPOCH), ..first() }], 1);
     assert_eq!(timer(&over.tick(1_999)), Some(2_999), "nothing but the resend");
 }

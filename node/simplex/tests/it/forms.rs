@@ -1,15 +1,12 @@
 //! The form of blocks, certificates, proposals and votes: what is sound, and the same with one rule broken at a time.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::{NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 use bizra_simplex::block::{BATCHES_PER_BLOCK_MAX, CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
     Block, Certificate, Checkpoint, Contradiction, Proposal, Protocol, SignedVote, ValidatorSet, Version, Vote,
     VoteKind,
 };
-use cluster::{NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 
 const CUTOFF: Height = Height(4 * CHECKPOINT_INTERVAL);
 

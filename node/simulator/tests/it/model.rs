@@ -1,5 +1,4 @@
 //! The model check of the shipped core, on bounds that fit a test.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use std::time::Duration;
 

@@ -1,13 +1,10 @@
 //! The rules of one epoch, on the core alone.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::{Cluster, by, certificate, child, genesis};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, ValidatorIndex, View};
 use bizra_simplex::{
     Block, Certificate, Effect, Event, FUTURE_VIEWS_MAX, Message, Safety, SignedVote, State, Verdict, Vote, VoteKind,
 };
-use cluster::{Cluster, by, certificate, child, genesis};
 
 #[test]
 fn finality_takes_exactly_three_network_delays_from_the_proposal() {
@@ -210,7 +207,7 @@ fn a_proposal_for_a_later_view_does_not_hold_up_the_present_leader() {
 /// A validator that restarted with this vote in its record and nothing else, and hears the vote from a peer.
 fn reminded_of(vote: Vote) -> (State, SignedVote) {
     let safety = Safety::restore(View(0), [vote]);
-    let mut state = State::recover(cluster::config(0), genesis(), None, Vec::new(), safety);
+    let mut state = State::recover(crate::cluster::config(0), genesis(), None, Vec::new(), safety);
     state.step(Millis(0), Event::Started);
     let signed = SignedVote { vote, signer: ValidatorIndex(0), signature: Signature([0; 64]) };
     hear(&mut state, Message::Vote(signed));
@@ -254,7 +251,7 @@ fn a_recorded_vote_in_a_view_nullified_since_is_not_said_again() {
     let notarize = Vote { epoch: Epoch(0), view: View(1), kind: VoteKind::Notarize, digest };
     let nullify = Vote { kind: VoteKind::Nullify, digest: Digest::default(), ..notarize };
     let safety = Safety::restore(View(0), [notarize, nullify]);
-    let mut state = State::recover(cluster::config(0), genesis(), None, Vec::new(), safety);
+    let mut state = State::recover(crate::cluster::config(0), genesis(), None, Vec::new(), safety);
     state.step(Millis(0), Event::Started);
     let mut effects = state.step(Millis(0), Event::SigningAllowed);
     let signed = SignedVote { vote: notarize, signer: ValidatorIndex(0), signature: Signature([0; 64]) };
@@ -266,7 +263,7 @@ fn a_recorded_vote_in_a_view_nullified_since_is_not_said_again() {
 
 #[test]
 fn votes_far_ahead_are_not_kept() {
-    let mut state = State::recover(cluster::config(0), genesis(), None, Vec::new(), Safety::default());
+    let mut state = State::recover(crate::cluster::config(0), genesis(), None, Vec::new(), Safety::default());
     state.step(Millis(0), Event::Started);
     let vote = |view| Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Notarize, digest: Digest([1; 32]) };
     for view in [2, 1 + FUTURE_VIEWS_MAX, 2 + FUTURE_VIEWS_MAX, u64::MAX] {

@@ -1,5 +1,4 @@
 //! The simulation itself: nothing is broken over many seeds, and a seed means one run.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use bizra_simulator::campaign::{self, COVERING_SEEDS};
 use bizra_simulator::{Fault, Scenario, Trace, Turn};

@@ -1,11 +1,8 @@
 //! The end of an epoch by a restart (E6), on the core alone.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::{certificate, child, config, genesis};
 use bizra_simplex::types::{Digest, Height, Millis};
 use bizra_simplex::{Block, Certificate, Config, Effect, Event, Message, Record, Safety, State, VoteKind};
-use cluster::{certificate, child, config, genesis};
 
 const NOTHING: [Height; 0] = [];
 

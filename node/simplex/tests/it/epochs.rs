@@ -1,12 +1,9 @@
 //! Headers and the end of an epoch, on the core alone.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::{Cluster, NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Checkpoint, Event, Message, Proposal, Protocol, Version, VoteKind};
-use cluster::{Cluster, NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 
 const CUTOFF: Checkpoint =
     Checkpoint { height: Height(CHECKPOINT_INTERVAL), state: Digest([5; 32]), receipts: Digest([6; 32]) };

@@ -1,5 +1,4 @@
 //! Twins: no split of a network with one Byzantine validator breaks anything; with two of four, forks are found.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use bizra_simulator::twins::{self, Selection};
 

@@ -1,5 +1,4 @@
 //! One driver, fed by hand: what a turn lets out and what it survives.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeMap;
 

@@ -1,16 +1,13 @@
 //! The leader: upon what it builds, what becomes of the driver's material, what it signs (V1, E1, H1, H4, P1, V7).
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::lone::{Lone, block, builds, built, fetches, nullification, proposal, said, signed, signs, vote};
+use crate::cluster::{NEXT_EPOCH, certificate, config, contradiction, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Height, ValidatorIndex, View};
 use bizra_simplex::{
     Block, Checkpoint, Config, Contradiction, Effect, Event, Message, Proposal, Protocol, Record, Verdict, VoteKind,
     Want,
 };
-use cluster::lone::{Lone, block, builds, built, fetches, nullification, proposal, said, signed, signs, vote};
-use cluster::{NEXT_EPOCH, certificate, config, contradiction, genesis};
 
 fn first() -> Block {
     Block { time_milliseconds: 50, ..block(&genesis().block, 1) }

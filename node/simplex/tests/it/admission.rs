@@ -1,15 +1,12 @@
 //! R4 and what precedes every belief: of all that anybody may send, what is checked, what is kept, what counts.
-#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
-mod cluster;
-
+use crate::cluster::lone::{Lone, block, nullification, proposal, said, signed, signs, vote};
+use crate::cluster::{certificate, config, genesis};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, ValidatorIndex, View};
 use bizra_simplex::{
     Block, Certificate, Config, Effect, Event, FUTURE_VIEWS_MAX, Message, PENDING_MAX, Proposal, Record, SignedVote,
     TREE_BLOCKS_MAX, ValidatorSet, Vote, VoteKind,
 };
-use cluster::lone::{Lone, block, nullification, proposal, said, signed, signs, vote};
-use cluster::{certificate, config, genesis};
 
 fn first() -> Block {
     block(&genesis().block, 1)
@@ -186,7 +183,7 @@ fn of_certificates_only_the_first_well_formed_one_of_its_kind_above_the_last_fin
 /// E2.
 #[test]
 fn an_epoch_that_is_over_takes_no_certificate_any_more() {
-    let ending = Block { boundary: Some(cluster::NEXT_EPOCH), ..first() };
+    let ending = Block { boundary: Some(crate::cluster::NEXT_EPOCH), ..first() };
     let mut lone = Lone::new(0);
     let late = lone.asks(nullification(3)).unwrap().0;
     lone.finalize(&[ending], 1);

@@ -1,0 +1,9 @@
+//! Integration tests of the simulator, grouped by topic.
+#![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
+
+mod campaign;
+mod model;
+mod oracle;
+mod pace;
+mod scale;
+mod twins;
