@@ -178,7 +178,7 @@ fn run_twice(start: u64, seeds: u64, jobs: u64) -> bool {
 
 fn run_model(bounds: Bounds, jobs: usize, limit: Duration) -> bool {
     println!("bounds            4 validators, {bounds:?}");
-    let summary = match model::check(bounds, jobs, limit) {
+    let summary = match model::check(bounds, jobs, Some(limit)) {
         Ok(summary) => summary,
         Err(error) => {
             eprintln!("{error}");

@@ -428,21 +428,25 @@ fn finality(of: &Everything, holds: impl Fn(&Replica) -> bool) -> bool {
 ///
 /// # Errors
 /// Never for four validators; the set's own error otherwise.
-pub fn check(bounds: Bounds, jobs: usize, limit: Duration) -> Result<Summary, ValidatorSetError> {
+pub fn check(bounds: Bounds, jobs: usize, limit: Option<Duration>) -> Result<Summary, ValidatorSetError> {
     let validators = ValidatorSet::new(vec![Power(1); COUNT])?;
     let depth = bounds.depth;
     let network = Network { bounds, validators, genesis: Block::genesis(Digest([7; 32]), 0) };
     let began = Instant::now();
     let is_promise = |name: &str| ["agreement", "validity"].contains(&name) || name.starts_with("no ");
     let names: Vec<&'static str> = network.properties().iter().map(|property| property.name).collect();
-    let checker = network.checker().threads(jobs).timeout(limit).target_max_depth(depth).spawn_bfs().join();
+    let mut builder = network.checker().threads(jobs).target_max_depth(depth);
+    if let Some(limit) = limit {
+        builder = builder.timeout(limit);
+    }
+    let checker = builder.spawn_bfs().join();
     let found = checker.discoveries();
     let broken = names.iter().filter(|name| is_promise(name));
     Ok(Summary {
         states: checker.unique_state_count(),
         generated: checker.state_count(),
         depth: checker.max_depth(),
-        is_complete: checker.is_done() && began.elapsed() < limit,
+        is_complete: checker.is_done() && limit.is_none_or(|limit| began.elapsed() < limit),
         violations: broken
             .filter_map(|name| found.get(name).map(|path| (*name, format!("{:?}", path.clone().into_actions()))))
             .collect(),

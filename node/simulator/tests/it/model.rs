@@ -1,16 +1,11 @@
 //! The model check of the shipped core, on bounds that fit a test.
 
-use std::time::Duration;
-
 use bizra_simulator::model::{Bounds, check};
-
-/// Many times what it takes; `make model` goes further.
-const LIMIT: Duration = Duration::from_mins(5);
 
 #[test]
 fn no_order_of_messages_timeouts_and_restarts_breaks_a_promise() {
     for (views, byzantine, crashes, depth) in [(2, 1, 0, 9), (2, 0, 1, 9)] {
-        let summary = check(Bounds { views, byzantine, crashes, depth }, 2, LIMIT).unwrap();
+        let summary = check(Bounds { views, byzantine, crashes, depth }, 2, None).unwrap();
         println!("{views} views, {byzantine} Byzantine, {crashes} crashes: {summary:?}");
         assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
         assert!(summary.is_complete, "{summary:?}");
@@ -20,6 +15,6 @@ fn no_order_of_messages_timeouts_and_restarts_breaks_a_promise() {
 
 #[test]
 fn two_byzantine_validators_of_four_break_agreement() {
-    let summary = check(Bounds { views: 1, byzantine: 2, crashes: 0, depth: 0 }, 2, LIMIT).unwrap();
+    let summary = check(Bounds { views: 1, byzantine: 2, crashes: 0, depth: 0 }, 2, None).unwrap();
     assert!(summary.violations.iter().any(|(name, _)| *name == "agreement"), "{summary:?}");
 }
