@@ -19,10 +19,8 @@ use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 
 use crate::api::admin::{AdminEndpoint, look_at};
-use crate::api::{
-    BlockReader as _, Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http,
-};
-use crate::block_store::BlockStore;
+use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
+use crate::block_store::{BlockReader as _, BlockStore};
 use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, SigningConfiguration};
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
