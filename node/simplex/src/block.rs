@@ -1,4 +1,4 @@
-//! Blocks: an order over batches, by digest. A block's digest does not contain the view it is decided in, so that the same
+//! Blocks, which order batches by digest. A block's digest does not depend on the view that decides it, so the same
 //! block can be proposed again in a later view.
 
 use sha2::{Digest as _, Sha256};
@@ -8,75 +8,78 @@ use crate::types::{Digest, Epoch, Height, ValidatorIndex, View};
 use crate::version::{Protocol, Version};
 use crate::vote::Contradiction;
 
-/// Most batches one block may order. Bounds a proposal to a few kilobytes.
+/// The maximum number of batches in a block. It limits a proposal to a few kilobytes.
 pub const BATCHES_PER_BLOCK_MAX: usize = 256;
 
-/// Executed state is committed to at heights divisible by this (H1). A commitment costs per changed entry, so it is made
-/// once for many blocks.
+/// The executed state is committed to at heights divisible by this number (H1). The cost of a commitment grows with the
+/// number of changed entries, so one commitment covers many blocks.
 pub const CHECKPOINT_INTERVAL: u64 = 16;
 
-/// A block this far above the checkpoint it names may not order anything (H1): if execution cannot keep up, ordering
-/// waits for it, and nobody votes for ever on a state that nobody has computed.
+/// A block more than this many heights above its checkpoint may not order batches (H1). If execution falls behind,
+/// ordering waits for it, so validators never vote indefinitely on top of a state that no node has computed.
 pub const CHECKPOINT_LAG_MAX: u64 = 64;
 
-/// Contradictions of this many epochs before a block's own may be reported in it (V7): those whose validators every node
-/// of the epoch knows without asking its state. Older ones are for the ledger's own transaction.
+/// A block may report equivocations from this many epochs before its own (V7). Every node knows the validators of those
+/// epochs without reading its state. Older equivocations must be reported with a ledger transaction.
 pub const CONTRADICTION_EPOCHS: u64 = 2;
 
 const BLOCK_DOMAIN: &[u8] = b"bizra/v1/block\0";
 
-/// What executing the chain up to a height has brought about.
+/// The result of executing the chain up to a height.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// Last executed height; divisible by [`CHECKPOINT_INTERVAL`], 0 for the genesis.
+    /// The last executed height. It is divisible by [`CHECKPOINT_INTERVAL`], and 0 for the genesis.
     pub height: Height,
-    /// Commitment to the whole state after that height; zero for the genesis, whose state the genesis file names.
+    /// The commitment to the whole state after that height. It is zero for the genesis, whose state the genesis file
+    /// defines.
     pub state: Digest,
-    /// Merkle root over the receipts of all blocks above the checkpoint before, up to this one.
+    /// The Merkle root of the receipts of all blocks after the previous checkpoint, up to and including this one.
     pub receipts: Digest,
 }
 
-/// What the last block of an epoch says of the next one (E1).
+/// The description of the next epoch that the last block of an epoch carries (E1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Boundary {
-    /// Hash of the next epoch's validators, as the state at this epoch's cut-off height names them.
+    /// The hash of the next epoch's validators, as determined by the state at this epoch's cut-off height.
     pub validators: Digest,
-    /// Merkle root over the chunks of the snapshot at the cut-off height of the epoch before; zeros in the first epoch.
+    /// The Merkle root of the chunks of the snapshot at the previous epoch's cut-off height. It is zero in the first
+    /// epoch.
     pub snapshot: Digest,
-    /// The version whose rules hold in the next epoch (P2).
+    /// The protocol version of the next epoch (P2).
     pub version: Version,
 }
 
-/// A block: the next link of the chain and the batches it orders.
+/// A block: its position in the chain and the batches that it orders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
     /// The epoch whose validators may vote for it.
     pub epoch: Epoch,
-    /// One more than the parent's.
+    /// The parent's height plus one.
     pub height: Height,
     /// Digest of the parent block.
     pub parent: Digest,
-    /// The view of its epoch in which it is first proposed; also if another leader proposes it again (E2). The views between
-    /// its parent's and this one were given up (T2).
+    /// The view in which the block was first proposed, even if another leader proposes it again (E2). The views between
+    /// the parent's view and this one were skipped (T2).
     pub view: View,
-    /// The leader that made it; also if another one proposes it again (E2).
+    /// The leader that created the block, even if another leader proposes it again (E2).
     pub proposer: ValidatorIndex,
-    /// The highest version that its proposer could go by (P1).
+    /// The highest protocol version that the proposer supports (P1).
     pub signals: Version,
-    /// Milliseconds since 1970 on the proposer's clock, never below the parent's; informational.
+    /// The proposer's clock in milliseconds since the Unix epoch. It is informational, and never below the parent's
+    /// time.
     pub time_milliseconds: u64,
-    /// The executed state it vouches for (H1); never below the parent's.
+    /// The executed state that the block attests to (H1). It is never below the parent's checkpoint.
     pub checkpoint: Checkpoint,
-    /// Set on the last block of its epoch, the first whose checkpoint reaches the epoch's cut-off height.
+    /// Set on the last block of an epoch, which is the first block whose checkpoint reaches the cut-off height.
     pub boundary: Option<Boundary>,
-    /// Digests of the ordered batches, none twice.
+    /// The digests of the ordered batches, without duplicates.
     pub batches: Vec<Digest>,
-    /// Contradictions of validators that no ancestor reports (V7), ascending by epoch and signer.
+    /// Equivocations that no ancestor reports (V7), in ascending order of epoch and signer.
     pub contradictions: Vec<Contradiction>,
 }
 
 impl Block {
-    /// The block at height 0, the parent of the first proposal. It orders nothing and is final by definition.
+    /// Returns the block at height 0, the parent of the first proposal. It orders nothing and is final by definition.
     pub fn genesis(genesis_hash: Digest, time_milliseconds: u64) -> Self {
         Self {
             epoch: Epoch(0),
@@ -93,8 +96,9 @@ impl Block {
         }
     }
 
-    /// True if the header's fields fit each other, and the cut-off height and version of its epoch (H1, E1, D3, P1, V7).
-    /// Says nothing about the parent, nor about what checkpoint, boundary and contradictions claim.
+    /// Returns true if the header's fields are consistent with each other and with the epoch's cut-off height and
+    /// version (H1, E1, D3, P1, V7). This checks neither the parent nor whether the checkpoint, the boundary and the
+    /// equivocation reports are true.
     pub fn is_well_formed(&self, cutoff: Height, protocol: Protocol) -> bool {
         let mut sorted = self.batches.clone();
         sorted.sort_unstable();
@@ -109,7 +113,8 @@ impl Block {
             && sorted.windows(2).all(|pair| pair[0] != pair[1])
     }
 
-    /// V7: as many as the version allows, of the epochs that may be told of, one for a validator of an epoch.
+    /// V7: the number of reports is within the version's limit, each concerns a reportable epoch, and there is at most
+    /// one for each validator and epoch.
     fn contradictions_fit(&self, protocol: Protocol) -> bool {
         let oldest = self.epoch.0.saturating_sub(CONTRADICTION_EPOCHS);
         self.contradictions.len() <= protocol.rules().contradictions_max
@@ -117,21 +122,21 @@ impl Block {
             && self
                 .contradictions
                 .iter()
-                .all(|told| told.is_well_formed() && (oldest..=self.epoch.0).contains(&told.of().0.0))
+                .all(|report| report.is_well_formed() && (oldest..=self.epoch.0).contains(&report.of().0.0))
     }
 
-    /// True if the block reports somebody whom this one reports too (V7).
+    /// Returns true if this block and `ancestor` report the same validator for the same epoch (V7).
     pub fn reports_again(&self, ancestor: &Self) -> bool {
-        self.contradictions.iter().any(|told| ancestor.contradictions.iter().any(|known| known.of() == told.of()))
+        self.contradictions.iter().any(|report| ancestor.contradictions.iter().any(|known| known.of() == report.of()))
     }
 
-    /// True if the named checkpoint is near enough for the block to order batches.
+    /// Returns true if the block is close enough to its checkpoint to order batches.
     pub fn may_order(&self) -> bool {
         self.height.0.saturating_sub(self.checkpoint.height.0) <= CHECKPOINT_LAG_MAX
     }
 
-    /// True if the block may come directly after `parent`: heights, times and an epoch's views only grow, and checkpoints are
-    /// named one after the other, so that every receipt is under a root that some header names.
+    /// Returns true if the block may directly follow `parent`. Heights and the views of an epoch increase, and time
+    /// never decreases. No checkpoint may be skipped, so that every receipt is covered by a root in some header.
     pub fn follows(&self, parent: &Self) -> bool {
         let (before, now) = (&parent.checkpoint, &self.checkpoint);
         self.height == parent.height.next()
@@ -140,7 +145,7 @@ impl Block {
             && (before == now || before.height.0.checked_add(CHECKPOINT_INTERVAL) == Some(now.height.0))
     }
 
-    /// Identifies the block: SHA-256 over the fixed layout of all its fields.
+    /// Returns the block's identifier: SHA-256 over the fixed layout of all its fields.
     pub fn digest(&self) -> Digest {
         let mut hash = Sha256::new();
         hash.update(BLOCK_DOMAIN);
@@ -165,7 +170,7 @@ impl Block {
             hash.update(batch.0);
         }
         hash.update((self.contradictions.len() as u64).to_be_bytes());
-        for signed in self.contradictions.iter().flat_map(|told| [told.first, told.second]) {
+        for signed in self.contradictions.iter().flat_map(|report| [report.first, report.second]) {
             hash.update(signed.signer.0.to_be_bytes());
             hash.update(signed.vote.epoch.0.to_be_bytes());
             hash.update(signed.vote.view.0.to_be_bytes());

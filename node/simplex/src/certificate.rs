@@ -15,13 +15,13 @@ pub struct Certificate {
 }
 
 impl Certificate {
-    /// View the certificate is about.
+    /// Returns the view of the certified vote.
     pub fn view(&self) -> View {
         self.vote.view
     }
 
-    /// True if the form is right: a kind that certificates have, signers ascending, and a quorum of the set. The
-    /// signatures themselves are checked by whoever answers [`crate::Effect::Verify`].
+    /// Returns true if the vote is of a kind that has certificates, and the signers are in ascending order and form a
+    /// quorum. The handler of [`crate::Effect::Verify`] checks the signatures.
     pub fn is_well_formed(&self, epoch: Epoch, validators: &ValidatorSet) -> bool {
         (self.vote.epoch == epoch || planted(Bug::CrossEpochReplay))
             && self.vote.kind != VoteKind::Propose
@@ -30,7 +30,7 @@ impl Certificate {
             && self.signatures.iter().all(|(signer, _)| validators.power(*signer).is_some())
     }
 
-    /// The single votes the certificate is made of.
+    /// Returns the individual votes of the certificate.
     pub fn votes(&self) -> impl Iterator<Item = SignedVote> + '_ {
         self.signatures.iter().map(|&(signer, signature)| SignedVote { vote: self.vote, signer, signature })
     }

@@ -1,4 +1,4 @@
-//! What enters and leaves the core.
+//! The inputs (events) and outputs (effects) of the core.
 
 use crate::block::{Block, Boundary, Checkpoint};
 use crate::certificate::Certificate;
@@ -6,34 +6,34 @@ use crate::proposal::Proposal;
 use crate::types::{Digest, Height, Millis, ValidatorIndex, View};
 use crate::vote::{Contradiction, SignedVote, Vote};
 
-/// What validators say to each other. Everything in it is untrusted until [`Event::Verified`] says otherwise.
+/// A consensus message. Its contents are untrusted until [`Event::Verified`] confirms the signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// A leader's block.
     Proposal(Proposal),
-    /// One vote; never of kind propose, which travels as a proposal.
+    /// A single vote. It is never a propose vote, which is sent as part of a proposal.
     Vote(SignedVote),
     /// A quorum's votes.
     Certificate(Certificate),
 }
 
-/// Something a node lacks and any peer may have.
+/// Data that a node is missing and can request from any peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Want {
-    /// A block above the last finalised one.
+    /// A block above the last finalized one.
     Block(Digest),
-    /// Whatever certificate a peer has for a view.
+    /// Any certificates that a peer holds for a view.
     View(View),
 }
 
-/// Is what a block orders in hand?
+/// The driver's decision on the contents of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Every body is held, verified, and durable before anything this turn signs is sent (D2); the header's checkpoint
-    /// and boundary are what this node computed itself (H1, E1).
+    /// Every body is held and verified, and is durable before any vote signed in this turn is sent (D2). The header's
+    /// checkpoint and boundary match what this node computed (H1, E1).
     Held,
-    /// The block can never be valid: it orders a batch that is invalid, out of date or final already, or names a state
-    /// or a validator set that is not the one computed here.
+    /// The block can never be valid. It orders a batch that is invalid, expired or already finalized, or its state or
+    /// validator set differs from the one that this node computed.
     Invalid,
 }
 
@@ -44,96 +44,99 @@ pub struct Token(pub u64);
 /// An input of the core.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// First event after construction or recovery.
+    /// The first event after construction or recovery.
     Started,
     /// Time has passed.
     Tick,
     /// This node may sign from now on (S5). Never sent to a full node.
     SigningAllowed,
-    /// A message of a peer. A validator outside the set may send too: a full node relays certificates.
+    /// A message from a peer. The peer need not be a validator, because full nodes relay certificates.
     Received(Message),
-    /// Answer to [`Effect::Verify`]: whether all its signatures are valid.
+    /// The response to [`Effect::Verify`]: whether all signatures are valid.
     Verified(Token, bool),
-    /// Answer to [`Effect::Sign`], after the signing record was synced.
+    /// The response to [`Effect::Sign`], after the signing record was synced.
     Signed(SignedVote),
     /// Whether there are verified batches that the best chain does not order yet.
     Work(bool),
-    /// Whether they are many.
+    /// Whether the backlog of such batches is large.
     MuchWork(bool),
-    /// Answer to [`Effect::Build`].
+    /// The response to [`Effect::Build`].
     Built {
         /// The view to propose in.
         view: View,
-        /// The parent it was built for.
+        /// The parent that the contents were chosen for.
         parent: Digest,
         /// Batches to order.
         batches: Vec<Digest>,
-        /// Wall clock of the proposer, milliseconds since 1970.
+        /// The proposer's wall clock, in milliseconds since the Unix epoch.
         time_milliseconds: u64,
-        /// The checkpoint after the one the parent names, if this node has executed it; else any that is not above.
+        /// The checkpoint after the parent's, if this node has executed it. Otherwise, any checkpoint that is not above
+        /// the parent's.
         checkpoint: Checkpoint,
-        /// What to say of the next epoch if the block turns out to be the last of this one; `None` while the cut-off
-        /// height is not executed.
+        /// The boundary to use if the block is the last of this epoch. It is `None` until the cut-off height is
+        /// executed.
         boundary: Option<Boundary>,
-        /// Contradictions that the chain below the block does not report (V7), ascending; none that [`Effect::Build`]'s
-        /// ancestors do.
+        /// Equivocations that the chain does not report yet (V7), in ascending order. This excludes those reported by
+        /// the ancestors in [`Effect::Build`].
         contradictions: Vec<Contradiction>,
     },
-    /// Answer to [`Effect::Check`]; may come long after.
+    /// The response to [`Effect::Check`]. It may arrive much later.
     Checked(Digest, Verdict),
-    /// A block that was wanted.
+    /// A block that the core requested.
     Fetched(Block),
-    /// Finalised blocks in ascending order and a finalization of the last, from a peer; nothing verified yet.
+    /// Finalized blocks from a peer, in ascending order, with a finalization of the last one. None of it is verified
+    /// yet.
     Range(Vec<Block>, Certificate),
 }
 
-/// Something to be durable before anything of the same turn is sent.
+/// Data that must be durable before any message of the same turn is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A block above the last finalised one, needed to serve peers and to go on after a restart.
+    /// A block above the last finalized one. It is needed to serve peers and to resume after a restart.
     Block(Block),
-    /// A certificate above the last finalised block (R1).
+    /// A certificate above the last finalized block (R1).
     Certificate(Certificate),
 }
 
-/// An order of the core to the driver.
+/// An instruction from the core to the driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Check these signatures and answer with [`Event::Verified`].
+    /// Verify these signatures and respond with [`Event::Verified`].
     Verify(Token, Vec<SignedVote>),
-    /// Write to the signing record, sync, sign, answer with [`Event::Signed`]. A vote that is recorded already is
-    /// signed again without a new entry (V5).
+    /// Write the vote to the signing record, sync, sign, and respond with [`Event::Signed`]. A vote that is already
+    /// recorded is signed again without a new entry (V5).
     Sign(Vote),
-    /// Make durable before this turn sends anything.
+    /// Make the record durable before this turn sends anything.
     Persist(Record),
     /// Send to every other validator.
     Broadcast(Message),
-    /// Choose batches for a block on this parent; answer with [`Event::Built`].
+    /// Choose batches for a block on this parent, and respond with [`Event::Built`].
     Build {
         /// The view to propose in.
         view: View,
-        /// The parent, which is held with all its ancestors down to the last finalised block.
+        /// The parent, which is held with all its ancestors down to the last finalized block.
         parent: Digest,
-        /// Unfinalised ancestors of the new block, whose batches must not be named again (D3).
+        /// The unfinalized ancestors of the new block. Their batches must not be listed again (D3).
         ancestors: Vec<Block>,
     },
-    /// Obtain and verify what this block orders, compare what its header claims with what was executed here; answer with
-    /// [`Event::Checked`] when it is decided.
+    /// Fetch and verify the block's batches, and compare its header with the local execution. Respond with
+    /// [`Event::Checked`] once the verdict is known.
     Check {
         /// The block.
         block: Block,
         /// A peer that should hold the bodies: the leader that proposed it.
         leader: ValidatorIndex,
     },
-    /// Ask peers for this, one after the other; asked again every resend interval while it lacks.
+    /// Request this from peers, one peer at a time. The core repeats the effect every resend interval while the data is
+    /// missing.
     Fetch(Want, Option<ValidatorIndex>),
-    /// More than a few finalised blocks are missing: fetch ranges up to this height.
+    /// More than a few finalized blocks are missing: fetch ranges up to this height.
     CatchUp(Height),
-    /// These blocks are final, in ascending order without gaps; the certificate finalises the last. If that carries a
-    /// boundary, the epoch is over ([`crate::State::is_over`]) and nothing else is signed in it.
+    /// These blocks are final. They are in ascending order without gaps, and the certificate finalizes the last one. If
+    /// that block carries a boundary, the epoch is over ([`crate::State::is_over`]) and nothing more is signed in it.
     Commit(Vec<Block>, Certificate),
-    /// Wake the core with [`Event::Tick`] at this time; replaces the timer before.
+    /// Send [`Event::Tick`] at this time. This replaces the previous timer.
     SetTimer(Millis),
-    /// Two votes of one validator that contradict each other (V6).
+    /// Two conflicting votes of one validator (V6).
     Evidence(SignedVote, SignedVote),
 }

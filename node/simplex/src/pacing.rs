@@ -1,22 +1,22 @@
-//! Time: when a leader proposes and when a follower gives up on it (T3, T4). Nothing here touches safety.
+//! Timing: when a leader proposes and when a follower times out (T3, T4). Nothing in this module affects safety.
 
 use std::collections::BTreeMap;
 
 use crate::planted::{Bug, planted};
 use crate::types::ValidatorIndex;
 
-/// Durations, in milliseconds. All nodes of a network should use the same.
+/// Protocol durations in milliseconds. All nodes of a network should use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// First timeout of a view.
+    /// The timeout of a view before any backoff.
     pub base_milliseconds: u64,
-    /// Longest timeout; above the assumed maximum delay of the network.
+    /// The longest timeout. It must exceed the assumed maximum network delay.
     pub cap_milliseconds: u64,
-    /// Least time between two proposals.
+    /// The minimum time between two proposals.
     pub min_view_milliseconds: u64,
     /// Time between two proposals when there is nothing to order.
     pub heartbeat_milliseconds: u64,
-    /// How often unfinalised votes and wants are sent again.
+    /// The interval at which unfinalized votes and open requests are resent.
     pub resend_milliseconds: u64,
 }
 
@@ -32,36 +32,39 @@ impl Default for Timing {
     }
 }
 
-/// A suspected leader that was heard of gets the full timeout after this many turns, after twice as many, and so on (T3).
+/// A suspected leader that has voted gets the full timeout after this many turns, then after twice as many, and so on
+/// (T3).
 const FULL_TIMEOUT_TURN_FIRST: u32 = 8;
 
-/// And every so many turns.
+/// It also gets the full timeout at every multiple of this many turns.
 const FULL_TIMEOUT_TURN: u32 = 64;
 
-/// A suspected leader gets so many times what views take (T3), within these parts of the first timeout.
-const SUSPECTED_TIMES: u64 = 3;
-const SUSPECTED_PART_MIN: u64 = 16;
+/// A suspected leader's timeout is this multiple of the average view duration (T3), but at least
+/// `1 / SUSPECTED_DIVISOR_MAX` of the base timeout and at most the base timeout.
+const SUSPECTED_FACTOR: u64 = 3;
+const SUSPECTED_DIVISOR_MAX: u64 = 16;
 
-/// So many views back count half of what views take.
-const USUAL_VIEWS: u64 = 8;
+/// The length, in views, of the moving average of view durations.
+const AVERAGE_VIEWS: u64 = 8;
 
-/// Local judgement of timeouts.
+/// The local state from which view timeouts are computed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pacing {
-    /// Views in a row that were nullified, or given up by this node before they were notarized; reset by finality.
+    /// The number of consecutive views that were nullified, or that this node voted to nullify before they were
+    /// notarized. A finalization resets it.
     failed: u32,
     /// Leaders whose last view was nullified.
     suspects: BTreeMap<ValidatorIndex, Suspect>,
-    /// What views take from the start of their timer to their notarization, in microseconds; a moving average.
+    /// The moving average of the time from the start of a view's timer to its notarization, in microseconds.
     usual: Option<u64>,
 }
 
-/// A leader that may be slow, down, or lying.
+/// A leader that may be slow, down or Byzantine.
 #[derive(Clone, Copy, Debug, Default)]
 struct Suspect {
     /// Turns since its last success.
     turns: u32,
-    /// It has voted since it had the full timeout last: it runs.
+    /// The leader has voted since it last had the full timeout, so it is running.
     was_heard: bool,
 }
 
@@ -81,43 +84,45 @@ impl Pacing {
         suspect.turns = suspect.turns.saturating_add(1);
     }
 
-    /// What stays true in the next epoch, where each validator that is still there has the index that `index` tells.
+    /// Returns the state to carry into the next epoch. `index` maps each remaining validator to its new index.
     pub(crate) fn renumbered(&self, index: impl Fn(ValidatorIndex) -> Option<ValidatorIndex>) -> Self {
         let suspects = self.suspects.iter().filter_map(|(leader, suspect)| Some((index(*leader)?, *suspect)));
         Self { failed: 0, suspects: suspects.collect(), usual: self.usual }
     }
 
-    /// True for a leader whose last view was nullified.
+    /// Returns true for a leader whose last view was nullified.
     pub(crate) fn suspects(&self, leader: ValidatorIndex) -> bool {
         self.suspects.contains_key(&leader)
     }
 
-    /// A new vote of this validator was counted.
+    /// Records that a new vote of this validator was counted.
     pub(crate) fn voted(&mut self, validator: ValidatorIndex) {
         if let Some(suspect) = self.suspects.get_mut(&validator) {
             suspect.was_heard = true;
         }
     }
 
-    /// If this node had given the view up, so had others perhaps, and nobody finalises what they gave up. In a network
-    /// whose delay is a little below the timeout that could go on for ever, every view notarized and none final.
-    pub(crate) fn view_notarized(&mut self, leader: ValidatorIndex, given_up: bool) {
-        self.failed = self.failed.saturating_add(u32::from(given_up));
+    /// Records a notarized view. If this node had voted to nullify it, others may have too, and none of them can
+    /// finalize it, so the view counts as failed. Otherwise, with a network delay just below the timeout, every view
+    /// could be notarized and none finalized, indefinitely.
+    pub(crate) fn view_notarized(&mut self, leader: ValidatorIndex, timed_out: bool) {
+        self.failed = self.failed.saturating_add(u32::from(timed_out));
         self.suspects.remove(&leader);
     }
 
-    /// So many milliseconds after its timer had begun a view was notarized, and not given up before.
-    pub(crate) fn view_took(&mut self, milliseconds: u64) {
+    /// Records the time from the start of a view's timer to its notarization, for a view in which this node did not
+    /// time out.
+    pub(crate) fn record_view_duration(&mut self, milliseconds: u64) {
         let took = milliseconds.saturating_mul(1_000);
         self.usual =
-            Some(self.usual.map_or(took, |usual| (usual.saturating_mul(USUAL_VIEWS - 1) + took) / USUAL_VIEWS));
+            Some(self.usual.map_or(took, |usual| (usual.saturating_mul(AVERAGE_VIEWS - 1) + took) / AVERAGE_VIEWS));
     }
 
     pub(crate) fn block_finalized(&mut self) {
         self.failed = 0;
     }
 
-    /// How long to wait for this leader, in milliseconds.
+    /// Returns the timeout for this leader, in milliseconds.
     pub(crate) fn timeout(&self, timing: &Timing, leader: ValidatorIndex) -> u64 {
         if self.failed == 0 || planted(Bug::TimerNoBackOff) {
             return match self.suspects.get(&leader) {
@@ -133,7 +138,7 @@ impl Pacing {
 impl Pacing {
     fn suspected_timeout(&self, base: u64) -> u64 {
         let Some(usual) = self.usual else { return base / 4 };
-        (SUSPECTED_TIMES.saturating_mul(usual) / 1_000).clamp(base / SUSPECTED_PART_MIN, base)
+        (SUSPECTED_FACTOR.saturating_mul(usual) / 1_000).clamp(base / SUSPECTED_DIVISOR_MAX, base)
     }
 }
 
@@ -142,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_double_up_to_the_cap_and_fall_back_with_finality() {
+    fn timeouts_double_up_to_the_cap_and_reset_on_finalization() {
         let timing = Timing::default();
         let mut pacing = Pacing::default();
         let leader = ValidatorIndex(2);
@@ -158,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_that_was_given_up_counts_though_it_was_notarized_in_the_end() {
+    fn a_view_that_timed_out_counts_as_failed_even_if_notarized_later() {
         let timing = Timing::default();
         let mut pacing = Pacing::default();
         let leader = ValidatorIndex(2);
@@ -173,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspected_leader_gets_a_quarter_and_the_whole_ever_more_seldom() {
+    fn a_suspected_leader_gets_the_full_timeout_at_growing_intervals() {
         let timing = Timing::default();
         let mut pacing = Pacing::default();
         let leader = ValidatorIndex(2);
@@ -191,31 +196,31 @@ mod tests {
         let whole: Vec<usize> = (1..).zip(turns(200, true)).filter(|(_, time)| *time == 1_000).map(|of| of.0).collect();
         assert_eq!(whole, [8, 16, 32, 64, 128, 192]);
         let whole = turns(200, false).iter().filter(|timeout| **timeout == 1_000).count();
-        assert_eq!(whole, 1, "it has voted since the last whole one, and then nobody waits for who is down");
+        assert_eq!(whole, 1, "a leader that has stopped voting gets only one more full timeout");
     }
 
     #[test]
-    fn who_is_suspected_and_what_views_take_outlast_the_epoch() {
+    fn suspects_and_view_durations_carry_over_to_the_next_epoch() {
         let timing = Timing::default();
         let mut pacing = Pacing::default();
-        (0..40).for_each(|_| pacing.view_took(30));
+        (0..40).for_each(|_| pacing.record_view_duration(30));
         for leader in [1, 2] {
             pacing.view_nullified(ValidatorIndex(leader));
         }
-        // The second one left, and the others moved up.
+        // Validator 1 has left, and the following ones have moved up by one index.
         let next = pacing.renumbered(|index| (index.0 != 1).then(|| ValidatorIndex(index.0.saturating_sub(1))));
         let timeouts = [0, 1, 2].map(|leader| next.timeout(&timing, ValidatorIndex(leader)));
         assert_eq!(timeouts, [1_000, 90, 1_000]);
     }
 
     #[test]
-    fn a_suspected_leader_gets_some_times_what_views_take() {
+    fn a_suspected_leader_gets_a_multiple_of_the_average_view_duration() {
         let timing = Timing::default();
         let leader = ValidatorIndex(2);
         for (takes, expected) in [(1, 62), (30, 90), (200, 600), (400, 1_000)] {
             let mut pacing = Pacing::default();
-            (0..40).for_each(|_| pacing.view_took(takes));
-            assert_eq!(pacing.timeout(&timing, leader), 1_000, "nothing is held against it");
+            (0..40).for_each(|_| pacing.record_view_duration(takes));
+            assert_eq!(pacing.timeout(&timing, leader), 1_000, "the leader is not suspected");
             pacing.view_nullified(leader);
             pacing.block_finalized();
             assert_eq!(pacing.timeout(&timing, leader), expected, "of views that take {takes} ms");

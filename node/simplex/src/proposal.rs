@@ -13,8 +13,8 @@ use crate::vote::{SignedVote, Vote, VoteKind};
 pub struct Proposal {
     /// The view it is proposed in.
     pub view: View,
-    /// The view whose certificate lets the parent be built upon; 0 if the parent is the last block of the epoch before,
-    /// or the genesis block. For a block proposed again (E2), the view of its own notarization.
+    /// The view whose certificate justifies the parent. It is 0 if the parent is the genesis block or the last block of
+    /// the previous epoch. For a repeated proposal (E2), it is the view of the block's own notarization.
     pub parent_view: View,
     /// The block.
     pub block: Block,
@@ -26,7 +26,7 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// What the leader signs.
+    /// Returns the vote that the leader signs.
     pub fn vote(&self) -> Vote {
         Vote { epoch: self.block.epoch, view: self.view, kind: VoteKind::Propose, digest: self.block.digest() }
     }
@@ -36,14 +36,14 @@ impl Proposal {
         SignedVote { vote: self.vote(), signer: leader, signature: self.signature }
     }
 
-    /// True if this is the last block of its epoch, proposed again after it was notarized (E2).
+    /// Returns true if this is the last block of its epoch, proposed again after it was notarized (E2).
     pub fn is_repeated(&self) -> bool {
         self.block.boundary.is_some()
             && self.justification.as_ref().is_some_and(|certificate| certificate.vote.digest == self.block.digest())
     }
 
-    /// True if view, parent view, justification and block fit each other. Says nothing about the parent block itself,
-    /// which may not be known yet, nor about signatures.
+    /// Returns true if the view, the parent view, the justification and the block are consistent. This checks neither
+    /// the signatures nor the parent block, which may not be known yet.
     pub fn is_well_formed(&self, epoch: Epoch, cutoff: Height, validators: &ValidatorSet, protocol: Protocol) -> bool {
         let justified = match &self.justification {
             None => self.parent_view == View(0),
@@ -56,8 +56,8 @@ impl Proposal {
                     && certificate.is_well_formed(epoch, validators)
             }
         };
-        // P1, T2: a signal is its proposer's own word, and the view is the proposer's. Who proposes a boundary again repeats
-        // another one's, and the notarization shows that this was checked when it was new.
+        // P1, T2: the version signal and the view must be those of the proposing leader. A repeated boundary carries
+        // those of its first proposer, and its notarization shows that they were checked then.
         let own =
             self.is_repeated() || (validators.leader(self.view) == self.block.proposer && self.view == self.block.view);
         justified

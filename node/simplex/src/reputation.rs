@@ -1,28 +1,31 @@
-//! How much of its power counts when turns to lead are given out (T2): less after turns that came to nothing.
+//! Leader reputation (T2): the fraction of a validator's power that counts in the leader rotation. Missed turns reduce
+//! it.
 //!
-//! A pure function of what the chain has on record: each block names the view it was first proposed in
-//! ([`Block::view`](crate::Block::view)), so the leaders of the views between a block and its parent had a turn and no
-//! block. Integers, rounded down, the same everywhere. Votes, quorums and certificates know nothing of it.
+//! Reputation is a pure function of the chain. Each block records the view in which it was first proposed
+//! ([`Block::view`](crate::Block::view)), so the leaders of the views between a block and its parent missed their
+//! turns. The computation uses integers and rounds down, so every node gets the same result. Reputation does not affect
+//! votes, quorums or certificates.
 
-/// Share of its power with which a validator takes turns, in 1/1024: from 1/8 to the whole.
+/// The fraction of a validator's power that counts in the rotation, in units of 1/1024. It ranges from 1/8 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reputation(u16);
 
-/// A validator's turns to lead in one span of the chain.
+/// A validator's turns as leader in one span of the chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Turns {
     /// Views it led whose block became part of the chain.
     pub led: u64,
-    /// Views it led that were given up.
+    /// Views it led that were skipped.
     pub missed: u64,
 }
 
-/// So many turns with the success that the reputation so far foretells are added to those on record: a handful of turns is
-/// no measure of anybody.
+/// This many virtual turns, with the success rate that the current reputation predicts, are added to the recorded ones,
+/// because a few turns are too small a sample.
 const PRIOR_TURNS: u128 = 8;
 
-/// What a span without a missed turn adds, in 1/1024: nobody stays down for want of turns to show it is back.
-const REGAINED: u16 = 64;
+/// The bonus for a span without a missed turn, in units of 1/1024. It lets a validator recover even if it gets few
+/// turns.
+const RECOVERY_BONUS: u16 = 64;
 
 impl Default for Reputation {
     fn default() -> Self {
@@ -31,30 +34,30 @@ impl Default for Reputation {
 }
 
 impl Reputation {
-    /// All of its power counts: newcomers, and who missed nothing.
+    /// The maximum, held by new validators and by those that have missed no turn.
     pub const FULL: Self = Self(1024);
 
-    /// The least, an eighth: who is back is heard of soon, and nobody is shut out.
+    /// The minimum, 1/8. No validator is excluded, and one that returns soon gets a turn.
     pub const FLOOR: Self = Self(128);
 
-    /// A reputation of so many 1/1024, if it is one.
+    /// Returns the reputation `share` / 1024, or `None` if that is out of range.
     pub fn new(share: u16) -> Option<Self> {
         (Self::FLOOR.0..=Self::FULL.0).contains(&share).then_some(Self(share))
     }
 
-    /// In 1/1024.
+    /// Returns the value in units of 1/1024.
     pub fn get(self) -> u16 {
         self.0
     }
 
-    /// The reputation after these turns: the share of them that came to something, with [`PRIOR_TURNS`] of the present
-    /// reputation mixed in, and some regained if none was missed.
+    /// Returns the reputation after these turns. It is their success rate, blended with [`PRIOR_TURNS`] at the current
+    /// reputation, plus a bonus if no turn was missed.
     #[must_use]
     pub fn after(self, turns: Turns) -> Self {
         let (led, missed) = (u128::from(turns.led), u128::from(turns.missed));
         let earned = PRIOR_TURNS * u128::from(self.0) + led * u128::from(Self::FULL.0);
         let share = (earned / (PRIOR_TURNS + led + missed)) as u16;
-        let regained = if missed == 0 { REGAINED } else { 0 };
+        let regained = if missed == 0 { RECOVERY_BONUS } else { 0 };
         Self((share + regained).clamp(Self::FLOOR.0, Self::FULL.0))
     }
 }
@@ -68,7 +71,7 @@ mod tests {
     const GOOD: Turns = Turns { led: 8, missed: 0 };
 
     #[test]
-    fn who_misses_every_turn_falls_to_an_eighth_and_who_is_back_is_whole_after_three_epochs_of_eight_turns() {
+    fn reputation_falls_to_an_eighth_and_recovers_in_three_epochs_of_eight_turns() {
         let down = Reputation::FULL.after(Turns { led: 0, missed: 56 });
         assert_eq!(down, Reputation::FLOOR);
         let up: Vec<u16> =
@@ -89,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn only_shares_from_an_eighth_to_the_whole_are_reputations() {
+    fn reputation_ranges_from_an_eighth_to_one() {
         for share in [0, 127, 1025, u16::MAX] {
             assert_eq!(Reputation::new(share), None);
         }
@@ -103,13 +106,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_stays_within_its_bounds_whatever_the_counts(before in reputation(), led: u64, missed: u64) {
+        fn reputation_stays_in_range_for_any_turn_counts(before in reputation(), led: u64, missed: u64) {
             let after = before.after(Turns { led, missed });
             prop_assert!(Reputation::new(after.get()).is_some());
         }
 
         #[test]
-        fn a_turn_that_came_to_something_never_counts_against_anybody(
+        fn a_successful_turn_never_lowers_reputation(
             before in reputation(),
             led in 0_u64..2_000,
             missed in 0_u64..2_000,
@@ -120,13 +123,13 @@ mod tests {
         }
 
         #[test]
-        fn who_misses_nothing_never_falls(before in reputation(), led in 0_u64..2_000) {
+        fn reputation_never_falls_without_a_missed_turn(before in reputation(), led in 0_u64..2_000) {
             let after = before.after(Turns { led, missed: 0 });
             prop_assert!(after >= before);
         }
 
         #[test]
-        fn who_did_better_before_is_not_worse_after(
+        fn the_update_preserves_the_order_of_reputations(
             a in reputation(),
             b in reputation(),
             led in 0_u64..200,

@@ -1,4 +1,4 @@
-//! What is known of one view: its proposal, votes and certificates.
+//! The state of one view: its proposal, votes and certificates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,42 +9,42 @@ use crate::types::{Digest, Signature, ValidatorIndex};
 use crate::validators::ValidatorSet;
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-/// One view's knowledge.
+/// Everything that this node knows about one view.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Round {
     pub(crate) proposal: Option<Proposal>,
     /// Digest of the proposed block.
     pub(crate) proposed: Option<Digest>,
-    /// First vote of each kind of each signer; a second, different one is evidence and not counted.
+    /// The first vote of each kind from each signer. A second, different vote is evidence and is not counted.
     votes: BTreeMap<(VoteKind, ValidatorIndex), (Digest, Signature)>,
-    /// Who contradicted itself here: once is enough, a repetition costs nothing any more.
+    /// The validators that equivocated in this view. One report is enough, so repetitions cause no further work.
     accused: BTreeSet<ValidatorIndex>,
-    /// What was proposed can never be valid.
+    /// The proposed block can never be valid.
     pub(crate) unsound: bool,
     pub(crate) notarization: Option<Certificate>,
     pub(crate) nullification: Option<Certificate>,
     pub(crate) finalization: Option<Certificate>,
 }
 
-/// What a vote did to a round.
+/// The result of counting a vote.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Counted {
-    /// It was new.
+    /// The vote is new.
     New,
-    /// It was there already.
+    /// The vote adds nothing to what is known.
     Known,
-    /// It contradicts an earlier vote of the same signer.
+    /// The vote conflicts with this earlier vote of the same signer.
     Conflict(SignedVote),
 }
 
 impl Round {
-    /// Keeps the view's proposal; `digest` is its block's.
+    /// Stores the view's proposal. `digest` is the digest of its block.
     pub(crate) fn propose(&mut self, digest: Digest, proposal: Proposal) {
         self.proposed = Some(digest);
         self.proposal = Some(proposal);
     }
 
-    /// True if this validator contradicted itself here.
+    /// Returns true if this validator equivocated in this view.
     pub(crate) fn accuses(&self, signer: ValidatorIndex) -> bool {
         self.accused.contains(&signer)
     }
@@ -55,7 +55,7 @@ impl Round {
         Some(SignedVote { vote: Vote { digest, ..*vote }, signer, signature })
     }
 
-    /// True if counting this vote could change anything.
+    /// Returns true if counting this vote could change anything.
     pub(crate) fn wants(&self, vote: &SignedVote) -> bool {
         match self.vote(&vote.vote, vote.signer) {
             None => true,
@@ -79,7 +79,7 @@ impl Round {
         }
     }
 
-    /// The certificate that the counted votes make for `vote`, if a quorum agrees on it.
+    /// Returns a certificate for `vote` if the counted votes form a quorum for it.
     pub(crate) fn quorum(&self, vote: Vote, validators: &ValidatorSet) -> Option<Certificate> {
         let equal = || {
             let range = (vote.kind, ValidatorIndex(0))..=(vote.kind, ValidatorIndex(u16::MAX));
@@ -102,7 +102,7 @@ impl Round {
         }
     }
 
-    /// Stores a certificate; false if one of its kind is held already.
+    /// Stores a certificate. Returns false if one of the same kind is already held.
     pub(crate) fn hold(&mut self, certificate: Certificate) -> bool {
         let slot = match certificate.vote.kind {
             VoteKind::Propose => return false,
@@ -117,12 +117,12 @@ impl Round {
         true
     }
 
-    /// Everything held, strongest first.
+    /// Returns all held certificates, strongest first.
     pub(crate) fn certificates(&self) -> impl Iterator<Item = &Certificate> {
         [&self.finalization, &self.notarization, &self.nullification].into_iter().flatten()
     }
 
-    /// The certificate that makes this view a parent: its block may be built upon.
+    /// Returns the certificate that allows this view's block to be a parent.
     pub(crate) fn justification(&self) -> Option<&Certificate> {
         self.notarization.as_ref().or(self.finalization.as_ref())
     }
@@ -140,9 +140,9 @@ mod tests {
         SignedVote { vote, signer: ValidatorIndex(signer), signature: Signature([signer as u8; 64]) }
     }
 
-    /// E4: both votes of a contradiction are told, once for each signer.
+    /// V6: both votes of an equivocation are reported, once for each signer.
     #[test]
-    fn a_contradiction_is_told_with_the_vote_that_was_first_and_only_once() {
+    fn an_equivocation_is_reported_once_with_the_first_vote() {
         for (first, second) in [
             (signed(VoteKind::Notarize, 1, 2), signed(VoteKind::Notarize, 9, 2)),
             (signed(VoteKind::Propose, 1, 2), signed(VoteKind::Propose, 9, 2)),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_of_other_kinds_and_signers_stand_beside_each_other() {
+    fn votes_of_different_kinds_and_signers_do_not_conflict() {
         let mut round = Round::default();
         for vote in [
             signed(VoteKind::Notarize, 1, 2),
@@ -169,7 +169,7 @@ mod tests {
         ] {
             assert!(round.wants(&vote));
             assert_eq!(round.count(&vote), Counted::New);
-            assert!(!round.wants(&vote), "it is there");
+            assert!(!round.wants(&vote), "it is already counted");
         }
         assert_eq!(round.vote(&signed(VoteKind::Nullify, 0, 2).vote, ValidatorIndex(2)), None);
     }
@@ -186,9 +186,9 @@ mod tests {
         assert!(round.wants(&signed(VoteKind::Notarize, 9, 3)), "another signer's");
     }
 
-    /// R1: what is held already is not forwarded again.
+    /// R1: a certificate that is already held is not forwarded again.
     #[test]
-    fn of_each_kind_one_certificate_is_held() {
+    fn one_certificate_of_each_kind_is_held() {
         let mut round = Round::default();
         for kind in [VoteKind::Notarize, VoteKind::Nullify, VoteKind::Finalize] {
             let certificate = Certificate { vote: signed(kind, 1, 0).vote, signatures: Vec::new() };

@@ -1,4 +1,5 @@
-//! The rules: what follows from what is known. Each runs until none has anything left to do.
+//! The protocol rules, which derive effects from the current state. They run until none of them has anything left to
+//! do.
 
 use std::ops::Bound;
 
@@ -14,9 +15,9 @@ use crate::tree::{Anchor, Path, Reach};
 use crate::types::{Digest, Millis, Signature, View};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-/// Where a block of some view may attach.
+/// The parent on which a block of a given view may be built.
 enum Parent {
-    /// To this block, notarized or finalised in this view.
+    /// This block, which was notarized or finalized in this view.
     At(View, Digest),
     /// Unknown until the certificate of this view is held.
     Missing(View),
@@ -24,7 +25,7 @@ enum Parent {
 
 impl State {
     pub(crate) fn advance(&mut self) {
-        // Each pass either moves the anchor or the view up, or signs or asks for something once: it ends.
+        // The loop terminates, because each pass advances the anchor or the view.
         while !self.is_over() && (self.commit() || self.enter_next_view()) {}
         if !self.is_over() {
             self.propose();
@@ -46,7 +47,7 @@ impl State {
         self.signing_allowed && self.safety.may_sign(vote)
     }
 
-    /// V5: the only place that signs.
+    /// V5: this is the only place that signs a new vote.
     fn sign(&mut self, vote: Vote) {
         self.safety.sign(&vote);
         self.effects.push(Effect::Sign(vote));
@@ -58,8 +59,8 @@ impl State {
         }
     }
 
-    /// T1, second half: a finalization makes its block and all below it final. While the highest one lacks ancestors, a
-    /// lower one, as a range brings it, moves the anchor towards it.
+    /// T1: a finalization makes its block and all ancestors final. While the highest finalization has missing
+    /// ancestors, a lower one, such as one from a range, advances the anchor toward it.
     fn commit(&mut self) -> bool {
         let mut up_to = Some(View(u64::MAX));
         while let Some(Vote { view, digest, .. }) = up_to.and_then(|view| self.finalization(view)).map(|held| held.vote)
@@ -70,10 +71,11 @@ impl State {
                     self.finalized(blocks, certificate);
                     return true;
                 }
-                // All finalizations down to there lack the same block.
+                // All finalizations down to that view are missing the same block.
                 Path::Missing(gap) => gap.below.map_or(view, |below| below.min(view)),
-                // Foreign: more than a third of the power is Byzantine, two finalised blocks stand at one height. Nothing
-                // safe is left to do but to stay where we are; the driver sees the certificate in the records.
+                // A foreign path means that two finalized blocks have the same height, so more than a third of the
+                // power is Byzantine. The only safe action is to stay at the anchor. The driver sees the certificate in
+                // the records.
                 Path::Complete(_) | Path::Foreign => view,
             };
             up_to = lowest.previous();
@@ -82,8 +84,8 @@ impl State {
         false
     }
 
-    /// The highest finalization up to a view. E6: nothing becomes final above the block after which the chain was restarted,
-    /// and that one also by its notarization.
+    /// Returns the highest finalization up to a view. E6: no block above the restart block becomes final, and the
+    /// restart block is also final with only its notarization.
     fn finalization(&self, up_to: View) -> Option<&Certificate> {
         let (config, tree) = (&self.config, &self.tree);
         let allowed = |certificate: &&Certificate| {
@@ -96,7 +98,8 @@ impl State {
         })
     }
 
-    /// Views above the highest finalization. Those below it are settled, even while their blocks are missing: no vote counts there.
+    /// Returns the views above the highest finalization. Lower views are settled even while their blocks are missing,
+    /// so votes in them have no effect.
     fn open_rounds(&self) -> impl Iterator<Item = (&View, &Round)> {
         let settled = self.finalization(View(u64::MAX)).map_or(self.tree.anchor.view, Certificate::view);
         self.rounds.range((Bound::Excluded(settled), Bound::Unbounded))
@@ -119,7 +122,8 @@ impl State {
         self.rounds = self.rounds.split_off(&view.next());
         self.safety.close(view);
         self.pacing.block_finalized();
-        // The rules ask again for blocks that still lack; those of dead branches nobody may ever have.
+        // The rules request blocks again if they are still missing. Blocks of dead branches may not be available from
+        // any peer.
         self.wanted.retain(|want| matches!(want, Want::View(wanted) if *wanted > view));
         self.anchor_certificate = Some(certificate.clone());
         self.effects.push(Effect::Commit(blocks, certificate));
@@ -134,19 +138,19 @@ impl State {
             .find(|(_, round)| round.certificates().next().is_some())
             .map_or(self.tree.anchor.view, |(view, _)| *view);
         let next = certified.next();
-        // Also false in the last view there is: nothing follows it.
+        // This also covers the largest possible view, which has no successor.
         if next <= self.view {
             return false;
         }
-        // Judge the leaders of the views just left.
+        // Update the timeouts from the outcome of the views that were just left.
         let took = self.now.0.saturating_sub(self.timer_start().0);
         for (view, round) in self.rounds.range(self.view..=certified) {
             let leader = self.config.validators.leader(*view);
             if round.justification().is_some() {
-                let given_up = self.safety.votes(*view).nullified;
-                self.pacing.view_notarized(leader, given_up);
-                if *view == self.view && !given_up {
-                    self.pacing.view_took(took);
+                let timed_out = self.safety.votes(*view).nullified;
+                self.pacing.view_notarized(leader, timed_out);
+                if *view == self.view && !timed_out {
+                    self.pacing.record_view_duration(took);
                 }
             } else if round.nullification.is_some() {
                 self.pacing.view_nullified(leader);
@@ -175,8 +179,8 @@ impl State {
         Parent::At(anchor.view, anchor.digest)
     }
 
-    /// Succeeds if this block was notarized or finalised in a view below `view`, and every view between is nullified. Else says of which view
-    /// a certificate is missing.
+    /// Succeeds if this block was notarized or finalized in a view below `view` and every view in between is nullified.
+    /// Otherwise returns a view whose certificate is missing.
     fn is_base(&self, digest: Digest, view: View) -> Result<(), View> {
         let anchor = &self.tree.anchor;
         let mut at = view;
@@ -193,11 +197,11 @@ impl State {
         if digest == anchor.digest || planted(Bug::ParentUnchecked) {
             return Ok(());
         }
-        // Of a view that was nullified as well.
+        // The block belongs to a view that was also nullified.
         Err(self.tree.get(digest).map_or(view, |block| block.view))
     }
 
-    /// T2, T4: the leader asks for a block once its parent is known and its time has come.
+    /// T2, T4: the leader requests the contents of a block once the parent is known and the proposal is due.
     fn propose(&mut self) {
         let view = self.view;
         let me = self.config.me;
@@ -220,7 +224,7 @@ impl State {
                         .last()
                         .is_some_and(|block| block.boundary.is_some() && !planted(Bug::PastTheBoundary)) =>
                 {
-                    // E2: nothing follows the last block of an epoch but itself, until a view finalises it.
+                    // E2: the last block of an epoch has no child. It is proposed again until a view finalizes it.
                     self.build_requested = Some(view);
                     if let Some(block) = ancestors.pop() {
                         self.propose_block(view, parent_view, block);
@@ -236,8 +240,9 @@ impl State {
         }
     }
 
-    /// When the leader of the current view may propose (T4). The proposal before came before the view was entered; a
-    /// later one is for a view to come, and its Byzantine leader must not hold this one up until it is nullified.
+    /// Returns the time from which the current leader may propose (T4). The previous proposal arrived before this view
+    /// was entered. A later one is for a future view, and must not let a Byzantine leader delay this view until it is
+    /// nullified.
     fn proposal_due(&self) -> Millis {
         let timing = &self.config.timing;
         let last = self.last_proposal.min(self.entered);
@@ -245,7 +250,7 @@ impl State {
         last.plus(self.work_since.map_or(timing.heartbeat_milliseconds, |_| busy))
     }
 
-    /// The answer to [`Effect::Build`]: the driver's material, fitted to its parent.
+    /// Handles the response to [`Effect::Build`]: adjusts the driver's contents to the parent and proposes the block.
     pub(crate) fn built(&mut self, view: View, mut block: Block) {
         if view != self.view || self.build_requested != Some(view) {
             return;
@@ -255,19 +260,19 @@ impl State {
             return;
         };
         if expected != block.parent {
-            // A better parent became known meanwhile: build again.
+            // A better parent has become known in the meantime, so build again.
             self.build_requested = None;
             return;
         }
         block.height = parent.height.next();
         block.time_milliseconds = block.time_milliseconds.max(parent.time_milliseconds);
-        // H1: a leader that lags in execution repeats what its parent vouched for.
+        // H1: a leader that lags in execution repeats the parent's checkpoint.
         if block.checkpoint.height <= parent.checkpoint.height {
             block.checkpoint = parent.checkpoint;
         }
-        // E1: only the last block of the epoch tells of the next one.
+        // E1: only the last block of the epoch describes the next epoch.
         block.boundary = block.boundary.filter(|_| block.checkpoint.height >= self.config.cutoff);
-        // V7: what the version of the epoch allows.
+        // V7: keep only as many reports as the epoch's version allows.
         block.contradictions.truncate(self.config.protocol.rules().contradictions_max);
         if !block.may_order() {
             block.batches.clear();
@@ -277,7 +282,8 @@ impl State {
         }
     }
 
-    /// V1: one proposal a view. It is recorded before it is signed, and notarized in the same turn.
+    /// V1: proposes at most once in a view. The proposal is recorded before it is signed, and notarized in the same
+    /// turn.
     fn propose_block(&mut self, view: View, parent_view: View, block: Block) {
         let digest = block.digest();
         let vote = self.vote(view, VoteKind::Propose, digest);
@@ -307,7 +313,7 @@ impl State {
         self.rounds.get(&parent_view).and_then(|round| round.justification().cloned())
     }
 
-    /// The own proposal goes out once its signature exists.
+    /// Broadcasts this node's proposal once it is signed.
     pub(crate) fn publish_proposal(&mut self, signed: &SignedVote) {
         let Some(proposal) = self.rounds.get_mut(&signed.vote.view).and_then(|round| round.proposal.as_mut()) else {
             return;
@@ -319,7 +325,7 @@ impl State {
         }
     }
 
-    /// Asks the driver for the bodies of blocks that we might vote for.
+    /// Asks the driver to check the blocks that this node might vote for.
     fn examine(&mut self) {
         let candidates: Vec<(View, Digest)> = self
             .open_rounds()
@@ -343,9 +349,9 @@ impl State {
                     if self.tree.request_check(digest)
                         && let Some(block) = ancestors.pop()
                     {
-                        // D3: no batch that an ancestor orders. The driver knows those at or below the anchor as it is
-                        // now; an ancestor above may be final when the judgement is due, and would escape both.
-                        // V7: the same of what ancestors report.
+                        // D3, V7: the block must not repeat a batch or a report of an ancestor. The driver checks the
+                        // ancestors up to the current anchor, so those above it must be checked now. By the time of the
+                        // vote, one of them may be final and would escape both checks.
                         let repeats = |ancestor: &Block| ancestor.batches.iter().any(|b| block.batches.contains(b));
                         let unsound = (!planted(Bug::AncestorBatchRepeated) && ancestors.iter().any(repeats))
                             || ancestors.iter().any(|ancestor| block.reports_again(ancestor));
@@ -362,9 +368,9 @@ impl State {
         }
     }
 
-    /// R3, D2: a recorded vote is said again once its block's bodies are held. The record may be ahead of the database: the
-    /// two are synced at the same time, and a crash between them leaves a vote that was never sent for bodies that were
-    /// never kept.
+    /// R3, D2: resends a recorded vote once its block's bodies are held. The signing record may be ahead of the
+    /// database, because both are synced in parallel. A crash between the two syncs leaves an unsent vote for bodies
+    /// that were never stored.
     fn say_again(&mut self) {
         let (tree, safety, anchor) = (&self.tree, &self.safety, self.tree.anchor.view);
         let ready = |vote: &Vote| match vote.kind {
@@ -390,48 +396,48 @@ impl State {
             return;
         }
         let Some(proposal) = self.rounds.get(&view).and_then(|round| round.proposal.clone()) else { return };
-        match self.judge(&proposal) {
-            Judgement::Sound => self.sign(vote),
-            Judgement::Undecided => {}
-            // A leader that proposes what can never be valid has wasted its view.
-            Judgement::Unsound => {
+        match self.evaluate(&proposal) {
+            Evaluation::Valid => self.sign(vote),
+            Evaluation::Undecided => {}
+            // The leader proposed a block that can never be valid, so there is no reason to wait for the timeout.
+            Evaluation::Invalid => {
                 self.rounds.entry(view).or_default().unsound = true;
                 self.nullify(view);
             }
         }
     }
 
-    fn judge(&mut self, proposal: &Proposal) -> Judgement {
+    fn evaluate(&mut self, proposal: &Proposal) -> Evaluation {
         let digest = proposal.vote().digest;
         let reach = self.tree.reach(digest);
         if matches!(reach, Reach::Foreign) || proposal.block.height <= self.tree.anchor.height() {
-            return Judgement::Unsound;
+            return Evaluation::Invalid;
         }
-        // V4: the leader signs its block, and not what comes with it. Anybody could put another parent's view beside it, so that is looked for
-        // here. E2: what is proposed again rests on its own notarization.
+        // V4: the leader's signature covers the block but not the rest of the proposal. Any peer could change the
+        // parent view, so it is looked up locally. E2: a repeated proposal is justified by its own notarization.
         if planted(Bug::EnvelopeBlamed) && proposal.parent_view < self.tree.anchor.view {
-            return Judgement::Unsound;
+            return Evaluation::Invalid;
         }
         let repeated = proposal.view != proposal.block.view;
         let base = if repeated { digest } else { proposal.block.parent };
         if let Err(missing) = self.is_base(base, proposal.view) {
             let leader = self.config.validators.leader(proposal.view);
             self.want(Want::View(missing), Some(leader));
-            return Judgement::Undecided;
+            return Evaluation::Undecided;
         }
         if matches!(reach, Reach::Missing(_)) {
-            return Judgement::Undecided;
+            return Evaluation::Undecided;
         }
-        let Some(parent) = self.tree.get(proposal.block.parent) else { return Judgement::Undecided };
-        // E2: nothing but itself comes after the last block of this epoch.
+        let Some(parent) = self.tree.get(proposal.block.parent) else { return Evaluation::Undecided };
+        // E2: the last block of this epoch has no valid child.
         let parent_ends_epoch = parent.boundary.is_some() && parent.epoch == self.config.epoch;
         if (parent_ends_epoch && !planted(Bug::PastTheBoundary)) || !proposal.block.follows(parent) {
-            return Judgement::Unsound;
+            return Evaluation::Invalid;
         }
         match self.verdict(digest) {
-            Some(Verdict::Held) => Judgement::Sound,
-            Some(Verdict::Invalid) => Judgement::Unsound,
-            None => Judgement::Undecided,
+            Some(Verdict::Held) => Evaluation::Valid,
+            Some(Verdict::Invalid) => Evaluation::Invalid,
+            None => Evaluation::Undecided,
         }
     }
 
@@ -454,7 +460,7 @@ impl State {
         }
     }
 
-    /// V3: gives a view up.
+    /// V3: votes to nullify a view.
     fn nullify(&mut self, view: View) {
         let vote = self.vote(view, VoteKind::Nullify, Digest::default());
         if !self.safety.votes(view).nullified && self.may_sign(&vote) {
@@ -462,13 +468,13 @@ impl State {
         }
     }
 
-    /// From when on the current view's timer runs (T4).
+    /// Returns the time at which the current view's timer starts (T4).
     fn timer_start(&self) -> Millis {
         let idle = self.entered.plus(self.config.timing.heartbeat_milliseconds);
         self.work_since.map_or(idle, |since| self.entered.max(since).min(idle))
     }
 
-    /// When the current view is given up (T3, T4).
+    /// Returns the time at which the current view times out (T3, T4).
     fn nullify_due(&self) -> Millis {
         let leader = self.config.validators.leader(self.view);
         self.timer_start().plus(self.pacing.timeout(&self.config.timing, leader))
@@ -480,7 +486,8 @@ impl State {
         }
     }
 
-    /// R3: own unfinalised votes, the highest certificate, the last finalization and open wants, every RESEND.
+    /// R3: at every resend interval, resends this node's unfinalized votes, the highest certificate, the last
+    /// finalization and open requests.
     fn resend_when_due(&mut self) {
         if self.now < self.next_resend || planted(Bug::NoResend) {
             return;
@@ -494,7 +501,7 @@ impl State {
             let Some(round) = self.rounds.get(&view) else { continue };
             for (kind, digest) in votes.votes() {
                 let vote = self.vote(view, kind, digest);
-                // A peer may have sent it back before this node may sign, or before the bodies are here again.
+                // A peer may have echoed the vote before this node may sign, or before it holds the bodies again.
                 let said = self.signing_allowed && !self.unsaid.contains(&vote);
                 let signed = round.vote(&vote, me).filter(|signed| said && signed.vote == vote);
                 match (kind, signed, &round.proposal) {
@@ -506,8 +513,8 @@ impl State {
                 }
             }
         }
-        // The last finalization too: who lacks it cannot execute, and who has not executed what a header names cannot
-        // vote for it (H1).
+        // Include the last finalization. Without it a peer cannot execute, and a peer that has not executed a header's
+        // checkpoint cannot vote for that header (H1).
         let highest = self.rounds.values().rev().find_map(|round| round.certificates().next());
         messages.extend(
             [highest, self.anchor_certificate.as_ref()].into_iter().flatten().cloned().map(Message::Certificate),
@@ -517,7 +524,7 @@ impl State {
     }
 
     fn repeat_wants(&mut self) {
-        // Wants that were met or became pointless are dropped here; the rules ask again for what still lacks.
+        // Drop requests that are satisfied or obsolete. The rules request again whatever is still missing.
         let wanted = std::mem::take(&mut self.wanted);
         for want in wanted {
             let open = match want {
@@ -527,7 +534,7 @@ impl State {
                         && self.rounds.get(&view).is_none_or(|round| round.certificates().next().is_none())
                 }
             };
-            // A view's notarization may be held while its nullification is what lacks: asked again by the rules.
+            // If a view's notarization is held but its nullification is the missing one, the rules request it again.
             if open {
                 self.want(want, None);
             }
@@ -537,7 +544,7 @@ impl State {
     fn arm_timer(&mut self) {
         let mut at = self.next_resend;
         if self.signing_allowed && !self.is_over() {
-            // What is due already was tried just now and waits for an event, not for time.
+            // Anything that is already due has just been tried, and now waits for an event instead of a timer.
             let leads = self.config.me == Some(self.config.validators.leader(self.view));
             let proposal_due = leads.then(|| self.proposal_due());
             let coming = [Some(self.nullify_due()), proposal_due].into_iter().flatten().filter(|due| *due > self.now);
@@ -550,20 +557,20 @@ impl State {
     }
 }
 
-/// V1, as the others see it: nothing is said again for a block of a view that was nullified since.
+/// V1 from the peers' perspective: a vote for a block is not resent if this node has since nullified the view.
 fn is_open(safety: &Safety, vote: &Vote) -> bool {
     vote.kind == VoteKind::Nullify || !safety.votes(vote.view).nullified
 }
 
-/// Own votes of this many of the latest views are sent again: older ones are settled by certificates.
+/// This node resends its votes for this many of the latest views. Certificates settle the older ones.
 const RESEND_VIEWS_MAX: usize = 16;
 
-/// What a proposal is worth.
-enum Judgement {
+/// The result of evaluating a proposal.
+enum Evaluation {
     /// Vote for it.
-    Sound,
+    Valid,
     /// Something is still missing.
     Undecided,
     /// It can never be valid.
-    Unsound,
+    Invalid,
 }

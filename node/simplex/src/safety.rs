@@ -1,5 +1,5 @@
-//! Everything that keeps a validator from contradicting itself, in one place. Each `may_…` has a twin that asserts it;
-//! the core signs nothing that did not pass through here.
+//! The checks that prevent a validator from equivocating. [`Safety::may_sign`] tests a vote and [`Safety::sign`]
+//! asserts the same condition. Every vote that the core signs passes through this module.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub struct ViewVotes {
 }
 
 impl ViewVotes {
-    /// True if signing `vote`, for the first time, contradicts nothing signed in this view (V1, V3).
+    /// Returns true if signing `vote` for the first time conflicts with nothing signed in this view (V1, V3).
     pub fn allows(&self, vote: &Vote) -> bool {
         match vote.kind {
             VoteKind::Propose => self.proposed.is_none_or(|digest| digest == vote.digest),
@@ -37,7 +37,7 @@ impl ViewVotes {
         }
     }
 
-    /// True if exactly this vote was signed before.
+    /// Returns true if exactly this vote was signed before.
     pub fn contains(&self, vote: &Vote) -> bool {
         match vote.kind {
             VoteKind::Propose => self.proposed == Some(vote.digest),
@@ -47,7 +47,7 @@ impl ViewVotes {
         }
     }
 
-    /// Notes a vote.
+    /// Records a vote.
     pub fn insert(&mut self, vote: &Vote) {
         match vote.kind {
             VoteKind::Propose => self.proposed = Some(vote.digest),
@@ -57,7 +57,7 @@ impl ViewVotes {
         }
     }
 
-    /// The votes noted, as (kind, digest).
+    /// Returns the recorded votes as (kind, digest).
     pub fn votes(self) -> impl Iterator<Item = (VoteKind, Digest)> + use<> {
         [
             self.proposed.map(|digest| (VoteKind::Propose, digest)),
@@ -70,7 +70,7 @@ impl ViewVotes {
     }
 }
 
-/// The votes of this validator, above a floor at and below which nothing new is signed.
+/// This validator's votes, and a floor: nothing new is signed in a view at or below the floor.
 #[derive(Clone, Debug, Default)]
 pub struct Safety {
     floor: View,
@@ -87,37 +87,37 @@ impl Safety {
         Self { floor, views }
     }
 
-    /// What was signed in a view.
+    /// Returns the votes signed in a view.
     pub fn votes(&self, view: View) -> ViewVotes {
         self.views.get(&view).copied().unwrap_or_default()
     }
 
-    /// Views with votes, ascending, above `above`.
+    /// Returns the views above `above` that have votes, in ascending order.
     pub fn views_above(&self, above: View) -> impl DoubleEndedIterator<Item = (View, ViewVotes)> + '_ {
         self.views.range(above.next()..).map(|(view, votes)| (*view, *votes))
     }
 
-    /// True if `vote` may be signed for the first time, or is a re-send (V5).
+    /// Returns true if `vote` may be signed for the first time, or is a re-send (V5).
     pub fn may_sign(&self, vote: &Vote) -> bool {
         let votes = self.votes(vote.view);
         votes.contains(vote) || (vote.view > self.floor && votes.allows(vote))
     }
 
-    /// Notes that `vote` is being signed.
+    /// Records that `vote` is being signed.
     ///
     /// # Panics
-    /// If the vote contradicts an earlier one. The core asks [`Self::may_sign`] first; reaching this is a bug, and
-    /// stopping is the only safe answer.
+    /// Panics if the vote conflicts with an earlier one. The core calls [`Self::may_sign`] first, so a panic indicates
+    /// a bug, and stopping is the only safe response.
     pub fn sign(&mut self, vote: &Vote) {
         assert!(
             self.may_sign(vote),
-            "refusing to contradict an earlier vote: {vote:?} after {:?}",
+            "refusing to sign a vote that conflicts with an earlier one: {vote:?} after {:?}",
             self.votes(vote.view)
         );
         self.views.entry(vote.view).or_default().insert(vote);
     }
 
-    /// Forgets views at or below `view`: they are finalised, and the floor keeps them closed.
+    /// Removes the views at or below `view`. They are finalized, and the floor keeps them closed.
     pub fn close(&mut self, view: View) {
         self.floor = self.floor.max(view);
         self.views = self.views.split_off(&view.next());
@@ -153,7 +153,7 @@ mod tests {
                 if safety.may_sign(&vote) {
                     safety.sign(&vote);
                     prop_assert!(signed.iter().all(|earlier| !earlier.conflicts_with(&vote)));
-                    // Never a notarize after the own nullify of that view.
+                    // A validator never signs a new notarize or finalize vote after its own nullify vote for that view.
                     let first = !signed.contains(&vote);
                     let nullified = signed.iter().any(|e| e.view == vote.view && e.kind == VoteKind::Nullify);
                     prop_assert!(!(first && nullified && matches!(vote.kind, VoteKind::Notarize | VoteKind::Finalize)));

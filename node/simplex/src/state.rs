@@ -1,4 +1,4 @@
-//! The state of the core and its one entry, [`State::step`].
+//! The state of the core and its single entry point, [`State::step`].
 
 use std::collections::BTreeMap;
 
@@ -16,73 +16,74 @@ use crate::validators::ValidatorSet;
 use crate::version::{Protocol, Version};
 use crate::vote::{SignedVote, Vote, VoteKind};
 
-/// Votes and proposals this far above the current view are kept (R4). More would let one validator fill memory with
-/// votes for views that are years away.
+/// Votes and proposals are kept for at most this many views above the current one (R4). Without the limit, one
+/// validator could fill memory with votes for views in the distant future.
 pub const FUTURE_VIEWS_MAX: u64 = 64;
 
-/// Most messages waiting for their signatures to be checked (R4): bounds the work a flood can queue.
+/// The maximum number of messages that await signature verification (R4). It limits the work that a flood can queue.
 pub const PENDING_MAX: usize = 4_096;
 
-/// Most blocks above the last finalised one (R4): blocks come only with a leader's proposal or a certificate, so honest
-/// leaders stay far below; a chain of Byzantine leaders without finality does not.
+/// The maximum number of blocks above the last finalized one (R4). A block arrives only with a leader's proposal or a
+/// certificate, so honest leaders stay far below the limit. A run of Byzantine leaders without finality can reach it.
 pub const TREE_BLOCKS_MAX: usize = 4_096;
 
-/// A finalization this many blocks ahead is fetched as a range, not block by block.
+/// A finalization more than this many blocks ahead is fetched as a range instead of block by block.
 pub const WALK_BLOCKS_MAX: u64 = 8;
 
-/// Anchor, best block that may be built upon, and number of blocks known above the anchor.
+/// The anchor, the best block to build on, and the number of known blocks above the anchor.
 pub type BestTip = (Digest, Option<Digest>, usize);
 
-/// What never changes during an epoch.
+/// The configuration, which is constant during an epoch.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The epoch.
     pub epoch: Epoch,
     /// The epoch ends with the first block whose checkpoint reaches this height (E1).
     pub cutoff: Height,
-    /// The block after which owners restarted the chain, if this is the epoch that they ended so (E6).
+    /// The block after which the owners restarted the chain, if that restart ended this epoch (E6).
     pub restarted_at: Option<(Height, Digest)>,
-    /// Its validators.
+    /// The epoch's validators.
     pub validators: ValidatorSet,
     /// This node's index; `None` for a full node, which follows and never signs.
     pub me: Option<ValidatorIndex>,
     /// Durations.
     pub timing: Timing,
-    /// The version whose rules hold in the epoch (P1).
+    /// The protocol version of the epoch (P1).
     pub protocol: Protocol,
-    /// The highest version this node could go by: what its blocks signal (P1).
+    /// The highest version that this node supports, which its blocks signal (P1).
     pub signals: Version,
 }
 
 impl Config {
-    /// True of the block after which owners restarted the chain (E6).
+    /// Returns true for the block after which the owners restarted the chain (E6).
     pub(crate) fn is_restarted_at(&self, digest: Digest) -> bool {
         self.restarted_at.is_some_and(|(_, last)| last == digest)
     }
 
-    /// E6: false of a block that can only be above the one after which the chain was restarted, or beside it.
+    /// E6: returns false for a block above the restart block, or for a different block at the same height.
     pub(crate) fn may_finalize(&self, height: Height, digest: Digest) -> bool {
         self.restarted_at.is_none_or(|(last, of)| height < last || digest == of)
     }
 
-    /// True if this makes its block final: a quorum's finalize votes, or its notarization and the owners' word (E6).
+    /// Returns true if the certificate makes its block final. It is either a finalization, or the notarization of the
+    /// owners' restart block (E6).
     pub(crate) fn finalizes(&self, certificate: &Certificate) -> bool {
         let Vote { kind, digest, .. } = certificate.vote;
         kind == VoteKind::Finalize || (kind == VoteKind::Notarize && self.is_restarted_at(digest))
     }
 }
 
-/// The core: what one node knows of the current epoch.
+/// The core: one node's state in the current epoch.
 #[derive(Clone, Debug)]
 pub struct State {
     pub(crate) config: Config,
     pub(crate) tree: Tree,
-    /// Finalization of the anchor; `None` while that is the last block of the epoch before.
+    /// The finalization of the anchor. It is `None` while the anchor is the last block of the previous epoch.
     pub(crate) anchor_certificate: Option<Certificate>,
     pub(crate) rounds: BTreeMap<View, Round>,
     pub(crate) safety: Safety,
     pub(crate) signing_allowed: bool,
-    /// Recorded votes that were not said again since the start.
+    /// Recorded votes that have not been resent since startup.
     pub(crate) unsaid: Vec<Vote>,
     pub(crate) view: View,
     pub(crate) entered: Millis,
@@ -110,10 +111,12 @@ enum Pending {
 }
 
 impl State {
-    /// A node at `anchor`, its last finalised block, with the certificate that finalised it, what it had persisted above
-    /// it and what it had signed in this epoch. In a new epoch the anchor is the last block of the one before, or the
-    /// genesis block, in view 0 and without a certificate ([`Anchor::first`]). Everything given here comes from the
-    /// node's own storage and is trusted; records of other epochs are ignored. Feed [`Event::Started`] next.
+    /// Restores a node from its last finalized block (`anchor`), that block's certificate, the records persisted above
+    /// it, and the votes signed in this epoch. In a new epoch, the anchor is the last block of the previous epoch or
+    /// the genesis block, in view 0 and without a certificate ([`Anchor::first`]).
+    ///
+    /// All arguments come from the node's own storage and are trusted. Records of other epochs are ignored. The first
+    /// event must be [`Event::Started`].
     pub fn recover(
         config: Config,
         anchor: Anchor,
@@ -160,7 +163,8 @@ impl State {
         state
     }
 
-    /// Takes over what the epoch before has shown of leaders and views (T3). `index` tells what a validator of that epoch is in this one.
+    /// Carries over the previous epoch's suspected leaders and view durations (T3). `index` maps a validator of that
+    /// epoch to its index in this one.
     pub fn remember(&mut self, before: &Self, index: impl Fn(ValidatorIndex) -> Option<ValidatorIndex>) {
         self.pacing = before.pacing.renumbered(index);
     }
@@ -177,18 +181,18 @@ impl State {
         self.view
     }
 
-    /// Last finalised block.
+    /// Last finalized block.
     pub fn anchor(&self) -> &Anchor {
         &self.tree.anchor
     }
 
-    /// The certificate that finalised it in this epoch; `None` at its beginning.
+    /// Returns the certificate that finalized the anchor, or `None` at the start of the epoch.
     pub fn anchor_certificate(&self) -> Option<&Certificate> {
         self.anchor_certificate.as_ref()
     }
 
-    /// True once the last block of the epoch is final (E2, E6). Nothing is signed any more; the next epoch is a state of
-    /// its own.
+    /// Returns true once the last block of the epoch is final (E2, E6). Nothing more is signed, and the next epoch uses
+    /// a new `State`.
     pub fn is_over(&self) -> bool {
         let Anchor { digest, block: last, .. } = &self.tree.anchor;
         last.epoch == self.config.epoch && (last.boundary.is_some() || self.config.is_restarted_at(*digest))
@@ -204,34 +208,36 @@ impl State {
         &self.safety
     }
 
-    /// A block above the last finalised one, or that one, for a peer that wants it.
+    /// Returns the last finalized block or a known block above it, for example to serve a peer.
     pub fn block(&self, digest: Digest) -> Option<&Block> {
         self.tree.get(digest)
     }
 
-    /// The block proposed in a view above the last finalised one, if it is known.
+    /// The block proposed in a view above the last finalized one, if it is known.
     pub fn proposed(&self, view: View) -> Option<&Block> {
         self.rounds.get(&view).and_then(|round| round.proposal.as_ref()).map(|proposal| &proposal.block)
     }
 
-    /// True if this node knows why the view came to nothing, and that it was its leader: two proposals, or one that can never be valid.
+    /// Returns true if this node knows that the leader caused the view to fail, by equivocating or by proposing a block
+    /// that can never be valid.
     pub fn leader_is_to_blame(&self, view: View) -> bool {
         let leader = self.config.validators.leader(view);
         self.rounds.get(&view).is_some_and(|round| round.unsound || round.accuses(leader))
     }
 
-    /// The highest view above the last finalised one of which anything is kept (R4).
+    /// Returns the highest view above the last finalized one for which any state is kept (R4).
     pub fn highest_view_kept(&self) -> View {
         self.rounds.keys().next_back().copied().unwrap_or_default()
     }
 
-    /// The certificates held for a view above the last finalised one, strongest first, for a peer that wants them.
+    /// Returns the certificates held for a view above the last finalized one, strongest first, for example to serve a
+    /// peer.
     pub fn certificates(&self, view: View) -> impl Iterator<Item = &Certificate> {
         self.rounds.get(&view).into_iter().flat_map(Round::certificates)
     }
 
-    /// Unfinalised blocks from the anchor to the best block that may be built upon, for whoever needs to know which
-    /// batches are on their way already.
+    /// Returns the unfinalized blocks from the anchor to the best block to build on. The driver uses them to see which
+    /// batches are already being ordered.
     pub fn best_chain(&mut self) -> Vec<Block> {
         let tip = self.rounds.values().rev().find_map(|round| round.justification().map(|c| c.vote.digest));
         match tip.map(|digest| self.tree.path(digest)) {
@@ -240,20 +246,21 @@ impl State {
         }
     }
 
-    /// Changes whenever [`Self::best_chain`] may.
+    /// Returns a value that changes whenever [`Self::best_chain`] may have changed.
     pub fn best_tip(&self) -> BestTip {
         let tip = self.rounds.values().rev().find_map(|round| round.justification().map(|c| c.vote.digest));
         (self.tree.anchor.digest, tip, self.tree.len())
     }
 
-    /// Blocks looked at since the start in search of the way from one to the last finalised one. It grows with what the node is told, not
-    /// with how far it is behind.
+    /// Returns the number of blocks visited since startup in searches for a path to the anchor. It grows with the
+    /// number of messages received, not with how far the node is behind.
     pub fn blocks_walked(&self) -> u64 {
         self.tree.walked()
     }
 
-    /// Takes one event at time `now` and says what to do. Total: any event in any state is answered, none panics on
-    /// what it contains. Time never runs backwards; an earlier `now` counts as the latest one seen.
+    /// Handles one event at time `now` and returns the resulting effects. The function is total: it accepts any event
+    /// in any state and never panics on an event's contents. Time never runs backward: an earlier `now` is treated as
+    /// the latest time seen.
     pub fn step(&mut self, now: Millis, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
         match event {
@@ -261,13 +268,13 @@ impl State {
             Event::Tick => self.timer = None,
             Event::SigningAllowed => self.allow_signing(),
             Event::Received(message) => {
-                // Nothing is believed yet. A rule that became due meanwhile has its own tick.
+                // The message is not verified yet, so no rule can fire. A rule that has become due gets its own tick.
                 self.receive(message);
                 return std::mem::take(&mut self.effects);
             }
             Event::Verified(token, valid) => {
                 if !self.verified(token, valid) {
-                    // One more vote that makes no certificate: no rule looks at those.
+                    // No rule depends on a vote that does not complete a certificate.
                     return std::mem::take(&mut self.effects);
                 }
             }
@@ -280,7 +287,7 @@ impl State {
             Event::Built { view, parent, batches, time_milliseconds, checkpoint, boundary, contradictions } => {
                 let (epoch, signals, proposer) =
                     (self.config.epoch, self.config.signals, self.config.me.unwrap_or(ValidatorIndex(0)));
-                // The height is the parent's to tell.
+                // `built` derives the height from the parent.
                 let height = Height(0);
                 self.built(
                     view,
@@ -318,12 +325,12 @@ impl State {
     /// S5.
     fn allow_signing(&mut self) {
         self.signing_allowed = self.config.me.is_some();
-        // R3: what was signed is said again, now and at every resend.
+        // R3: resend the recorded votes, now and at every resend interval.
         self.next_resend = self.now;
         self.unsaid = self.own_votes();
     }
 
-    /// Own votes above the last finalised block.
+    /// Returns this node's votes above the last finalized block.
     fn own_votes(&self) -> Vec<Vote> {
         self.safety
             .views_above(self.tree.anchor.view)
@@ -334,14 +341,15 @@ impl State {
             .collect()
     }
 
-    /// True if votes of this view are worth keeping (R4).
+    /// Returns true if votes for this view are kept (R4).
     fn in_window(&self, view: View) -> bool {
         let near = view.0 <= self.view.0.saturating_add(FUTURE_VIEWS_MAX) || planted(Bug::FutureViewsUnbounded);
         view > self.tree.anchor.view && near
     }
 
-    /// False of a block that no chain can reach in its view: each view adds one block at most. The tree would keep it until the epoch ends.
-    fn can_be_as_high(&self, proposal: &Proposal) -> bool {
+    /// Returns false for a height that no chain can reach in the proposal's view, given that each view adds at most one
+    /// block. The tree would keep such a block until the epoch ends.
+    fn is_height_reachable(&self, proposal: &Proposal) -> bool {
         let anchor = &self.tree.anchor;
         let views = proposal.view.0.saturating_sub(anchor.view.0);
         proposal.block.height.0 <= anchor.height().0.saturating_add(views) || planted(Bug::BranchesUnbounded)
@@ -350,12 +358,12 @@ impl State {
     fn receive(&mut self, message: Message) {
         let epoch = self.config.epoch;
         match message {
-            // V4, as far as the form tells; R4.
+            // V4, as far as it can be checked from the proposal alone, and R4.
             Message::Proposal(proposal) => {
                 let leader = self.config.validators.leader(proposal.view);
                 let signed = proposal.signed_vote(leader);
                 let wanted = self.in_window(proposal.view)
-                    && self.can_be_as_high(&proposal)
+                    && self.is_height_reachable(&proposal)
                     && proposal.is_well_formed(
                         epoch,
                         self.config.cutoff,
@@ -363,7 +371,7 @@ impl State {
                         self.config.protocol,
                     )
                     && self.rounds.get(&proposal.view).is_none_or(|round| {
-                        // The same proposal is heard once; another one of the same view is evidence.
+                        // A duplicate proposal is ignored. A different proposal for the same view is evidence.
                         round.proposed != Some(signed.vote.digest) && round.wants(&signed)
                     });
                 if wanted {
@@ -377,7 +385,8 @@ impl State {
                     self.verify(Pending::Proposal(proposal), checks);
                 }
             }
-            // R4: of a validator, in the window, and new. A second vote that differs is wanted too: it is evidence (V6).
+            // R4: the vote must be new, from a validator, and within the window. A second, different vote is also
+            // verified, because it is evidence (V6).
             Message::Vote(vote) => {
                 let known_signer = self.config.validators.power(vote.signer).is_some();
                 let right_form = vote.vote.epoch == epoch
@@ -389,7 +398,7 @@ impl State {
                     self.verify(Pending::Vote(vote), checks);
                 }
             }
-            // R1: the first of its kind and view.
+            // R1: only the first certificate of each kind and view is verified.
             Message::Certificate(certificate) => {
                 if self.wants_certificate(&certificate) {
                     let checks =
@@ -431,7 +440,7 @@ impl State {
         }
     }
 
-    /// True if something is known now that a rule may follow from.
+    /// Handles a verification result. Returns true if the state changed in a way that may trigger a rule.
     fn verified(&mut self, token: Token, valid: bool) -> bool {
         let Some(pending) = self.pending.remove(&token).filter(|_| valid) else {
             return false;
@@ -470,7 +479,7 @@ impl State {
         }
     }
 
-    /// Counts a verified vote; true if it makes a certificate.
+    /// Counts a verified vote. Returns true if it completes a certificate.
     pub(crate) fn count(&mut self, vote: &SignedVote) -> bool {
         if !self.in_window(vote.vote.view) {
             return false;
@@ -494,9 +503,10 @@ impl State {
         false
     }
 
-    /// R1: a certificate formed or first received is persisted, and handed out to be forwarded. True if it is new.
+    /// R1: persists a certificate that was formed or first received, and emits it for forwarding. Returns true if it is
+    /// new.
     fn accept_certificate(&mut self, certificate: Certificate) -> bool {
-        // E2, R4: nothing follows from a certificate any more once the epoch is over.
+        // E2, R4: certificates have no effect once the epoch is over.
         if certificate.view() <= self.tree.anchor.view || self.is_over() {
             return false;
         }
@@ -510,7 +520,7 @@ impl State {
         new
     }
 
-    /// S2: the vote exists now, after its record was synced.
+    /// S2: handles a vote that was signed after its record was synced.
     fn signed(&mut self, vote: SignedVote) {
         if vote.vote.epoch != self.config.epoch {
             return;
@@ -523,7 +533,7 @@ impl State {
         self.count(&vote);
     }
 
-    /// R4: only what was asked for.
+    /// R4: accepts only blocks that were requested.
     fn fetched(&mut self, block: Block) {
         let digest = block.digest();
         if self.wanted.remove(&crate::event::Want::Block(digest)) && self.tree.insert(digest, block.clone()) {
@@ -531,7 +541,8 @@ impl State {
         }
     }
 
-    /// R2: accepts a range if it links the last finalised block to the certificate; the signatures are checked after.
+    /// R2: accepts a range if it links the last finalized block to the certificate. The signatures are verified
+    /// afterward.
     fn range(&mut self, mut blocks: Vec<Block>, certificate: Certificate) {
         blocks.retain(|block| block.height > self.tree.anchor.height());
         let mut parent = (self.tree.anchor.digest, self.tree.anchor.height());
@@ -553,7 +564,7 @@ impl State {
         }
     }
 
-    /// The verdict on a block, `Held` for the last finalised one.
+    /// The verdict on a block, `Held` for the last finalized one.
     pub(crate) fn verdict(&self, digest: Digest) -> Option<Verdict> {
         if digest == self.tree.anchor.digest { Some(Verdict::Held) } else { self.tree.verdict(digest) }
     }

@@ -1,4 +1,4 @@
-//! Blocks above the last finalised one, and that one itself.
+//! The tree of blocks that is rooted at the last finalized block.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,21 +6,22 @@ use crate::block::Block;
 use crate::event::Verdict;
 use crate::types::{Digest, Height, View};
 
-/// A known block and what is known of its bodies.
+/// A known block and the state of its check.
 #[derive(Clone, Debug)]
 struct Entry {
     block: Block,
     verdict: Option<Verdict>,
     check_requested: bool,
-    /// An ancestor: the parent, or a known one that all paths from here lead through. Whoever lags behind a busy chain holds thousands of
-    /// blocks that lack an ancestor, and is asked for their paths at every event.
+    /// A shortcut to an ancestor: the parent, or a known block that every path from here passes through. A node that
+    /// lags behind a busy chain holds thousands of blocks with a missing ancestor, and needs their paths at every
+    /// event.
     below: Digest,
 }
 
-/// The last finalised block.
+/// The last finalized block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anchor {
-    /// View of the certificate that finalised it.
+    /// View of the certificate that finalized it.
     pub view: View,
     /// Its digest.
     pub digest: Digest,
@@ -42,7 +43,8 @@ impl Anchor {
 
 /// The path from the anchor to a block.
 pub(crate) enum Path {
-    /// Blocks above the anchor in ascending order; the last is the one asked for. Empty for the anchor itself.
+    /// The blocks above the anchor in ascending order, ending with the requested one. It is empty for the anchor
+    /// itself.
     Complete(Vec<Block>),
     /// A block is missing.
     Missing(Gap),
@@ -50,9 +52,9 @@ pub(crate) enum Path {
     Foreign,
 }
 
-/// Whether such a path exists.
+/// Whether a path from the anchor to a block exists.
 pub(crate) enum Reach {
-    /// It does.
+    /// The path exists.
     Complete,
     /// A block is missing.
     Missing(Gap),
@@ -60,12 +62,12 @@ pub(crate) enum Reach {
     Foreign,
 }
 
-/// Where a path breaks off.
+/// The point at which a path is interrupted.
 #[derive(Clone, Copy)]
 pub(crate) struct Gap {
     /// The missing block.
     pub(crate) digest: Digest,
-    /// View of the known block above it; `None` if the one that was asked for is missing itself.
+    /// The view of the known block above the gap, or `None` if the requested block itself is missing.
     pub(crate) below: Option<View>,
 }
 
@@ -73,7 +75,7 @@ pub(crate) struct Gap {
 #[derive(Clone, Debug)]
 pub(crate) struct Tree {
     pub(crate) anchor: Anchor,
-    /// All above the anchor.
+    /// The blocks above the anchor.
     entries: BTreeMap<Digest, Entry>,
     walked: u64,
 }
@@ -99,7 +101,7 @@ impl Tree {
         self.entries.get(&digest).map(|entry| &entry.block)
     }
 
-    /// True if the block is known and above the last finalised one.
+    /// Returns true if the block is known and above the last finalized one.
     pub(crate) fn holds(&self, digest: Digest) -> bool {
         self.entries.contains_key(&digest)
     }
@@ -108,7 +110,7 @@ impl Tree {
         self.entries.len()
     }
 
-    /// Blocks looked at in search of paths.
+    /// Returns the number of blocks visited in path searches.
     pub(crate) fn walked(&self) -> u64 {
         self.walked
     }
@@ -123,7 +125,7 @@ impl Tree {
         }
     }
 
-    /// True the first time it is asked for a known, undecided block.
+    /// Returns true on the first call for a known block that has no verdict.
     pub(crate) fn request_check(&mut self, digest: Digest) -> bool {
         match self.entries.get_mut(&digest) {
             Some(entry) if entry.verdict.is_none() && !entry.check_requested => {
@@ -134,7 +136,7 @@ impl Tree {
         }
     }
 
-    /// True if there is nothing to ask about this block any more: its check was requested or decided, or it is final.
+    /// Returns true if the block needs no further check: the check was requested or completed, or the block is final.
     pub(crate) fn is_examined(&self, digest: Digest) -> bool {
         let examined = |entry: &Entry| entry.check_requested || entry.verdict.is_some();
         digest == self.anchor.digest || self.entries.get(&digest).is_some_and(examined)
@@ -158,8 +160,9 @@ impl Tree {
         Path::Complete(blocks)
     }
 
-    /// The same without the blocks. Heights must fall by one at each step, which also ends the walk. What was walked once is passed in one
-    /// step the next time, so that all questions together cost little more than one look at each block.
+    /// Like [`Self::path`], but without collecting the blocks. The height must decrease by one at each step, which also
+    /// guarantees termination. Paths are compressed, so all searches together cost little more than one visit to each
+    /// block.
     pub(crate) fn reach(&mut self, digest: Digest) -> Reach {
         let mut passed = Vec::new();
         let mut at = digest;
@@ -189,7 +192,8 @@ impl Tree {
         reach
     }
 
-    /// False if a block cannot stand where its parent puts it: at the anchor's next height the parent can only be the anchor.
+    /// Returns false if a block's height does not fit its parent. A block directly above the anchor's height must be a
+    /// child of the anchor.
     fn is_in_order(&self, block: &Block) -> bool {
         match self.get(block.parent) {
             Some(parent) => block.height == parent.height.next(),
@@ -197,7 +201,7 @@ impl Tree {
         }
     }
 
-    /// Makes `anchor` the last finalised block and forgets what cannot descend from it any more.
+    /// Makes `anchor` the last finalized block and removes the blocks that can no longer descend from it.
     pub(crate) fn advance(&mut self, anchor: Anchor) {
         let height = anchor.height();
         self.anchor = anchor;
@@ -260,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_walked_once_is_not_walked_again() {
+    fn paths_are_compressed_after_the_first_search() {
         let mut chain = vec![genesis()];
         for _ in 0..1_000 {
             chain.push(child(chain.last().unwrap()));
@@ -274,7 +278,7 @@ mod tests {
         }
         assert!(tree.walked() < 4 * once, "{} after {once}", tree.walked());
 
-        // What was remembered holds when the gap is closed, and when the anchor passes it.
+        // Compressed paths stay correct when the gap is closed, and when the anchor passes it.
         tree.insert(second, chain[2].clone());
         tree.insert(chain[1].digest(), chain[1].clone());
         assert!(matches!(tree.path(last), Path::Complete(blocks) if blocks == chain[1..]));

@@ -1,4 +1,4 @@
-//! The nouns of the protocol: numbers that cannot be mixed up, digests and signatures as opaque bytes.
+//! The basic types of the protocol: newtypes for numbers, and digests and signatures as opaque bytes.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ macro_rules! number {
         pub struct $name(pub u64);
 
         impl $name {
-            /// The number after this one. Saturates: 2^64 views are out of reach.
+            /// Returns the next number. It saturates, because 2^64 views are never reached.
             #[must_use]
             pub fn next(self) -> Self {
                 Self(self.0.saturating_add(1))
@@ -35,7 +35,7 @@ number!(
     Height
 );
 number!(
-    /// One attempt of one leader to extend the chain; the first is view 1, view 0 stands for the genesis block.
+    /// One leader's attempt to extend the chain. The first attempt is view 1, and view 0 represents the genesis block.
     View
 );
 number!(
@@ -55,7 +55,7 @@ impl Millis {
     }
 }
 
-/// Voting power. Totals stay below 2^63 (checked where validator sets are made), so sums in 128 bits cannot overflow.
+/// Voting power. [`crate::ValidatorSet`] checks that the total is below 2^63, so 128-bit sums cannot overflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Power(pub u64);
 
@@ -69,7 +69,7 @@ impl fmt::Display for ValidatorIndex {
     }
 }
 
-/// SHA-256 of something, in a domain of its own.
+/// A domain-separated SHA-256 hash.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub [u8; 32]);
 
@@ -85,7 +85,7 @@ impl fmt::Debug for Digest {
     }
 }
 
-/// An Ed25519 signature; the core never looks inside.
+/// An Ed25519 signature. It is opaque to the core.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Signature(pub [u8; 64]);
 

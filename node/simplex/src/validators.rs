@@ -4,16 +4,16 @@ use crate::planted::{Bug, planted};
 use crate::reputation::Reputation;
 use crate::types::{Power, ValidatorIndex, View};
 
-/// Most validators of a set: bounds certificates and the memory of a view.
+/// The maximum number of validators in a set. It limits the size of certificates and the memory used for a view.
 pub const VALIDATORS_MAX: usize = 128;
 
-/// Longest leader rotation. Weights are scaled down to it, so a leader's share is exact to 1/1024 or better.
+/// The maximum length of the leader rotation. Weights are scaled down to it, so a leader's share is accurate to 1/1024.
 const ROTATION_MAX: u128 = 1024;
 
-/// Why powers do not make a validator set.
+/// The reason why a list of powers is not a valid validator set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValidatorSetError {
-    /// None, or too many.
+    /// The set is empty or too large.
     #[error("a validator set has 1 to {VALIDATORS_MAX} validators, not {0}")]
     Count(usize),
     /// A validator without power.
@@ -33,12 +33,12 @@ pub struct ValidatorSet {
 }
 
 impl ValidatorSet {
-    /// Makes a set; index `i` has power `powers[i]`, and all the reputation there is.
+    /// Creates a set in which validator `i` has power `powers[i]` and full reputation.
     pub fn new(powers: Vec<Power>) -> Result<Self, ValidatorSetError> {
         Self::with_reputations(powers.into_iter().map(|power| (power, Reputation::FULL)).collect())
     }
 
-    /// Makes a set of validators with these powers and reputations, by index. Reputation counts in the rotation only.
+    /// Creates a set from the power and reputation of each validator, by index. Reputation affects only the rotation.
     pub fn with_reputations(members: Vec<(Power, Reputation)>) -> Result<Self, ValidatorSetError> {
         let (powers, reputations): (Vec<Power>, Vec<Reputation>) = members.into_iter().unzip();
         if !(1..=VALIDATORS_MAX).contains(&powers.len()) {
@@ -80,7 +80,8 @@ impl ValidatorSet {
         self.total
     }
 
-    /// True if these distinct validators hold strictly more than two thirds of the power. Unknown indices count nothing.
+    /// Returns true if these distinct validators hold strictly more than two thirds of the power. Unknown indices are
+    /// ignored.
     pub fn is_quorum(&self, members: impl IntoIterator<Item = ValidatorIndex>) -> bool {
         let power: u128 =
             members.into_iter().filter_map(|index| self.power(index)).map(|power| u128::from(power.0)).sum();
@@ -94,7 +95,7 @@ impl ValidatorSet {
         self.rotation[position as usize]
     }
 
-    /// How often each validator leads in the views between these two, both left out; by index.
+    /// Returns, by index, how often each validator leads in the views strictly between `after` and `before`.
     pub fn turns_between(&self, after: View, before: View) -> Vec<u64> {
         let views = before.0.saturating_sub(after.0).saturating_sub(1);
         let length = self.rotation.len() as u64;
@@ -111,13 +112,13 @@ impl ValidatorSet {
     }
 }
 
-/// A bug on purpose, in no shipped binary.
+/// The hook for injected quorum bugs. It is always false in shipped binaries.
 fn is_planted_quorum(power: u128, total: u128) -> bool {
     (planted(Bug::WrongQuorum) && 2 * power > total) || (planted(Bug::QuorumOfTwoThirds) && 3 * power >= 2 * total)
 }
 
-/// Smooth weighted round robin: each validator leads in proportion to its weight, spread as evenly as possible. Weights
-/// are above zero, and there are at most [`VALIDATORS_MAX`] of less than 2^74.
+/// Computes a smooth weighted round robin: each validator leads in proportion to its weight, as evenly spread as
+/// possible. There are at most [`VALIDATORS_MAX`] weights, each above zero and below 2^74.
 fn rotation(weights: &[u128]) -> Vec<ValidatorIndex> {
     let total: u128 = weights.iter().sum();
     let divisor = weights.iter().fold(0, |divisor, weight| greatest_common_divisor(divisor, *weight));
@@ -125,7 +126,7 @@ fn rotation(weights: &[u128]) -> Vec<ValidatorIndex> {
         if total / divisor <= ROTATION_MAX {
             weight / divisor
         } else {
-            // Never to zero: everybody leads at times.
+            // Never round down to zero, so that every validator gets turns.
             (weight * ROTATION_MAX / total).max(1)
         }
     };
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_names_its_members_and_a_rotation_is_as_short_as_it_can_be() {
+    fn a_set_lists_its_members_and_has_a_minimal_rotation() {
         let three = set(&[2_000_000, 1_000_000, 3_000_000]);
         assert_eq!(three.count(), 3);
         assert!(three.indices().eq([0, 1, 2].map(ValidatorIndex)));
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn unsound_sets_are_refused() {
+    fn invalid_sets_are_rejected() {
         assert_eq!(ValidatorSet::new(Vec::new()).unwrap_err(), ValidatorSetError::Count(0));
         let powerless = ValidatorSet::new(vec![Power(1), Power(0)]).unwrap_err();
         assert_eq!(powerless, ValidatorSetError::Powerless(ValidatorIndex(1)));
@@ -203,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn everybody_leads_in_proportion(powers in prop::collection::vec(1_u64..1_000_000, 1..20)) {
+        fn validators_lead_in_proportion_to_their_power(powers in prop::collection::vec(1_u64..1_000_000, 1..20)) {
             let set = set(&powers);
             let length = set.rotation.len() as u64;
             for index in set.indices() {
@@ -214,7 +215,7 @@ mod tests {
             }
         }
 
-        /// T2: everybody leads, in proportion to power × reputation; quorums are those of the powers alone.
+        /// T2: every validator leads in proportion to power × reputation. Quorums depend only on power.
         #[test]
         fn reputation_shrinks_turns_and_no_vote(
             members in prop::collection::vec((1_u64..1_000_000, 128_u16..=1024), 1..20),

@@ -1,6 +1,6 @@
-//! Versions of the rules, and the one place where they differ.
+//! Protocol versions, and the single table of differences between them.
 
-/// The number of a version, as headers name it. It may be one that this build does not know.
+/// A version number as it appears in headers. This build may not support it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u32);
 
@@ -10,46 +10,50 @@ impl std::fmt::Display for Version {
     }
 }
 
-/// A version that this build knows. An epoch has one for all of its views (P1), and a core exists only for a known one.
+/// A version that this build supports. An epoch uses one version for all its views (P1), and a core can be created only
+/// for a supported version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
-    /// The first.
+    /// The initial rules.
     V1 = 1,
-    /// Blocks carry contradictions of validators (V7).
+    /// Blocks carry equivocation reports (V7).
     V2 = 2,
-    /// Transactions count by their nonce (D1).
+    /// An included transaction uses its nonce even if it fails (D1).
     V3 = 3,
 }
 
-/// What differs between versions.
+/// The rules that differ between versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-// Each is a rule of its own.
+// Each flag is an independent rule.
 #[allow(clippy::struct_excessive_bools)]
 pub struct Rules {
-    /// Contradictions that one block may carry.
+    /// The maximum number of equivocation reports in a block.
     pub contradictions_max: usize,
-    /// A transaction whose turn it is uses its nonce and pays its fee even if it fails; any other leaves no trace (D1).
+    /// A transaction with the account's next nonce uses that nonce and pays its fee even if it fails. Any other
+    /// transaction has no effect (D1).
     pub charges_failures: bool,
-    /// The validators of the running epoch, and of those before that it may report, stay known, however long it lasts (E1).
+    /// The validator sets of the current epoch and of the epochs that it may report stay in the state, however long the
+    /// epoch lasts (E1).
     pub keeps_running_set: bool,
-    /// Released stake is paid only once the power that rests on it is gone (E4).
+    /// Released stake is paid out only after the voting power that it backs is gone (E4).
     pub binds_voting_stake: bool,
-    /// The unbonding period never gets shorter than the genesis says: light clients go by that (E5).
+    /// The unbonding period never falls below its genesis value, on which light clients rely (E5).
     pub keeps_unbonding: bool,
-    /// The last base unit of an account leaves it only as a fee: what stays for ever is not free.
+    /// An account's last base unit can leave it only as a fee, because an account stays in the state permanently and
+    /// must not be free.
     pub charges_emptying: bool,
-    /// A registration that never was active gives way to one with more at stake.
+    /// A registration that was never active can be displaced by one with more stake.
     pub idle_gives_way: bool,
 }
 
 impl Protocol {
-    /// All of them, ascending.
+    /// All versions, in ascending order.
     pub const ALL: [Self; 3] = [Self::V1, Self::V2, Self::V3];
 
-    /// The highest.
+    /// The highest version.
     pub const LATEST: Self = Self::V3;
 
-    /// The version behind a number, if this build knows it.
+    /// Returns the protocol with this version number, if this build supports it.
     pub fn known(version: Version) -> Option<Self> {
         Self::ALL.into_iter().find(|known| known.version() == version)
     }
@@ -59,7 +63,7 @@ impl Protocol {
         Version(self as u32)
     }
 
-    /// What holds in its epochs. Whatever differs between versions is told here and nowhere else.
+    /// Returns the rules of this version. All differences between versions are defined here and nowhere else.
     pub fn rules(self) -> Rules {
         match self {
             Self::V1 => Rules {
@@ -85,8 +89,8 @@ impl Protocol {
     }
 }
 
-/// Most contradictions in a block of any known version: bounds what a leader can make everybody check, and the size of
-/// a header. One for each of f leaders is far more than ever comes together.
+/// The maximum number of equivocation reports in a block, across all versions. It limits the size of a header and the
+/// verification work that a leader can cause. In practice, far fewer reports are pending at one time.
 pub const CONTRADICTIONS_MAX: usize = 4;
 
 #[cfg(test)]
@@ -94,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_lead_back_to_their_versions_and_unknown_ones_nowhere() {
+    fn known_versions_round_trip_and_unknown_ones_are_rejected() {
         for protocol in Protocol::ALL {
             assert_eq!(Protocol::known(protocol.version()), Some(protocol));
             assert!(protocol <= Protocol::LATEST);

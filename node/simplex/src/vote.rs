@@ -1,11 +1,11 @@
-//! Votes: the only things a consensus key signs, each bound to one chain, epoch, view and kind.
+//! Votes, which a consensus key signs. Each vote is bound to one chain, epoch, view and kind.
 
 use crate::planted::{Bug, planted};
 use crate::types::{Digest, Epoch, Signature, ValidatorIndex, View};
 
 const VOTE_DOMAIN: &[u8] = b"bizra/v1/vote\0";
 
-/// What a vote says about a block or a view.
+/// The statement that a vote makes about a block or a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VoteKind {
     /// The leader of the view proposes the block.
@@ -14,27 +14,27 @@ pub enum VoteKind {
     Notarize = 2,
     /// The view may be skipped.
     Nullify = 3,
-    /// The block is final if a quorum says so.
+    /// The block is final once a quorum casts this vote.
     Finalize = 4,
 }
 
 impl VoteKind {
-    /// The kind behind its number on the wire and on disk.
+    /// Returns the kind for its number in the wire and storage formats.
     pub fn from_number(number: u8) -> Option<Self> {
         [Self::Propose, Self::Notarize, Self::Nullify, Self::Finalize].into_iter().find(|&kind| kind as u8 == number)
     }
 }
 
-/// The content of a vote. A nullify names no block: its digest is zero.
+/// The content of a vote. A nullify vote refers to no block, so its digest is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vote {
     /// Epoch the view belongs to.
     pub epoch: Epoch,
     /// View voted in.
     pub view: View,
-    /// What is said.
+    /// The kind of vote.
     pub kind: VoteKind,
-    /// The block it is said of; zero for [`VoteKind::Nullify`].
+    /// The block voted for. It is zero for [`VoteKind::Nullify`].
     pub digest: Digest,
 }
 
@@ -51,7 +51,7 @@ impl Vote {
         bytes
     }
 
-    /// True if an honest validator never signs both (V1, V3).
+    /// Returns true if an honest validator never signs both (V1, V3).
     pub fn conflicts_with(&self, other: &Self) -> bool {
         if (self.epoch, self.view) != (other.epoch, other.view) {
             return false;
@@ -64,28 +64,28 @@ impl Vote {
     }
 }
 
-/// Two votes of one validator that no honest validator signs both (V6). Whether the signatures are valid is known only to
-/// who has checked them.
+/// An equivocation: two votes of one validator that an honest validator would never both sign (V6). The type does not
+/// imply that the signatures are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contradiction {
     /// The lesser vote.
     pub first: SignedVote,
-    /// The greater one, of the same signer, epoch and view.
+    /// The greater vote, with the same signer, epoch and view.
     pub second: SignedVote,
 }
 
 impl Contradiction {
-    /// Two votes in the order in which they are told.
+    /// Puts two votes into canonical order.
     pub fn new(one: SignedVote, other: SignedVote) -> Self {
         if other.vote < one.vote { Self { first: other, second: one } } else { Self { first: one, second: other } }
     }
 
-    /// Whose it is: the epoch and the validator's index in it.
+    /// Returns the epoch and the index of the validator in that epoch.
     pub fn of(&self) -> (Epoch, ValidatorIndex) {
         (self.first.vote.epoch, self.first.signer)
     }
 
-    /// True if the votes are one signer's, conflict, and stand in the one order that has a meaning.
+    /// Returns true if the votes have the same signer, conflict, and are in canonical order.
     pub fn is_well_formed(&self) -> bool {
         let Self { first, second } = self;
         let names_no_block =
@@ -102,7 +102,7 @@ impl Contradiction {
 pub struct SignedVote {
     /// What was signed.
     pub vote: Vote,
-    /// Who claims to have signed it.
+    /// The claimed signer.
     pub signer: ValidatorIndex,
     /// The signature over [`Vote::signed_bytes`].
     pub signature: Signature,

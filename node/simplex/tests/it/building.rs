@@ -1,6 +1,9 @@
-//! The leader: upon what it builds, what becomes of the driver's material, what it signs (V1, E1, H1, H4, P1, V7).
+//! The leader: which parent it builds on, how it uses the driver's contents, and what it signs (V1, E1, H1, H4, P1,
+//! V7).
 
-use crate::cluster::lone::{Lone, block, builds, built, fetches, nullification, proposal, said, signed, signs, vote};
+use crate::cluster::isolated::{
+    Isolated, block, broadcasts, builds, built, fetches, nullification, proposal, signed, signs, vote,
+};
 use crate::cluster::{NEXT_EPOCH, certificate, config, contradiction, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
 use bizra_simplex::types::{Digest, Height, ValidatorIndex, View};
@@ -13,35 +16,35 @@ fn first() -> Block {
     Block { time_milliseconds: 50, ..block(&genesis().block, 1) }
 }
 
-/// The leader of view 2, with what to order, asked to build on `first`.
-fn building_on_first(config: Config) -> Lone {
-    let mut leader = Lone::with(config, Vec::new());
+/// Returns the leader of view 2, which has work and has requested a block on top of `first`.
+fn building_on_first(config: Config) -> Isolated {
+    let mut leader = Isolated::with(config, Vec::new());
     leader.step(Event::SigningAllowed);
     leader.step(Event::Work(true));
-    leader.hear(proposal(&first(), 0));
-    leader.hear(certificate(VoteKind::Notarize, 1, first().digest()));
+    leader.receive(proposal(&first(), 0));
+    leader.receive(certificate(VoteKind::Notarize, 1, first().digest()));
     assert_eq!(builds(&leader.tick(100)), [(View(2), first().digest(), vec![first()])]);
     leader
 }
 
-/// What it proposes when it is given this.
-fn proposes(leader: &mut Lone, event: Event) -> Option<Proposal> {
+/// Returns the proposal that the leader makes in response to this event.
+fn proposes(leader: &mut Isolated, event: Event) -> Option<Proposal> {
     let effects = leader.feed(event);
-    said(&effects).into_iter().find_map(|message| match message {
+    broadcasts(&effects).into_iter().find_map(|message| match message {
         Message::Proposal(proposal) => Some(proposal.clone()),
         _ => None,
     })
 }
 
-fn with(view: u64, parent: Digest, change: impl FnOnce(&mut Material)) -> Event {
-    let mut material = Material::default();
+fn with(view: u64, parent: Digest, change: impl FnOnce(&mut Contents)) -> Event {
+    let mut material = Contents::default();
     change(&mut material);
-    let Material { batches, time_milliseconds, checkpoint, boundary, contradictions } = material;
+    let Contents { batches, time_milliseconds, checkpoint, boundary, contradictions } = material;
     Event::Built { view: View(view), parent, batches, time_milliseconds, checkpoint, boundary, contradictions }
 }
 
 #[derive(Default)]
-struct Material {
+struct Contents {
     batches: Vec<Digest>,
     time_milliseconds: u64,
     checkpoint: Checkpoint,
@@ -66,7 +69,8 @@ fn a_proposal_carries_its_parents_certificate_and_fits_its_parent() {
         view: View(2),
         proposer: ValidatorIndex(2),
         signals: config(2).signals,
-        // Not before its parent (H4), with its parent's checkpoint (H1), no boundary (E1), and no reports in version 1 (V7).
+        // The time is not before the parent's (H4), the checkpoint is the parent's (H1), there is no boundary (E1), and
+        // version 1 has no reports (V7).
         time_milliseconds: 50,
         checkpoint: first().checkpoint,
         boundary: None,
@@ -80,24 +84,24 @@ fn a_proposal_carries_its_parents_certificate_and_fits_its_parent() {
     assert!(proposes(&mut leader, built(2, first().digest())).is_none(), "one a view (V1)");
 
     let reporting = Config { protocol: Protocol::V2, ..config(2) };
-    let mut first_of_v2 = Lone::with(reporting, Vec::new());
+    let mut first_of_v2 = Isolated::with(reporting, Vec::new());
     first_of_v2.step(Event::SigningAllowed);
-    first_of_v2.hear(nullification(1));
+    first_of_v2.receive(nullification(1));
     first_of_v2.tick(1_000);
-    let told = vec![contradiction(0, 1, 3)];
+    let report = vec![contradiction(0, 1, 3)];
     let material = with(2, genesis().digest, |material| {
         material.time_milliseconds = 60;
-        material.contradictions.clone_from(&told);
+        material.contradictions.clone_from(&report);
     });
     let proposal = proposes(&mut first_of_v2, material).unwrap();
-    assert_eq!((proposal.block.contradictions, proposal.block.time_milliseconds), (told, 60));
+    assert_eq!((proposal.block.contradictions, proposal.block.time_milliseconds), (report, 60));
     assert_eq!((proposal.parent_view, proposal.justification), (View(0), None));
 }
 
-/// R1: also of the last finalised block, which is its finalization.
+/// R1: for the last finalized block, the proposal carries the finalization.
 #[test]
-fn on_the_last_finalised_block_the_finalization_is_the_justification() {
-    let mut leader = Lone::signing(2);
+fn on_the_last_finalized_block_the_finalization_is_the_justification() {
+    let mut leader = Isolated::signing(2);
     leader.finalize(&[first()], 1);
     leader.tick(1_000);
     let proposal = proposes(&mut leader, built(2, first().digest())).unwrap();
@@ -105,14 +109,14 @@ fn on_the_last_finalised_block_the_finalization_is_the_justification() {
 }
 
 #[test]
-fn material_that_was_not_asked_for_or_comes_too_late_is_not_proposed() {
-    let mut leader = Lone::signing(2);
+fn unrequested_or_late_contents_are_not_proposed() {
+    let mut leader = Isolated::signing(2);
     assert!(proposes(&mut leader, built(1, genesis().digest)).is_none(), "not the leader");
-    leader.hear(nullification(1));
+    leader.receive(nullification(1));
     assert!(proposes(&mut leader, built(2, genesis().digest)).is_none(), "not asked");
 
     let mut leader = building_on_first(config(2));
-    leader.hear(nullification(2));
+    leader.receive(nullification(2));
     assert!(proposes(&mut leader, built(2, first().digest())).is_none(), "the view is over");
 
     let mut leader = building_on_first(config(2));
@@ -121,42 +125,42 @@ fn material_that_was_not_asked_for_or_comes_too_late_is_not_proposed() {
 }
 
 #[test]
-fn when_a_better_parent_becomes_known_it_is_built_again() {
-    let mut leader = Lone::signing(2);
-    leader.hear(nullification(1));
+fn a_block_is_rebuilt_when_a_better_parent_becomes_known() {
+    let mut leader = Isolated::signing(2);
+    leader.receive(nullification(1));
     assert_eq!(builds(&leader.tick(1_000)), [(View(2), genesis().digest, Vec::new())]);
-    leader.hear(proposal(&first(), 0));
-    leader.hear(certificate(VoteKind::Notarize, 1, first().digest()));
+    leader.receive(proposal(&first(), 0));
+    leader.receive(certificate(VoteKind::Notarize, 1, first().digest()));
     let effects = leader.feed(built(2, genesis().digest));
     assert_eq!(builds(&effects), [(View(2), first().digest(), vec![first()])]);
-    assert_eq!(said(&effects).iter().filter(|message| matches!(message, Message::Proposal(_))).count(), 0);
+    assert_eq!(broadcasts(&effects).iter().filter(|message| matches!(message, Message::Proposal(_))).count(), 0);
 }
 
-/// Rule 1: with a nullification for every view between.
+/// V4: every view in between must have a nullification.
 #[test]
-fn a_leader_builds_on_the_highest_certified_view_and_asks_for_what_lacks_between() {
-    let mut leader = Lone::signing(0);
-    leader.hear(proposal(&first(), 0));
-    leader.hear(certificate(VoteKind::Notarize, 1, first().digest()));
-    // One vote is no certificate.
-    leader.hear(signed(vote(VoteKind::Nullify, 2, Digest::default()), 1));
-    leader.hear(nullification(3));
+fn a_leader_builds_on_the_highest_certified_view_and_fetches_missing_certificates() {
+    let mut leader = Isolated::signing(0);
+    leader.receive(proposal(&first(), 0));
+    leader.receive(certificate(VoteKind::Notarize, 1, first().digest()));
+    // One vote is not a certificate.
+    leader.receive(signed(vote(VoteKind::Nullify, 2, Digest::default()), 1));
+    leader.receive(nullification(3));
     assert_eq!(leader.state.view(), View(4));
     leader.step(Event::Work(true));
     let effects = leader.tick(25);
     assert_eq!((builds(&effects), fetches(&effects)), (Vec::new(), vec![Want::View(View(2))]));
     assert_eq!(fetches(&leader.tick(1_000)), [Want::View(View(2))], "and again");
-    let effects = leader.hear(nullification(2));
+    let effects = leader.receive(nullification(2));
     assert_eq!(builds(&effects), [(View(4), first().digest(), vec![first()])]);
 }
 
-/// V1, V3, V5: over a restart.
+/// V1, V3 and V5 hold across a restart.
 #[test]
 fn a_view_that_was_proposed_in_or_nullified_is_not_built_in_again() {
     let proposed = vote(VoteKind::Propose, 1, first().digest());
     let nullified = vote(VoteKind::Nullify, 1, Digest::default());
     for (recorded, asks) in [(vec![], 1), (vec![proposed], 0), (vec![nullified], 0)] {
-        let mut leader = Lone::restarted(config(1), Vec::new(), recorded);
+        let mut leader = Isolated::restarted(config(1), Vec::new(), recorded);
         leader.feed(Event::SigningAllowed);
         assert_eq!(builds(&leader.tick(1_000)).len(), asks);
     }
@@ -167,7 +171,7 @@ fn a_view_that_was_proposed_in_or_nullified_is_not_built_in_again() {
 fn a_leader_far_above_its_checkpoint_proposes_an_empty_block() {
     for (above, orders) in [(CHECKPOINT_LAG_MAX, 1), (CHECKPOINT_LAG_MAX + 1, 0)] {
         let me = (above % 4) as usize;
-        let mut leader = Lone::with(Config { cutoff: Height(u64::MAX), ..config(me) }, Vec::new());
+        let mut leader = Isolated::with(Config { cutoff: Height(u64::MAX), ..config(me) }, Vec::new());
         leader.step(Event::SigningAllowed);
         let mut chain = vec![genesis().block];
         for view in 1..above {
@@ -181,11 +185,11 @@ fn a_leader_far_above_its_checkpoint_proposes_an_empty_block() {
     }
 }
 
-/// H1: the next checkpoint is named once it was executed, and an earlier one never again.
+/// H1: the leader uses the next checkpoint once it is executed, and never an earlier one.
 #[test]
 fn a_leader_names_the_next_checkpoint_it_has_executed() {
     let named = |height| Checkpoint { height: Height(height), state: Digest([8; 32]), receipts: Digest([9; 32]) };
-    let mut leader = Lone::with(Config { cutoff: Height(u64::MAX), ..config(1) }, Vec::new());
+    let mut leader = Isolated::with(Config { cutoff: Height(u64::MAX), ..config(1) }, Vec::new());
     leader.step(Event::SigningAllowed);
     let mut chain = vec![genesis().block];
     for view in 1..=CHECKPOINT_INTERVAL {
@@ -199,7 +203,7 @@ fn a_leader_names_the_next_checkpoint_it_has_executed() {
     assert_eq!(proposes(&mut leader, material).unwrap().block.checkpoint, named(CHECKPOINT_INTERVAL));
 }
 
-/// V4, D2: what is asked about a proposal, and when.
+/// V4, D2: which checks the core requests for a proposal, and when.
 #[test]
 fn only_the_present_views_block_is_examined_and_once() {
     let second = block(&genesis().block, 2);
@@ -207,33 +211,33 @@ fn only_the_present_views_block_is_examined_and_once() {
         let check = |effect: &Effect| if let Effect::Check { block, .. } = effect { Some(block.clone()) } else { None };
         effects.iter().filter_map(check).collect()
     };
-    let mut lone = Lone::signing(0);
-    assert_eq!(checks(&lone.hear(proposal(&second, 0))), [], "its view has not come");
-    let effects = lone.hear(nullification(1));
+    let mut node = Isolated::signing(0);
+    assert_eq!(checks(&node.receive(proposal(&second, 0))), [], "its view has not come");
+    let effects = node.receive(nullification(1));
     assert_eq!(checks(&effects), std::slice::from_ref(&second));
     assert_eq!(signs(&effects), [vote(VoteKind::Notarize, 2, second.digest())]);
-    assert_eq!(checks(&lone.tick(1)), []);
+    assert_eq!(checks(&node.tick(1)), []);
 
-    // Whoever waits for bodies does not ask again, and signs nothing without them.
-    let mut lone = Lone::signing(0);
-    let (token, _) = lone.asks(proposal(&first(), 0)).unwrap();
-    let effects = lone.step(Event::Verified(token, true));
+    // While it waits for bodies, the node does not repeat the request and signs nothing.
+    let mut node = Isolated::signing(0);
+    let (token, _) = node.asks(proposal(&first(), 0)).unwrap();
+    let effects = node.step(Event::Verified(token, true));
     assert_eq!((checks(&effects), signs(&effects)), (vec![first()], vec![]));
-    let effects = lone.step(Event::Tick);
+    let effects = node.step(Event::Tick);
     assert_eq!((checks(&effects), signs(&effects)), (vec![], vec![]));
     // Nor does it finalize, though a quorum has notarized.
-    assert_eq!(signs(&lone.hear(certificate(VoteKind::Notarize, 1, first().digest()))), []);
-    let effects = lone.feed(Event::Checked(first().digest(), Verdict::Held));
+    assert_eq!(signs(&node.receive(certificate(VoteKind::Notarize, 1, first().digest()))), []);
+    let effects = node.feed(Event::Checked(first().digest(), Verdict::Held));
     assert_eq!(signs(&effects), [vote(VoteKind::Finalize, 1, first().digest())]);
-    assert_eq!(signs(&lone.tick(2)), [], "once");
+    assert_eq!(signs(&node.tick(2)), [], "once");
 }
 
 #[test]
 fn a_block_with_an_invalid_body_costs_its_leader_the_view() {
-    let mut lone = Lone::signing(0);
-    let (token, _) = lone.asks(proposal(&first(), 0)).unwrap();
-    lone.step(Event::Verified(token, true));
-    let effects = lone.feed(Event::Checked(first().digest(), Verdict::Invalid));
+    let mut node = Isolated::signing(0);
+    let (token, _) = node.asks(proposal(&first(), 0)).unwrap();
+    node.step(Event::Verified(token, true));
+    let effects = node.feed(Event::Checked(first().digest(), Verdict::Invalid));
     assert_eq!(signs(&effects), [vote(VoteKind::Nullify, 1, Digest::default())]);
 }
 
@@ -243,53 +247,54 @@ fn a_proposal_is_notarized_only_on_a_certified_parent_with_every_view_between_nu
     let third = block(&first(), 3);
     let notarize = vote(VoteKind::Notarize, 3, third.digest());
     let nullify = vote(VoteKind::Nullify, 3, Digest::default());
-    let mut lone = Lone::signing(0);
-    lone.hear(proposal(&first(), 0));
-    lone.hear(certificate(VoteKind::Notarize, 2, Digest([5; 32])));
-    let effects = lone.hear(proposal(&third, 1));
-    // Its certificate shows that the parent may be finalized; it shows nothing of view 2.
+    let mut node = Isolated::signing(0);
+    node.receive(proposal(&first(), 0));
+    node.receive(certificate(VoteKind::Notarize, 2, Digest([5; 32])));
+    let effects = node.receive(proposal(&third, 1));
+    // The certificate allows a finalize vote for the parent. It proves nothing about view 2.
     let finalize = vote(VoteKind::Finalize, 1, first().digest());
     assert_eq!((signs(&effects), fetches(&effects)), (vec![finalize], vec![Want::View(View(2))]));
-    assert_eq!(signs(&lone.hear(nullification(2))), [notarize]);
+    assert_eq!(signs(&node.receive(nullification(2))), [notarize]);
 
-    // Somebody has put another parent's view beside the leader's block, and taken the certificate away. That is no fault of the leader's.
-    let mut lone = Lone::signing(0);
-    lone.hear(proposal(&first(), 0));
-    lone.hear(nullification(1));
-    lone.hear(nullification(2));
-    let effects = lone.hear(proposal(&third, 0));
+    // A peer has changed the proposal's parent view and removed the certificate. The leader is not to blame.
+    let mut node = Isolated::signing(0);
+    node.receive(proposal(&first(), 0));
+    node.receive(nullification(1));
+    node.receive(nullification(2));
+    let effects = node.receive(proposal(&third, 0));
     assert_eq!((signs(&effects), fetches(&effects)), (vec![], vec![Want::View(View(1))]));
-    assert!(signs(&lone.hear(certificate(VoteKind::Notarize, 1, first().digest()))).contains(&notarize));
+    assert!(signs(&node.receive(certificate(VoteKind::Notarize, 1, first().digest()))).contains(&notarize));
 
-    // On a view that lies below the last finalised one, no nullification of which can exist.
-    let mut lone = Lone::signing(0);
+    // The parent view is below the last finalized view, for which no nullification can exist.
+    let mut node = Isolated::signing(0);
     let second = block(&first(), 2);
-    lone.finalize(&[first(), second.clone()], 2);
-    assert_eq!(signs(&lone.hear(proposal(&third, 1))), [nullify]);
-    // On the last finalised one itself.
-    let mut lone = Lone::signing(0);
-    lone.finalize(&[first(), second.clone()], 2);
+    node.finalize(&[first(), second.clone()], 2);
+    assert_eq!(signs(&node.receive(proposal(&third, 1))), [nullify]);
+    // The parent view is the last finalized view.
+    let mut node = Isolated::signing(0);
+    node.finalize(&[first(), second.clone()], 2);
     let on_second = block(&second, 3);
     let justified = Proposal {
         justification: Some(certificate(VoteKind::Finalize, 2, second.digest())),
         ..proposal(&on_second, 2)
     };
-    assert_eq!(signs(&lone.hear(justified)), [vote(VoteKind::Notarize, 3, on_second.digest())]);
+    assert_eq!(signs(&node.receive(justified)), [vote(VoteKind::Notarize, 3, on_second.digest())]);
 }
 
-/// V7: what an unfinalised ancestor reports is not reported again.
+/// V7: a report in an unfinalized ancestor must not be repeated.
 #[test]
-fn a_report_that_an_ancestor_has_costs_the_leader_its_view() {
+fn repeating_a_report_of_an_ancestor_costs_the_leader_its_view() {
     let version_2 = |me| Config { protocol: Protocol::V2, ..config(me) };
-    let telling = |told, block: Block| Block { contradictions: vec![told], signals: Protocol::V2.version(), ..block };
+    let telling =
+        |report, block: Block| Block { contradictions: vec![report], signals: Protocol::V2.version(), ..block };
     let first = telling(contradiction(0, 1, 3), first());
-    for (told, kind) in [(contradiction(0, 1, 2), VoteKind::Notarize), (contradiction(0, 1, 3), VoteKind::Nullify)] {
-        let second = telling(told, block(&first, 2));
-        let mut lone = Lone::with(version_2(0), Vec::new());
-        lone.step(Event::SigningAllowed);
-        lone.hear(proposal(&first, 0));
-        lone.hear(certificate(VoteKind::Notarize, 1, first.digest()));
-        let signed = signs(&lone.hear(proposal(&second, 1)));
+    for (report, kind) in [(contradiction(0, 1, 2), VoteKind::Notarize), (contradiction(0, 1, 3), VoteKind::Nullify)] {
+        let second = telling(report, block(&first, 2));
+        let mut node = Isolated::with(version_2(0), Vec::new());
+        node.step(Event::SigningAllowed);
+        node.receive(proposal(&first, 0));
+        node.receive(certificate(VoteKind::Notarize, 1, first.digest()));
+        let signed = signs(&node.receive(proposal(&second, 1)));
         assert_eq!(signed.iter().map(|vote| vote.kind).collect::<Vec<_>>(), [kind]);
     }
 }
@@ -301,48 +306,48 @@ fn an_epoch_that_begins_on_a_boundary_is_not_over() {
     let next = Config { epoch: bizra_simplex::types::Epoch(1), ..config(1) };
     let anchor = bizra_simplex::Anchor::first(boundary);
     let state = bizra_simplex::State::recover(next, anchor, None, Vec::new(), bizra_simplex::Safety::default());
-    let mut leader = Lone { state, now: 0 };
+    let mut leader = Isolated { state, now: 0 };
     assert!(!leader.state.is_over());
     leader.step(Event::Started);
     leader.step(Event::SigningAllowed);
     assert_eq!(builds(&leader.tick(1_000)).len(), 1);
 }
 
-/// R2: what peers may ask for, and what the driver is told of the best chain.
+/// R2: the data that peers may request, and the best chain that the driver sees.
 #[test]
-fn what_is_known_above_the_last_finalised_block_is_served() {
-    let mut lone = Lone::new(0);
-    assert_eq!(lone.state.best_tip(), (genesis().digest, None, 0));
-    assert_eq!(lone.state.best_chain(), []);
-    assert_eq!((lone.state.block(genesis().digest), lone.state.anchor_certificate()), (Some(&genesis().block), None));
-    lone.hear(proposal(&first(), 0));
-    assert_eq!((lone.state.proposed(View(1)), lone.state.proposed(View(2))), (Some(&first()), None));
-    assert_eq!(lone.state.best_chain(), [], "proposed, not notarized");
+fn unfinalized_blocks_and_certificates_are_served() {
+    let mut node = Isolated::new(0);
+    assert_eq!(node.state.best_tip(), (genesis().digest, None, 0));
+    assert_eq!(node.state.best_chain(), []);
+    assert_eq!((node.state.block(genesis().digest), node.state.anchor_certificate()), (Some(&genesis().block), None));
+    node.receive(proposal(&first(), 0));
+    assert_eq!((node.state.proposed(View(1)), node.state.proposed(View(2))), (Some(&first()), None));
+    assert_eq!(node.state.best_chain(), [], "proposed, not notarized");
     let notarization = certificate(VoteKind::Notarize, 1, first().digest());
-    lone.hear(notarization.clone());
-    lone.hear(nullification(1));
-    lone.hear(nullification(2));
-    assert_eq!(lone.state.best_chain(), [first()]);
-    assert_eq!(lone.state.best_tip(), (genesis().digest, Some(first().digest()), 1));
-    assert_eq!(lone.state.highest_view_kept(), View(2));
-    let held: Vec<_> = lone.state.certificates(View(1)).cloned().collect();
+    node.receive(notarization.clone());
+    node.receive(nullification(1));
+    node.receive(nullification(2));
+    assert_eq!(node.state.best_chain(), [first()]);
+    assert_eq!(node.state.best_tip(), (genesis().digest, Some(first().digest()), 1));
+    assert_eq!(node.state.highest_view_kept(), View(2));
+    let held: Vec<_> = node.state.certificates(View(1)).cloned().collect();
     assert_eq!(held, [notarization, nullification(1)]);
-    lone.finalize(&[first()], 1);
+    node.finalize(&[first()], 1);
     let finalization = certificate(VoteKind::Finalize, 1, first().digest());
-    assert_eq!(lone.state.anchor_certificate(), Some(&finalization));
-    assert_eq!(lone.state.best_chain(), []);
-    assert_eq!(lone.state.best_tip(), (first().digest(), None, 0));
+    assert_eq!(node.state.anchor_certificate(), Some(&finalization));
+    assert_eq!(node.state.best_chain(), []);
+    assert_eq!(node.state.best_tip(), (first().digest(), None, 0));
 }
 
-/// R1, R3: what a restarted node knows is what it had persisted of this epoch above its last finalised block.
+/// R1, R3: a restarted node knows the records of this epoch that it persisted above its last finalized block.
 #[test]
-fn a_restarted_node_goes_on_from_its_records() {
+fn a_restarted_node_resumes_from_its_records() {
     let mut foreign = nullification(7);
     foreign.vote.epoch = bizra_simplex::types::Epoch(1);
     let certificates = [nullification(0), nullification(2), foreign].map(Record::Certificate);
     let records = certificates.into_iter().chain([Record::Block(first())]).collect();
-    let lone = Lone::with(config(0), records);
-    assert_eq!((lone.state.view(), lone.state.highest_view_kept()), (View(3), View(2)));
-    assert_eq!(lone.state.certificates(View(0)).count(), 0);
-    assert_eq!(lone.state.block(first().digest()), Some(&first()));
+    let node = Isolated::with(config(0), records);
+    assert_eq!((node.state.view(), node.state.highest_view_kept()), (View(3), View(2)));
+    assert_eq!(node.state.certificates(View(0)).count(), 0);
+    assert_eq!(node.state.block(first().digest()), Some(&first()));
 }

@@ -1,4 +1,4 @@
-//! Headers and the end of an epoch, on the core alone.
+//! Headers and the end of an epoch, tested on the core alone.
 
 use crate::cluster::{Cluster, NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 use bizra_simplex::block::{CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
@@ -43,7 +43,7 @@ fn the_first_block_whose_checkpoint_reaches_the_cutoff_ends_the_epoch() {
 
 /// E2.
 #[test]
-fn a_notarized_boundary_is_proposed_again_until_a_view_finalises_it() {
+fn a_notarized_boundary_is_proposed_again_until_a_view_finalizes_it() {
     let mut cluster = at_the_end_of_the_epoch();
     cluster.now += 1_000;
     for node in 0..4 {
@@ -56,7 +56,7 @@ fn a_notarized_boundary_is_proposed_again_until_a_view_finalises_it() {
         .wire
         .retain(|(_, message)| !matches!(message, Message::Vote(signed) if signed.vote.kind == VoteKind::Finalize));
     assert_eq!(cluster.heights(), [CHECKPOINT_INTERVAL; 4]);
-    // Finalize votes are sent again only every resend interval; the next leader is faster.
+    // Finalize votes are resent only at the resend interval, so the next leader proposes first.
     cluster.tick(0);
     let first = View(CHECKPOINT_INTERVAL + 1);
     let proposed = |cluster: &Cluster, view: View| {
@@ -90,23 +90,23 @@ fn judged(parent: &Block, block: Block) -> Vec<VoteKind> {
     cluster.nodes[0].signed.iter().filter(|vote| vote.view == View(2)).map(|vote| vote.kind).collect()
 }
 
-/// H1, E1, E2: what no validator votes for.
+/// H1, E1, E2: headers that no validator votes for.
 #[test]
 fn headers_that_break_a_rule_get_no_vote() {
     let parent = child(&genesis().block, Vec::new());
-    let sound = by(2, child(&parent, Vec::new()));
-    assert_eq!(judged(&parent, sound.clone()), [VoteKind::Notarize]);
+    let valid = by(2, child(&parent, Vec::new()));
+    assert_eq!(judged(&parent, valid.clone()), [VoteKind::Notarize]);
 
     let named = |height| Checkpoint { height: Height(height), ..CUTOFF };
     for (what, block) in [
-        ("a checkpoint that is not below the block", Block { checkpoint: named(CHECKPOINT_INTERVAL), ..sound.clone() }),
-        ("a height that is no checkpoint", Block { checkpoint: named(1), ..sound.clone() }),
-        ("another state for the parent's checkpoint", Block { checkpoint: named(0), ..sound.clone() }),
-        ("a boundary before the cut-off", Block { boundary: Some(NEXT_EPOCH), ..sound.clone() }),
-        ("another proposer than the leader", Block { proposer: ValidatorIndex(1), ..sound.clone() }),
-        ("another view than the proposal's", Block { view: View(6), ..sound.clone() }),
-        ("a signal below the version of the epoch", Block { signals: Version(0), ..sound.clone() }),
-        ("a report in version 1", Block { contradictions: vec![contradiction(0, 1, 3)], ..sound.clone() }),
+        ("a checkpoint that is not below the block", Block { checkpoint: named(CHECKPOINT_INTERVAL), ..valid.clone() }),
+        ("a height that is no checkpoint", Block { checkpoint: named(1), ..valid.clone() }),
+        ("another state for the parent's checkpoint", Block { checkpoint: named(0), ..valid.clone() }),
+        ("a boundary before the cut-off", Block { boundary: Some(NEXT_EPOCH), ..valid.clone() }),
+        ("another proposer than the leader", Block { proposer: ValidatorIndex(1), ..valid.clone() }),
+        ("another view than the proposal's", Block { view: View(6), ..valid.clone() }),
+        ("a signal below the version of the epoch", Block { signals: Version(0), ..valid.clone() }),
+        ("a report in version 1", Block { contradictions: vec![contradiction(0, 1, 3)], ..valid.clone() }),
     ] {
         assert!(!judged(&parent, block).contains(&VoteKind::Notarize), "{what}");
     }
@@ -123,7 +123,7 @@ fn headers_that_break_a_rule_get_no_vote() {
     assert!(!judged(&ending, after).contains(&VoteKind::Notarize), "a child of the boundary");
 }
 
-/// H1: a receipt is provable only if a header names the checkpoint that covers it.
+/// H1: a receipt is provable only if a header contains the checkpoint that covers it.
 #[test]
 fn no_checkpoint_is_skipped() {
     let parent = Block { height: Height(50), ..genesis().block };
@@ -139,9 +139,9 @@ fn no_checkpoint_is_skipped() {
     assert!(!Block { checkpoint: Checkpoint::default(), ..after }.follows(&later));
 }
 
-/// T2: whose turns came to nothing is on record.
+/// T2: the chain records which leaders missed their turns.
 #[test]
-fn views_grow_within_an_epoch_and_begin_anew_with_the_next() {
+fn views_increase_within_an_epoch_and_restart_in_the_next() {
     let parent = Block { height: Height(50), view: View(7), ..genesis().block };
     let child = |view| Block { height: Height(51), view: View(view), ..parent.clone() };
     assert!(child(8).follows(&parent) && child(20).follows(&parent));
@@ -159,15 +159,15 @@ fn a_block_far_above_its_checkpoint_orders_nothing() {
     assert!(Block { batches: Vec::new(), ..full(CHECKPOINT_LAG_MAX + 1) }.is_well_formed(never, Protocol::V1));
 }
 
-/// P1: every block names its maker and what that could go by, also when another leader proposes it again (E2).
+/// P1: every block identifies its proposer and the version that it supports, even if another leader repeats it (E2).
 #[test]
-fn blocks_carry_the_signal_of_their_maker() {
+fn blocks_carry_the_version_signal_of_their_proposer() {
     let mut cluster = Cluster::start();
     for _ in 0..8 {
         cluster.tick(1_000);
     }
     for block in &cluster.nodes[0].committed {
-        // One block a view so far, so heights are views.
+        // Every view has produced a block so far, so heights equal views.
         assert_eq!(u64::from(block.proposer.0), block.height.0 % 4);
         assert_eq!(block.signals, Protocol::V2.version());
         assert!(block.contradictions.is_empty(), "version 1 carries none");
@@ -175,7 +175,7 @@ fn blocks_carry_the_signal_of_their_maker() {
     assert_eq!(cluster.nodes[0].committed.len(), 8);
 }
 
-/// V7: what a block of version 2 may report, by its form.
+/// V7: the structural rules for reports in a version 2 block.
 #[test]
 fn reports_are_bounded_ordered_and_of_the_last_epochs() {
     let of_epoch_5 = Block { epoch: Epoch(5), signals: Version(2), ..genesis().block };
@@ -183,22 +183,22 @@ fn reports_are_bounded_ordered_and_of_the_last_epochs() {
         let block = Block { height: Height(1), contradictions, ..of_epoch_5.clone() };
         block.is_well_formed(Height(u64::MAX), protocol)
     };
-    let told = contradiction;
-    assert!(fits(vec![told(3, 9, 2), told(5, 1, 0), told(5, 7, 1)], Protocol::V2));
-    assert!(!fits(vec![told(5, 1, 0)], Protocol::V1));
+    let report = contradiction;
+    assert!(fits(vec![report(3, 9, 2), report(5, 1, 0), report(5, 7, 1)], Protocol::V2));
+    assert!(!fits(vec![report(5, 1, 0)], Protocol::V1));
     for (what, contradictions) in [
-        ("more than four", (0..5).map(|signer| told(5, 1, signer)).collect()),
-        ("too old", vec![told(2, 1, 0)]),
-        ("of an epoch to come", vec![told(6, 1, 0)]),
-        ("out of order", vec![told(5, 1, 1), told(5, 1, 0)]),
-        ("one validator twice", vec![told(5, 1, 0), told(5, 2, 0)]),
+        ("more than four", (0..5).map(|signer| report(5, 1, signer)).collect()),
+        ("too old", vec![report(2, 1, 0)]),
+        ("of an epoch to come", vec![report(6, 1, 0)]),
+        ("out of order", vec![report(5, 1, 1), report(5, 1, 0)]),
+        ("one validator twice", vec![report(5, 1, 0), report(5, 2, 0)]),
         ("no contradiction", {
-            let mut agreeing = told(5, 1, 0);
+            let mut agreeing = report(5, 1, 0);
             agreeing.second = agreeing.first;
             vec![agreeing]
         }),
         ("two signers", {
-            let mut mixed = told(5, 1, 0);
+            let mut mixed = report(5, 1, 0);
             mixed.second.signer = ValidatorIndex(1);
             vec![mixed]
         }),

@@ -1,4 +1,5 @@
-//! The form of blocks, certificates, proposals and votes: what is sound, and the same with one rule broken at a time.
+//! Well-formedness of blocks, certificates, proposals and votes. Each test starts from a valid value and breaks one
+//! rule at a time.
 
 use crate::cluster::{NEXT_EPOCH, by, certificate, child, contradiction, genesis};
 use bizra_simplex::block::{BATCHES_PER_BLOCK_MAX, CHECKPOINT_INTERVAL, CHECKPOINT_LAG_MAX};
@@ -23,7 +24,7 @@ fn batches(count: usize) -> Vec<Digest> {
 /// H1, E1, D3, P1, V7.
 #[test]
 fn a_block_is_well_formed_only_if_every_rule_of_its_header_holds() {
-    let sound = Block {
+    let valid = Block {
         epoch: Epoch(3),
         height: Height(20),
         checkpoint: checkpoint(CHECKPOINT_INTERVAL),
@@ -36,39 +37,39 @@ fn a_block_is_well_formed_only_if_every_rule_of_its_header_holds() {
         height: Height(CUTOFF.0 + 1),
         checkpoint: checkpoint(CUTOFF.0),
         boundary: Some(NEXT_EPOCH),
-        ..sound.clone()
+        ..valid.clone()
     };
     for (what, block) in [
-        ("as any", sound.clone()),
-        ("directly above its checkpoint", Block { height: Height(CHECKPOINT_INTERVAL + 1), ..sound.clone() }),
-        ("full", Block { batches: batches(BATCHES_PER_BLOCK_MAX), ..sound.clone() }),
+        ("as any", valid.clone()),
+        ("directly above its checkpoint", Block { height: Height(CHECKPOINT_INTERVAL + 1), ..valid.clone() }),
+        ("full", Block { batches: batches(BATCHES_PER_BLOCK_MAX), ..valid.clone() }),
         (
             "as far above its checkpoint as may order",
-            Block { height: Height(CHECKPOINT_INTERVAL + CHECKPOINT_LAG_MAX), ..sound.clone() },
+            Block { height: Height(CHECKPOINT_INTERVAL + CHECKPOINT_LAG_MAX), ..valid.clone() },
         ),
         ("the last of its epoch", ending.clone()),
-        ("signals more than the epoch's version", Block { signals: Version(9), ..sound.clone() }),
+        ("signals more than the epoch's version", Block { signals: Version(9), ..valid.clone() }),
     ] {
         assert!(block.is_well_formed(CUTOFF, Protocol::V2), "{what}");
     }
     let twice = [batches(2), batches(1)].concat();
     for (what, block) in [
-        ("at its own checkpoint", Block { height: Height(CHECKPOINT_INTERVAL), ..sound.clone() }),
-        ("below its checkpoint", Block { height: Height(CHECKPOINT_INTERVAL - 1), ..sound.clone() }),
+        ("at its own checkpoint", Block { height: Height(CHECKPOINT_INTERVAL), ..valid.clone() }),
+        ("below its checkpoint", Block { height: Height(CHECKPOINT_INTERVAL - 1), ..valid.clone() }),
         (
             "a checkpoint between checkpoints",
-            Block { checkpoint: checkpoint(CHECKPOINT_INTERVAL - 1), ..sound.clone() },
+            Block { checkpoint: checkpoint(CHECKPOINT_INTERVAL - 1), ..valid.clone() },
         ),
         (
             "orders too far above its checkpoint",
-            Block { height: Height(CHECKPOINT_INTERVAL + CHECKPOINT_LAG_MAX + 1), ..sound.clone() },
+            Block { height: Height(CHECKPOINT_INTERVAL + CHECKPOINT_LAG_MAX + 1), ..valid.clone() },
         ),
-        ("ends the epoch early", Block { boundary: Some(NEXT_EPOCH), ..sound.clone() }),
+        ("ends the epoch early", Block { boundary: Some(NEXT_EPOCH), ..valid.clone() }),
         ("does not end the epoch", Block { boundary: None, ..ending }),
-        ("signals less than the epoch's version", Block { signals: Version(1), ..sound.clone() }),
-        ("too many batches", Block { batches: batches(BATCHES_PER_BLOCK_MAX + 1), ..sound.clone() }),
-        ("a batch twice", Block { batches: twice, ..sound.clone() }),
-        ("a validator reported twice", Block { contradictions: vec![contradiction(3, 1, 0); 2], ..sound }),
+        ("signals less than the epoch's version", Block { signals: Version(1), ..valid.clone() }),
+        ("too many batches", Block { batches: batches(BATCHES_PER_BLOCK_MAX + 1), ..valid.clone() }),
+        ("a batch twice", Block { batches: twice, ..valid.clone() }),
+        ("a validator reported twice", Block { contradictions: vec![contradiction(3, 1, 0); 2], ..valid }),
     ] {
         assert!(!block.is_well_formed(CUTOFF, Protocol::V2), "{what}");
     }
@@ -85,26 +86,26 @@ fn a_block_follows_another_only_with_the_next_height_a_later_view_no_earlier_tim
         checkpoint: checkpoint(16),
         ..genesis().block
     };
-    let sound = Block { height: Height(41), view: View(51), ..parent.clone() };
+    let valid = Block { height: Height(41), view: View(51), ..parent.clone() };
     for (what, block) in [
-        ("the same checkpoint and time", sound.clone()),
-        ("a later view", Block { view: View(60), ..sound.clone() }),
-        ("the first view of the next epoch", Block { epoch: parent.epoch.next(), view: View(1), ..sound.clone() }),
-        ("the next checkpoint, later", Block { checkpoint: checkpoint(32), time_milliseconds: 8, ..sound.clone() }),
+        ("the same checkpoint and time", valid.clone()),
+        ("a later view", Block { view: View(60), ..valid.clone() }),
+        ("the first view of the next epoch", Block { epoch: parent.epoch.next(), view: View(1), ..valid.clone() }),
+        ("the next checkpoint, later", Block { checkpoint: checkpoint(32), time_milliseconds: 8, ..valid.clone() }),
     ] {
         assert!(block.follows(&parent), "{what}");
     }
     for (what, block) in [
-        ("the same height", Block { height: Height(40), ..sound.clone() }),
-        ("a height left out", Block { height: Height(42), ..sound.clone() }),
-        ("the same view", Block { view: View(50), ..sound.clone() }),
-        ("an earlier view", Block { view: View(49), ..sound.clone() }),
-        ("an earlier time", Block { time_milliseconds: 6, ..sound.clone() }),
-        ("a checkpoint left out", Block { checkpoint: checkpoint(48), ..sound.clone() }),
-        ("the checkpoint before", Block { checkpoint: checkpoint(0), ..sound.clone() }),
+        ("the same height", Block { height: Height(40), ..valid.clone() }),
+        ("a skipped height", Block { height: Height(42), ..valid.clone() }),
+        ("the same view", Block { view: View(50), ..valid.clone() }),
+        ("an earlier view", Block { view: View(49), ..valid.clone() }),
+        ("an earlier time", Block { time_milliseconds: 6, ..valid.clone() }),
+        ("a skipped checkpoint", Block { checkpoint: checkpoint(48), ..valid.clone() }),
+        ("the checkpoint before", Block { checkpoint: checkpoint(0), ..valid.clone() }),
         (
             "another state at the same checkpoint",
-            Block { checkpoint: Checkpoint { state: Digest([9; 32]), ..checkpoint(16) }, ..sound },
+            Block { checkpoint: Checkpoint { state: Digest([9; 32]), ..checkpoint(16) }, ..valid },
         ),
     ] {
         assert!(!block.follows(&parent), "{what}");
@@ -113,7 +114,7 @@ fn a_block_follows_another_only_with_the_next_height_a_later_view_no_earlier_tim
 
 /// V7.
 #[test]
-fn a_block_reports_again_only_who_the_ancestor_reported_in_that_epoch() {
+fn a_report_is_a_duplicate_only_for_the_same_validator_and_epoch() {
     let reporting = |contradictions| Block { contradictions, ..genesis().block };
     let ancestor = reporting(vec![contradiction(2, 1, 0), contradiction(2, 1, 1)]);
     assert!(reporting(vec![contradiction(2, 7, 1)]).reports_again(&ancestor), "also for another view");
@@ -142,13 +143,13 @@ fn a_certificate_is_well_formed_only_with_a_quorum_of_the_epoch_each_signer_once
         ("a signer twice", signed_by(&[0, 1, 2, 2], vote)),
         ("a quorum only of repetitions", signed_by(&[0, 1, 1], vote)),
         ("descending", signed_by(&[2, 1, 0], vote)),
-        ("a stranger beside a quorum", signed_by(&[0, 1, 2, 4], vote)),
+        ("a quorum plus an unknown signer", signed_by(&[0, 1, 2, 4], vote)),
     ] {
         assert!(!fits(certificate), "{what}");
     }
 }
 
-/// What is checked of a certificate is every signature in it, each over the one vote.
+/// Every signature of a certificate is verified, each against the same vote.
 #[test]
 fn a_certificate_is_made_of_its_signers_votes() {
     let vote = Vote { epoch: Epoch(2), view: View(5), kind: VoteKind::Notarize, digest: Digest([1; 32]) };
@@ -167,14 +168,14 @@ fn a_proposal_is_well_formed_only_if_its_certificate_justifies_its_parent() {
     let validators = ValidatorSet::new(vec![Power(1); 4]).unwrap();
     let fits = |proposal: &Proposal| proposal.is_well_formed(Epoch(0), CUTOFF, &validators, Protocol::V1);
     let parent = child(&genesis().block, Vec::new());
-    let sound = Proposal {
+    let valid = Proposal {
         view: View(3),
         parent_view: View(1),
         block: by(3, child(&parent, Vec::new())),
         justification: Some(certificate(VoteKind::Notarize, 1, parent.digest())),
         signature: Signature([0; 64]),
     };
-    let first = Proposal { parent_view: View(0), block: by(3, parent.clone()), justification: None, ..sound.clone() };
+    let first = Proposal { parent_view: View(0), block: by(3, parent.clone()), justification: None, ..valid.clone() };
     let boundary = by(
         1,
         Block {
@@ -187,13 +188,13 @@ fn a_proposal_is_well_formed_only_if_its_certificate_justifies_its_parent() {
     let repeated = Proposal {
         block: boundary.clone(),
         justification: Some(certificate(VoteKind::Notarize, 1, boundary.digest())),
-        ..sound.clone()
+        ..valid.clone()
     };
     for (what, proposal) in [
-        ("on a notarized parent", sound.clone()),
+        ("on a notarized parent", valid.clone()),
         (
-            "on a finalised parent",
-            Proposal { justification: Some(certificate(VoteKind::Finalize, 1, parent.digest())), ..sound.clone() },
+            "on a finalized parent",
+            Proposal { justification: Some(certificate(VoteKind::Finalize, 1, parent.digest())), ..valid.clone() },
         ),
         ("the first of an epoch", first.clone()),
         ("the last of an epoch once more, by another leader", repeated.clone()),
@@ -201,34 +202,34 @@ fn a_proposal_is_well_formed_only_if_its_certificate_justifies_its_parent() {
         assert!(fits(&proposal), "{what}");
     }
     let ordinary = Block { boundary: None, checkpoint: checkpoint(16), height: Height(20), ..boundary.clone() };
-    let other_epoch = Block { epoch: Epoch(1), ..sound.block.clone() };
+    let other_epoch = Block { epoch: Epoch(1), ..valid.block.clone() };
     for (what, proposal) in [
-        ("no certificate", Proposal { justification: None, ..sound.clone() }),
+        ("no certificate", Proposal { justification: None, ..valid.clone() }),
         (
             "a certificate of another view",
-            Proposal { justification: Some(certificate(VoteKind::Notarize, 2, parent.digest())), ..sound.clone() },
+            Proposal { justification: Some(certificate(VoteKind::Notarize, 2, parent.digest())), ..valid.clone() },
         ),
         (
             "a nullification",
-            Proposal { justification: Some(certificate(VoteKind::Nullify, 1, parent.digest())), ..sound.clone() },
+            Proposal { justification: Some(certificate(VoteKind::Nullify, 1, parent.digest())), ..valid.clone() },
         ),
         (
             "a certificate of another block",
-            Proposal { justification: Some(certificate(VoteKind::Notarize, 1, Digest([3; 32]))), ..sound.clone() },
+            Proposal { justification: Some(certificate(VoteKind::Notarize, 1, Digest([3; 32]))), ..valid.clone() },
         ),
         (
             "no quorum",
             Proposal {
                 justification: Some(signed_by(&[0, 1], certificate(VoteKind::Notarize, 1, parent.digest()).vote)),
-                ..sound.clone()
+                ..valid.clone()
             },
         ),
-        ("another proposer than the leader", Proposal { block: by(2, sound.block.clone()), ..sound.clone() }),
-        ("another epoch", Proposal { block: other_epoch, ..sound.clone() }),
-        ("no view above its parent's", Proposal { view: View(1), block: by(1, sound.block.clone()), ..sound.clone() }),
+        ("another proposer than the leader", Proposal { block: by(2, valid.block.clone()), ..valid.clone() }),
+        ("another epoch", Proposal { block: other_epoch, ..valid.clone() }),
+        ("no view above its parent's", Proposal { view: View(1), block: by(1, valid.block.clone()), ..valid.clone() }),
         (
             "a block against the rules",
-            Proposal { block: Block { signals: Version(0), ..sound.block.clone() }, ..sound.clone() },
+            Proposal { block: Block { signals: Version(0), ..valid.block.clone() }, ..valid.clone() },
         ),
         ("a first block in a later place", Proposal { parent_view: View(1), ..first }),
         (
@@ -236,7 +237,7 @@ fn a_proposal_is_well_formed_only_if_its_certificate_justifies_its_parent() {
             Proposal {
                 block: ordinary.clone(),
                 justification: Some(certificate(VoteKind::Notarize, 1, ordinary.digest())),
-                ..sound.clone()
+                ..valid.clone()
             },
         ),
         (
@@ -266,7 +267,7 @@ fn only_a_boundary_under_its_own_certificate_is_a_repetition() {
 
 /// V1, V3, V6.
 #[test]
-fn a_contradiction_is_two_conflicting_votes_of_one_signer_in_one_order() {
+fn an_equivocation_is_two_conflicting_votes_of_one_signer_in_canonical_order() {
     let signed = |view, kind, digest, signer| SignedVote {
         vote: Vote { epoch: Epoch(0), view: View(view), kind, digest: Digest([digest; 32]) },
         signer: ValidatorIndex(signer),
@@ -275,11 +276,11 @@ fn a_contradiction_is_two_conflicting_votes_of_one_signer_in_one_order() {
     let notarize = |digest| signed(1, VoteKind::Notarize, digest, 0);
     let (nullify, finalize) = (signed(1, VoteKind::Nullify, 0, 0), signed(1, VoteKind::Finalize, 1, 0));
     for (one, other) in [(notarize(1), notarize(2)), (notarize(2), notarize(1)), (finalize, nullify)] {
-        let told = Contradiction::new(one, other);
-        assert!(told.is_well_formed());
-        assert!(told.first.vote < told.second.vote);
-        assert!(!Contradiction { first: told.second, second: told.first }.is_well_formed(), "the other way round");
-        assert_eq!(told, Contradiction::new(other, one));
+        let report = Contradiction::new(one, other);
+        assert!(report.is_well_formed());
+        assert!(report.first.vote < report.second.vote);
+        assert!(!Contradiction { first: report.second, second: report.first }.is_well_formed(), "the other way round");
+        assert_eq!(report, Contradiction::new(other, one));
     }
     for (what, first, second) in [
         ("the same vote", notarize(1), notarize(1)),
@@ -295,7 +296,7 @@ fn a_contradiction_is_two_conflicting_votes_of_one_signer_in_one_order() {
 }
 
 #[test]
-fn what_is_signed_is_domain_chain_epoch_view_kind_and_digest() {
+fn the_signed_bytes_are_domain_chain_epoch_view_kind_and_digest() {
     let vote = Vote { epoch: Epoch(0x0102), view: View(0x0304), kind: VoteKind::Finalize, digest: Digest([8; 32]) };
     let expected =
         [&b"bizra/v1/vote\0"[..], &[7; 32], &[0, 0, 0, 0, 0, 0, 1, 2], &[0, 0, 0, 0, 0, 0, 3, 4], &[4], &[8; 32]]

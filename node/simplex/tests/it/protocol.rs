@@ -1,4 +1,4 @@
-//! The rules of one epoch, on the core alone.
+//! The rules within one epoch, tested on the core alone.
 
 use crate::cluster::{Cluster, by, certificate, child, genesis};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, ValidatorIndex, View};
@@ -14,7 +14,7 @@ fn finality_takes_exactly_three_network_delays_from_the_proposal() {
     let leader = usize::from(cluster.nodes[0].state.config().validators.leader(View(1)).0);
     cluster.feed(leader, Event::Tick);
     for delay in 1..=3 {
-        assert!(cluster.heights().iter().all(|height| *height == 0), "finalised before delay {delay}");
+        assert!(cluster.heights().iter().all(|height| *height == 0), "finalized before delay {delay}");
         cluster.one_network_delay();
     }
     assert!(cluster.heights().iter().all(|height| *height >= 1), "{:?}", cluster.heights());
@@ -61,7 +61,7 @@ fn a_silent_validator_costs_its_own_views_only() {
 }
 
 #[test]
-fn without_a_quorum_nothing_is_finalised_and_nothing_is_lost() {
+fn without_a_quorum_nothing_is_finalized_and_nothing_is_lost() {
     let mut cluster = Cluster::start();
     cluster.tick(1_000);
     let before = cluster.heights();
@@ -79,10 +79,10 @@ fn without_a_quorum_nothing_is_finalised_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_restart_of_every_node_in_the_same_view_goes_on() {
+fn the_chain_continues_after_all_nodes_restart_in_the_same_view() {
     let mut cluster = Cluster::start();
     cluster.tick(1_000);
-    // Everybody has notarized view 2 and nobody has heard of it.
+    // Every node has voted to notarize view 2, and none of the votes has arrived.
     cluster.now += 1_000;
     let leader = usize::from(cluster.nodes[0].state.config().validators.leader(View(2)).0);
     cluster.feed(leader, Event::Tick);
@@ -100,7 +100,7 @@ fn a_restart_of_every_node_in_the_same_view_goes_on() {
 }
 
 #[test]
-fn a_vote_is_never_followed_by_its_contradiction_over_a_restart() {
+fn a_validator_never_equivocates_across_a_restart() {
     let mut cluster = Cluster::start();
     cluster.tick(1_000);
     cluster.silent = vec![0, 1];
@@ -137,7 +137,7 @@ fn a_range_that_does_not_link_or_is_not_certified_is_ignored() {
     assert_eq!(cluster.heights()[0], 1);
 }
 
-/// T1: ranges bring finalizations below the highest one seen; each must move the last finalised block.
+/// T1: ranges bring finalizations below the highest one seen, and each must advance the last finalized block.
 #[test]
 fn a_node_far_behind_catches_up_range_by_range_below_the_finalization_it_aims_for() {
     let mut cluster = Cluster::start();
@@ -157,7 +157,7 @@ fn a_node_far_behind_catches_up_range_by_range_below_the_finalization_it_aims_fo
     assert_eq!(cluster.heights()[0], 20);
 }
 
-/// D3: the comparison with ancestors belongs to the moment of the check, not to the later one of the vote.
+/// D3: a block is compared with its ancestors when the check is requested, not later when the node votes.
 #[test]
 fn a_batch_is_not_ordered_again_because_the_ancestor_became_final_before_the_vote() {
     let mut cluster = Cluster::start();
@@ -166,7 +166,7 @@ fn a_batch_is_not_ordered_again_because_the_ancestor_became_final_before_the_vot
     let second = by(3, child(&first, vec![batch]));
     cluster.feed(0, Event::Received(Message::Certificate(certificate(VoteKind::Notarize, 1, first.digest()))));
     cluster.feed(0, Event::Fetched(first.clone()));
-    // View 3 is entered without a nullification of view 2, which the proposal skips: it waits for one.
+    // The node enters view 3 without a nullification of view 2. The proposal skips view 2, so it must wait.
     cluster.feed(0, Event::Received(Message::Certificate(certificate(VoteKind::Notarize, 2, Digest([5; 32])))));
     let proposal = bizra_simplex::Proposal {
         view: View(3),
@@ -184,7 +184,7 @@ fn a_batch_is_not_ordered_again_because_the_ancestor_became_final_before_the_vot
     assert_eq!(in_view_3, [VoteKind::Nullify]);
 }
 
-/// T4: the clock of a leader is not moved by proposals for views to come.
+/// T4: proposals for future views do not move a leader's timer.
 #[test]
 fn a_proposal_for_a_later_view_does_not_hold_up_the_present_leader() {
     let mut cluster = Cluster::start();
@@ -204,7 +204,7 @@ fn a_proposal_for_a_later_view_does_not_hold_up_the_present_leader() {
     assert!(cluster.nodes[leader].signed.iter().any(|vote| vote.kind == VoteKind::Propose && vote.view == View(1)));
 }
 
-/// A validator that restarted with this vote in its record and nothing else, and hears the vote from a peer.
+/// Returns a validator that restarted with only this vote in its record and then received the vote from a peer.
 fn reminded_of(vote: Vote) -> (State, SignedVote) {
     let safety = Safety::restore(View(0), [vote]);
     let mut state = State::recover(crate::cluster::config(0), genesis(), None, Vec::new(), safety);
@@ -231,7 +231,7 @@ fn says(effects: &[Effect], signed: &SignedVote) -> bool {
 }
 
 #[test]
-fn a_recorded_vote_that_a_peer_repeats_is_not_said_before_signing_is_allowed_and_bodies_are_held() {
+fn an_echoed_vote_is_not_resent_before_signing_is_allowed_and_bodies_are_held() {
     let block = child(&genesis().block, Vec::new());
     let vote = Vote { epoch: Epoch(0), view: View(1), kind: VoteKind::Finalize, digest: block.digest() };
     let (mut state, signed) = reminded_of(vote);
@@ -246,7 +246,7 @@ fn a_recorded_vote_that_a_peer_repeats_is_not_said_before_signing_is_allowed_and
 }
 
 #[test]
-fn a_recorded_vote_in_a_view_nullified_since_is_not_said_again() {
+fn a_recorded_vote_is_not_resent_after_its_view_was_nullified() {
     let digest = child(&genesis().block, Vec::new()).digest();
     let notarize = Vote { epoch: Epoch(0), view: View(1), kind: VoteKind::Notarize, digest };
     let nullify = Vote { kind: VoteKind::Nullify, digest: Digest::default(), ..notarize };

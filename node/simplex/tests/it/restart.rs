@@ -1,4 +1,4 @@
-//! The end of an epoch by a restart (E6), on the core alone.
+//! The end of an epoch by a chain restart (E6), tested on the core alone.
 
 use crate::cluster::{certificate, child, config, genesis};
 use bizra_simplex::types::{Digest, Height, Millis};
@@ -6,7 +6,7 @@ use bizra_simplex::{Block, Certificate, Config, Effect, Event, Message, Record, 
 
 const NOTHING: [Height; 0] = [];
 
-/// Four blocks, one above the other.
+/// Returns a chain of four blocks.
 fn chain() -> Vec<Block> {
     let mut chain = vec![genesis().block];
     for number in 0..4 {
@@ -15,7 +15,7 @@ fn chain() -> Vec<Block> {
     chain
 }
 
-/// A node at the genesis that knows of a restart after the second block, and what it had persisted.
+/// Returns a node at the genesis with these records, which knows of a restart after the second block.
 fn node(records: Vec<Record>, end: bool) -> State {
     let last = chain()[2].clone();
     let restarted_at = Some((last.height, last.digest()));
@@ -23,7 +23,7 @@ fn node(records: Vec<Record>, end: bool) -> State {
     State::recover(config, genesis(), None, records, Safety::default())
 }
 
-/// Answers every question about signatures with yes; says what became final.
+/// Handles an event, treats all signatures as valid, and returns the finalized heights.
 fn feed(state: &mut State, event: Event) -> Vec<Height> {
     let (mut events, mut finalized) = (vec![event], Vec::new());
     while let Some(event) = events.pop() {
@@ -52,7 +52,7 @@ fn the_named_block_is_final_with_its_notarization_and_nothing_above_it_ever_is()
     let blocks = || chain().into_iter().skip(1).map(Record::Block);
     let records = || blocks().chain([Record::Certificate(of(VoteKind::Notarize, 2))]).collect::<Vec<_>>();
     let mut without = node(records(), false);
-    assert_eq!(feed(&mut without, Event::Started), NOTHING, "a notarization alone finalises nothing");
+    assert_eq!(feed(&mut without, Event::Started), NOTHING, "a notarization alone finalizes nothing");
 
     let mut restarted = node(records(), true);
     assert_eq!(feed(&mut restarted, Event::Started), [Height(1), Height(2)]);
@@ -60,7 +60,7 @@ fn the_named_block_is_final_with_its_notarization_and_nothing_above_it_ever_is()
     assert_eq!(feed(&mut restarted, heard(of(VoteKind::Finalize, 3))), NOTHING);
     assert_eq!(restarted.anchor().height(), Height(2));
 
-    // Also if it hears of the one above first.
+    // The result is the same if the node first receives the certificate of the block above.
     let mut restarted = node(blocks().collect(), true);
     feed(&mut restarted, Event::Started);
     assert_eq!(feed(&mut restarted, heard(of(VoteKind::Finalize, 3))), NOTHING);

@@ -1,7 +1,7 @@
-//! Several states, instant or withheld messages, signatures that are always valid.
+//! A cluster of cores in which messages are delivered instantly or withheld, and signatures are always valid.
 #![allow(unreachable_pub)]
 
-pub mod lone;
+pub mod isolated;
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use bizra_simplex::{
     Safety, SignedVote, State, Timing, ValidatorSet, Verdict, Version, Vote, VoteKind,
 };
 
-/// What the state at the cut-off height says of the next epoch.
+/// The boundary that the state at the cut-off height determines.
 pub const NEXT_EPOCH: Boundary =
     Boundary { validators: Digest([77; 32]), snapshot: Digest([78; 32]), version: Version(2) };
 
@@ -28,10 +28,10 @@ pub struct Node {
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub now: u64,
-    /// Messages on their way: (receiver, message).
+    /// Messages in flight, as (receiver, message).
     pub wire: VecDeque<(usize, Message)>,
     pub silent: Vec<usize>,
-    /// What leaders have executed.
+    /// The checkpoint that leaders have executed.
     pub checkpoint: Checkpoint,
 }
 
@@ -122,7 +122,7 @@ impl Cluster {
         }
     }
 
-    /// Delivers everything that is on its way now; what is sent meanwhile waits for the next delay.
+    /// Delivers all messages in flight. Messages sent in the meantime wait for the next delay.
     pub fn one_network_delay(&mut self) {
         for _ in 0..self.wire.len() {
             let (to, message) = self.wire.pop_front().unwrap();

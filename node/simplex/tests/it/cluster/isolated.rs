@@ -1,4 +1,4 @@
-//! One validator of four, alone: what it asks for, says and keeps, event by event.
+//! A harness for one of four validators in isolation, which exposes its effects event by event.
 
 use std::collections::VecDeque;
 
@@ -10,13 +10,13 @@ use bizra_simplex::{
 
 use super::{certificate, config, genesis};
 
-pub struct Lone {
+pub struct Isolated {
     pub state: State,
     pub now: u64,
 }
 
-impl Lone {
-    /// Started; may not sign yet. Validator `me` leads the views that are `me` modulo four.
+impl Isolated {
+    /// Returns a started node that may not sign yet. Validator `me` leads the views that equal `me` modulo four.
     pub fn new(me: usize) -> Self {
         Self::with(config(me), Vec::new())
     }
@@ -25,27 +25,28 @@ impl Lone {
         Self::restarted(config, records, Vec::new())
     }
 
-    /// With these votes in its signing record.
+    /// Returns a node with these votes in its signing record.
     pub fn restarted(config: Config, records: Vec<Record>, votes: Vec<Vote>) -> Self {
         let safety = Safety::restore(View(0), votes);
         let state = State::recover(config, genesis(), None, records, safety);
-        let mut lone = Self { state, now: 0 };
-        lone.step(Event::Started);
-        lone
+        let mut node = Self { state, now: 0 };
+        node.step(Event::Started);
+        node
     }
 
     pub fn signing(me: usize) -> Self {
-        let mut lone = Self::new(me);
-        lone.step(Event::SigningAllowed);
-        lone
+        let mut node = Self::new(me);
+        node.step(Event::SigningAllowed);
+        node
     }
 
-    /// One event, nothing answered.
+    /// Handles one event without responding to its effects.
     pub fn step(&mut self, event: Event) -> Vec<Effect> {
         self.state.step(Millis(self.now), event)
     }
 
-    /// One event; all signatures are valid, everything that is to be signed is, bodies are held. Returns all effects.
+    /// Handles one event and responds to its effects: all signatures are valid, all votes are signed, and all bodies
+    /// are held. Returns all effects.
     pub fn feed(&mut self, event: Event) -> Vec<Effect> {
         let mut events = VecDeque::from([event]);
         let mut all = Vec::new();
@@ -71,12 +72,12 @@ impl Lone {
         self.feed(Event::Tick)
     }
 
-    pub fn hear(&mut self, message: impl Into<Heard>) -> Vec<Effect> {
+    pub fn receive(&mut self, message: impl Into<Incoming>) -> Vec<Effect> {
         self.feed(Event::Received(message.into().0))
     }
 
-    /// What it wants checked of a message.
-    pub fn asks(&mut self, message: impl Into<Heard>) -> Option<(Token, Vec<SignedVote>)> {
+    /// Returns the verification that the node requests for a message.
+    pub fn asks(&mut self, message: impl Into<Incoming>) -> Option<(Token, Vec<SignedVote>)> {
         let effects = self.step(Event::Received(message.into().0));
         effects.into_iter().find_map(|effect| match effect {
             Effect::Verify(token, checks) => Some((token, checks)),
@@ -91,21 +92,21 @@ impl Lone {
     }
 }
 
-pub struct Heard(Message);
+pub struct Incoming(Message);
 
-impl From<SignedVote> for Heard {
+impl From<SignedVote> for Incoming {
     fn from(vote: SignedVote) -> Self {
         Self(Message::Vote(vote))
     }
 }
 
-impl From<Certificate> for Heard {
+impl From<Certificate> for Incoming {
     fn from(certificate: Certificate) -> Self {
         Self(Message::Certificate(certificate))
     }
 }
 
-impl From<Proposal> for Heard {
+impl From<Proposal> for Incoming {
     fn from(proposal: Proposal) -> Self {
         Self(Message::Proposal(proposal))
     }
@@ -146,13 +147,13 @@ pub fn signs(effects: &[Effect]) -> Vec<Vote> {
     votes.collect()
 }
 
-/// The messages it sends to all.
-pub fn said(effects: &[Effect]) -> Vec<&Message> {
+/// Returns the broadcast messages.
+pub fn broadcasts(effects: &[Effect]) -> Vec<&Message> {
     let said = effects.iter().filter_map(|effect| if let Effect::Broadcast(said) = effect { Some(said) } else { None });
     said.collect()
 }
 
-/// The block that it asks for: view, parent, unfinalised ancestors.
+/// Returns the requested blocks as (view, parent, unfinalized ancestors).
 pub fn builds(effects: &[Effect]) -> Vec<(View, Digest, Vec<Block>)> {
     let build = |effect: &Effect| match effect {
         Effect::Build { view, parent, ancestors } => Some((*view, *parent, ancestors.clone())),
@@ -161,7 +162,7 @@ pub fn builds(effects: &[Effect]) -> Vec<(View, Digest, Vec<Block>)> {
     effects.iter().filter_map(build).collect()
 }
 
-/// The driver's material for a block: nothing to order.
+/// Returns the driver's response for an empty block.
 pub fn built(view: u64, parent: Digest) -> Event {
     Event::Built {
         view: View(view),
@@ -180,7 +181,7 @@ pub fn fetches(effects: &[Effect]) -> Vec<Want> {
     wants.collect()
 }
 
-/// When it wants to be woken, if that changed.
+/// Returns the new timer, if it changed.
 pub fn timer(effects: &[Effect]) -> Option<u64> {
     effects.iter().rev().find_map(|effect| if let Effect::SetTimer(at) = effect { Some(at.0) } else { None })
 }
