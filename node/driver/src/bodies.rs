@@ -1,37 +1,37 @@
-//! From a block's digests to bodies to its execution (D1–D4, H1): which batches a leader names, whether a block may be voted for,
-//! and what is done with it once it is final.
+//! The life cycle of batches (D1–D4, H1): which ones a leader lists, whether a block's bodies allow a vote, and how a
+//! finalized block is executed.
 
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
+use crate::availability::{HELD_MAX, Unconfirmed};
 use crate::batch::Batch;
 use crate::data::Bodies;
 use crate::driver::{Destination, Driver, Fence, Halt};
-use crate::holding::{HELD_MAX, Unsure};
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::wire::PeerMessage;
 
-/// How far a block may be ahead of this node's clock: clocks that are further off are not worth a view of their leader.
+/// How far a block's time may be ahead of this node's clock. A leader whose clock is further ahead loses its view.
 const AHEAD_MAX_MILLISECONDS: u64 = 3_600_000;
 
 /// A block that waits for its bodies.
-pub(crate) struct Awaited {
+pub(crate) struct PendingBlock {
     block: Block,
     leader: ValidatorIndex,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// Batches for a new block. Others are asked which of those they hold that may not be named yet (D4).
+    /// Selects the batches for a new block, and asks peers whether they hold those that may not be listed yet (D4).
     pub(crate) fn select(&mut self, ancestors: &[Block]) -> Vec<Digest> {
         let Config { me: Some(me), validators, .. } = self.core.config() else { return Vec::new() };
-        let (holding, mut unsure) = (&self.holding, Unsure::default());
-        let may_name = |digest, batch: &Batch| holding.may_name(digest, batch, validators, &mut unsure);
+        let (availability, mut unconfirmed) = (&self.availability, Unconfirmed::default());
+        let may_name = |digest, batch: &Batch| availability.may_name(digest, batch, validators, &mut unconfirmed);
         let chosen = self.data.select(self.now, ancestors, may_name);
-        let question = self.holding.question(&unsure, *me);
-        if !question.is_empty() {
-            self.send(Destination::All, PeerMessage::FetchHeld(question));
+        let request = self.availability.next_request(&unconfirmed, *me);
+        if !request.is_empty() {
+            self.turn.send(Destination::All, PeerMessage::FetchHeld(request));
         }
         chosen
     }
@@ -39,60 +39,56 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn commit(&mut self, blocks: Vec<Block>, certificate: Certificate) {
         self.data.order(&blocks);
         let data = &self.data;
-        self.holding.ordered(&blocks, |digest| data.get(*digest));
+        self.availability.ordered(&blocks, |digest| data.get(*digest));
         let height = self.core.anchor().height();
         self.undecided.retain(|_, awaited| awaited.block.height > height);
-        self.to_execute.extend(blocks.iter().cloned());
-        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(&self.to_execute));
-        self.changes.push(Change::Finalize(blocks, certificate));
-        self.must_sync = true;
-        // Nothing of the next epoch helps who lacks the end of this one.
+        self.execution.enqueue(&blocks);
+        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue()));
+        self.turn.finalize(blocks, certificate);
+        // A peer cannot use anything from the next epoch until it has the end of this one.
         if self.core.is_over() {
             self.forward();
         }
-        // More may be waiting where this came from.
-        self.range_due = self.range_due.map(|_| self.now);
+        // More finalized blocks may be available.
+        self.catch_up.expedite_range(self.now);
     }
 
-    /// D3 and V7 for ancestors at or below the last finalised block; those above are the core's to compare.
+    /// Checks D3 and V7 against the finalized ancestors, then waits for the block's bodies. The core checks the
+    /// unfinalized ancestors.
     pub(crate) fn await_bodies(&mut self, block: Block, leader: ValidatorIndex) -> Result<(), Halt> {
         for batch in &block.batches {
             if !planted(Bug::BatchOrderedTwice) && self.is_ordered(*batch)? {
-                self.events.push_back(Event::Checked(block.digest(), Verdict::Invalid));
+                self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
                 return Ok(());
             }
         }
-        if self.is_ahead(&block) || !self.contradictions_hold(&block)? {
-            self.events.push_back(Event::Checked(block.digest(), Verdict::Invalid));
+        if self.is_ahead(&block) || !self.verify_reports(&block)? {
+            self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
             return Ok(());
         }
-        self.undecided.insert(block.digest(), Awaited { block, leader });
+        self.undecided.insert(block.digest(), PendingBlock { block, leader });
         self.decided_with = None;
         Ok(())
     }
 
-    /// H4: one leader with a wrong clock would set the time of all blocks to come.
+    /// H4: without this limit, one leader with a wrong clock would set the time of all later blocks.
     fn is_ahead(&self, block: &Block) -> bool {
         let parent = self.core.block(block.parent).map_or(0, |parent| parent.time_milliseconds);
         let latest = self.wall_milliseconds.saturating_add(AHEAD_MAX_MILLISECONDS).max(parent);
         block.time_milliseconds > latest && !planted(Bug::TimeUnbounded)
     }
 
-    /// True if a finalised block orders the batch, also one of this very turn.
+    /// Returns true if a finalized block orders the batch, including a block finalized in this turn.
     pub(crate) fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError> {
-        let this_turn = self.changes.iter().any(|change| match change {
-            Change::Finalize(blocks, _) => blocks.iter().any(|block| block.batches.contains(&batch)),
-            _ => false,
-        });
-        Ok(this_turn || self.disk.is_ordered(batch)?)
+        Ok(self.turn.orders(batch) || self.disk.is_ordered(batch)?)
     }
 
-    /// D2, H1: which of the awaited blocks have all their bodies and name a state that is executed here.
+    /// D2, H1: returns a verdict to the core for each pending block whose bodies and checkpoint can now be checked.
     pub(crate) fn decide(&mut self) -> Result<(), Halt> {
         if self.undecided.is_empty() {
             return Ok(());
         }
-        let with = Some((self.data.version(), self.applied, self.snapshot_root()?));
+        let with = Some((self.data.version(), self.execution.applied(), self.snapshot_root()?));
         if self.decided_with == with {
             return Ok(());
         }
@@ -100,7 +96,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut decided = Vec::new();
         for (digest, awaited) in &self.undecided {
             let verdict = match self.data.examine(self.now, &awaited.block, awaited.leader) {
-                Bodies::Held => match self.judge_header(&awaited.block)? {
+                Bodies::Held => match self.check_header(&awaited.block)? {
                     Some(true) => Verdict::Held,
                     Some(false) => Verdict::Invalid,
                     None => continue,
@@ -112,28 +108,24 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         for (digest, verdict) in decided {
             self.undecided.remove(&digest);
-            self.events.push_back(Event::Checked(digest, verdict));
+            self.turn.push_event(Event::Checked(digest, verdict));
         }
         Ok(())
     }
 
-    /// Executes finalised blocks whose bodies are held, in order.
+    /// Executes finalized blocks whose bodies are held, in order.
     pub(crate) fn execute(&mut self) {
-        while let Some(block) = self.to_execute.front().cloned() {
-            let Some(bodies) = self.data.bodies(&block) else {
-                return self.fetch_ahead();
-            };
-            self.data.release(&block);
-            self.to_execute.pop_front();
-            self.executed = block.height;
-            self.changes.push(Change::Execute(block, bodies));
+        while let Some(change) = self.execution.take_ready(&mut self.data) {
+            self.turn.push_change(change);
         }
+        self.fetch_ahead();
     }
 
-    /// Asks for bodies of the next finalised blocks together, not one block after the other.
+    /// Requests the bodies of several queued blocks together instead of one block at a time.
     pub(crate) fn fetch_ahead(&mut self) {
         let missing: Vec<Digest> = self
-            .to_execute
+            .execution
+            .queue()
             .iter()
             .take(64)
             .flat_map(|block| block.batches.iter().copied())
@@ -160,16 +152,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         batch.digest(self.settings.genesis_hash)
     }
 
-    /// Who signed a batch, if its epoch's validators are still kept.
+    /// Returns the key of a batch's origin, if the validators of its epoch are still kept.
     pub(crate) fn author(&self, batch: &Batch) -> Option<PublicKey> {
         self.rosters.get(&batch.epoch)?.key(batch.origin)
     }
 
-    /// Packs admitted transactions into a batch of this node and pushes it once to everybody.
+    /// Packs admitted transactions into a batch and broadcasts it once.
     pub(crate) fn add_payload(&mut self, payload: Bytes) {
         let Config { me, epoch, .. } = *self.core.config();
         let Some(origin) = me.filter(|_| self.settings.fence == Fence::Open) else {
-            self.output.returned.push(payload);
+            self.turn.return_payload(payload);
             return;
         };
         let sequence = self.next_sequence;
@@ -177,18 +169,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut batch = Batch { epoch, origin, sequence, payload, signature: Signature([0; 64]) };
         let digest = self.digest_of(&batch);
         batch.signature = self.keys.sign(&digest.0);
-        self.send(Destination::All, PeerMessage::Batch(batch.clone()));
+        self.turn.send(Destination::All, PeerMessage::Batch(batch.clone()));
         self.keep(digest, batch);
     }
 
-    /// Forgets the unordered batches that no block of this epoch may order. What was admitted here is sent anew.
-    pub(crate) fn leave_behind(&mut self, epoch: Epoch) {
+    /// Drops the unordered batches that no block of this epoch may order, and resubmits the payloads of this node's
+    /// own.
+    pub(crate) fn drop_expired_batches(&mut self, epoch: Epoch) {
         let mut forgotten = self.data.enter(epoch);
         if forgotten.is_empty() {
             return;
         }
         let digests = forgotten.iter().map(|(digest, _)| *digest).collect();
-        self.push_change(Change::Forget(digests));
+        self.turn.push_change(Change::Forget(digests));
         let own = self.keys.public_key();
         forgotten.retain(|(_, batch)| own.is_some() && self.author(batch) == own);
         forgotten.sort_by_key(|(_, batch)| batch.sequence);
@@ -197,46 +190,47 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Asks the others for what this node has sent and nobody orders: who lacks it fetches it then.
+    /// Announces this node's batches that remain unordered, so that peers that lack them fetch them.
     pub(crate) fn remind(&mut self) {
         let Some(own) = self.keys.public_key() else { return };
-        let late = self.reminder.take(self.now, self.data.lines(), own);
+        let late = self.reminder.take(self.now, self.data.queues(), own);
         if !late.is_empty() {
-            self.send(Destination::All, PeerMessage::FetchHeld(late));
+            self.turn.send(Destination::All, PeerMessage::FetchHeld(late));
         }
     }
 
-    /// A leader that has wasted its last view may not know that there is work: whoever made a batch may have kept it from this leader alone,
-    /// whose time runs with everybody else. It asks for what it lacks.
-    pub(crate) fn tell_leader(&mut self) {
+    /// Announces pending batches to a leader whose last view was nullified, so that it can fetch those it lacks. An
+    /// origin may have withheld a batch from this leader alone, while the timers of all other validators are running.
+    pub(crate) fn notify_leader(&mut self) {
         let view = (self.core.config().epoch, self.core.view());
-        if !self.work || self.told == Some(view) || planted(Bug::LeaderNotTold) {
+        if !self.pacing.should_notify(view) || planted(Bug::LeaderNotTold) {
             return;
         }
         let leader = self.core.suspected_leader().and_then(|leader| self.roster()?.node(leader));
         if let Some(leader) = leader {
-            self.told = Some(view);
+            self.pacing.note_notified(view);
             let digests = self.data.unordered_digests().take(HELD_MAX).collect();
-            self.send(Destination::One(leader), PeerMessage::FetchHeld(digests));
+            self.turn.send(Destination::One(leader), PeerMessage::FetchHeld(digests));
         }
     }
 
-    /// Pushes this node's unordered batches once more: if it does not vote any more, nobody asks it for what others miss.
+    /// Broadcasts this node's unordered batches again. If the node no longer votes, peers will not request them from
+    /// it.
     pub(crate) fn push_own_batches(&mut self) {
         let Some(own) = self.keys.public_key() else { return };
         let is_own = |batch: &&Batch| self.author(batch) == Some(own);
         let batches: Vec<Batch> = self.data.unordered().filter(is_own).cloned().collect();
         for batch in batches {
-            self.send(Destination::All, PeerMessage::Batch(batch));
+            self.turn.send(Destination::All, PeerMessage::Batch(batch));
         }
     }
 
     pub(crate) fn keep(&mut self, digest: Digest, batch: Batch) {
         let author = self.author(&batch);
         if self.data.hold(self.now, digest, batch.clone(), author) {
-            self.holding.arrived(digest, &batch);
-            self.changes.push(Change::Batch(digest, batch));
-            if let Some(block) = self.to_execute.iter().find(|block| block.batches.contains(&digest)) {
+            self.availability.arrived(digest, &batch);
+            self.turn.push_change(Change::Batch(digest, batch));
+            if let Some(block) = self.execution.block_ordering(digest) {
                 self.data.order(std::slice::from_ref(block));
             }
         }
@@ -245,18 +239,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn batch_verified(&mut self, digest: Digest, batch: Batch, valid: bool) -> Result<(), Halt> {
         if !valid && !planted(Bug::InvalidBatchTaken) {
             self.data.check_failed(digest);
-            let origin = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin));
-            self.output.blamed.extend(origin);
+            if let Some(origin) = self.rosters.get(&batch.epoch).and_then(|roster| roster.node(batch.origin)) {
+                self.turn.blame(origin);
+            }
         } else if self.awaits_execution(digest) || (batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?) {
             self.keep(digest, batch);
         } else {
-            // Ordered and executed, or out of date, while it was being checked.
+            // The batch was ordered and executed, or expired, while it was being verified.
             self.data.check_passed(digest);
         }
         Ok(())
     }
 
     pub(crate) fn awaits_execution(&self, digest: Digest) -> bool {
-        self.to_execute.iter().any(|block| block.batches.contains(&digest))
+        self.execution.block_ordering(digest).is_some()
     }
 }

@@ -1,52 +1,53 @@
-//! The driver: feeds the core, makes what it orders durable, and only then lets anything out.
+//! The driver: feeds events to the core, makes the resulting changes durable, and only then releases any output.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
 use bizra_simplex::{
-    Anchor, BestTip, Block, Checkpoint, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote,
-    State, Timing, Version, Vote, VoteKind, Want,
+    Anchor, Block, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote, State, Timing, Version,
+    Vote, VoteKind, Want,
 };
 use bytes::Bytes;
 
+use crate::availability::Availability;
 use crate::batch::Batch;
-use crate::bodies::Awaited;
-use crate::data::Data;
-use crate::epochs::{self, Early, Rosters};
+use crate::bodies::PendingBlock;
+use crate::catch_up::CatchUp;
+use crate::data::BatchStore;
+use crate::epochs::{self, NextEpochBuffer, Rosters};
+use crate::execution::Execution;
 use crate::forwarding::Forwarding;
-use crate::holding::Holding;
 use crate::light::cutoff;
-use crate::lines::Reminder;
-use crate::peers::Whom;
+use crate::origin_queues::Reminder;
+use crate::pacing::Pacing;
+use crate::peers::Candidates;
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::restart::Restarts;
 use crate::roster::Roster;
-use crate::signing_record::{BlockWrite, RecordError, SigningRecord, VOTES_PER_SLOT_MAX};
-use crate::startup::{Lock, stamp};
+use crate::signer::Signer;
+use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
+use crate::turn::Turn;
 use crate::wire::PeerMessage;
 
-/// So many bytes that wait to be ordered are many (T4): some 3,000 transfers a second.
-const MUCH_WORK_BYTES: usize = 20 << 10;
-
-/// A node as the driver knows it: its number among this node's peers, whatever it may be in an epoch.
+/// A node's number among this node's peers. It is independent of the node's validator index in any epoch.
 pub type NodeIndex = u16;
 
-/// What holds for all epochs.
+/// Settings that apply to all epochs.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The chain.
+    /// The hash that identifies the chain.
     pub genesis_hash: Digest,
-    /// Durations.
+    /// The protocol durations.
     pub timing: Timing,
-    /// Blocks from one cut-off height to the next, divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if
-    /// the validators never change.
+    /// The number of blocks between cut-off heights, divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]. It is
+    /// `None` if the validator set never changes.
     pub epoch_blocks: Option<u64>,
-    /// The highest version of the rules this node goes by; what it signals (P1). Less than [`Protocol::LATEST`] makes it a
-    /// node that was not upgraded.
+    /// The highest protocol version that this node supports and signals (P1). A value below [`Protocol::LATEST`] makes
+    /// it behave like a node that was not upgraded.
     pub supported: Protocol,
-    /// The nodes that are known to hold these keys at the start; [`Input::Holder`] tells of others.
+    /// The nodes known to hold these keys at startup. [`Input::Holder`] reports later changes.
     pub nodes: BTreeMap<PublicKey, NodeIndex>,
     /// The restarts of the chain (E6).
     pub restarts: Restarts,
@@ -54,13 +55,13 @@ pub struct Settings {
     pub fence: Fence,
 }
 
-/// Whether a node may sign at all, by the word of who runs it. Holds for the life of a driver.
+/// Whether the node's administrator allows it to sign. The value is fixed for the lifetime of a driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Fence {
-    /// It may, if it is a validator and nothing else forbids it.
+    /// The node may sign if it is a validator and no other rule forbids it.
     #[default]
     Open,
-    /// It follows and serves the chain and signs neither votes nor batches.
+    /// The node follows and serves the chain, but signs neither votes nor batches.
     Closed,
 }
 
@@ -70,24 +71,26 @@ impl Settings {
         cutoff(self.epoch_blocks, epoch)
     }
 
-    /// The bytes that a vote's signature is over: its chain, or what the last restart put in the place of that (E6).
+    /// Returns the bytes that a vote's signature covers. The domain is the genesis hash, or that of the last restart
+    /// (E6).
     pub(crate) fn signed_bytes(&self, vote: &Vote) -> Vec<u8> {
         vote.signed_bytes(self.restarts.domain(self.genesis_hash, vote.epoch))
     }
 }
 
-/// Something that happened outside.
+/// An external event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// Time has passed.
     Tick,
-    /// A frame of a peer, decoded.
+    /// A decoded message from a peer.
     Message(NodeIndex, PeerMessage),
-    /// A peer has proven that it holds this key, and so holds no other any more; `None` for a peer that is gone.
+    /// A peer has proven that it holds this key, which replaces any key that it held before. `None` means that the peer
+    /// is gone.
     Holder(NodeIndex, Option<PublicKey>),
     /// Transactions admitted and verified here, packed for ordering.
     Payload(Bytes),
-    /// Answer to [`Output::verify`].
+    /// The response to [`Output::verify`].
     BatchVerified(Digest, Batch, bool),
 }
 
@@ -96,157 +99,109 @@ pub enum Input {
 pub enum Destination {
     /// To every connected node.
     All,
-    /// To one.
+    /// To one node.
     One(NodeIndex),
 }
 
-/// What a turn lets out. Everything it rests on is durable.
+/// The result of a turn. Everything that it depends on is durable.
 #[derive(Debug, Default)]
 pub struct Output {
     /// Messages, in order.
     pub sends: Vec<(Destination, PeerMessage)>,
-    /// Batches of other validators whose transactions are to be checked; the origin's signature is valid. Answer each
-    /// with [`Input::BatchVerified`] and the digest that it came with.
+    /// Batches from other validators whose transactions must be verified. The origin's signature is already verified.
+    /// Respond to each with [`Input::BatchVerified`] and the same digest.
     pub verify: Vec<(Digest, Batch)>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
-    /// Payloads that this node may not send into the chain any more: its key has left the validators, or it is fenced.
+    /// Payloads that this node may no longer submit, because its key has left the validator set or the node is fenced.
     pub returned: Vec<Bytes>,
-    /// Contradicting votes of one validator, once for each key and epoch.
+    /// Conflicting votes of one validator, reported once for each key and epoch.
     pub evidence: Vec<(SignedVote, SignedVote)>,
-    /// Nodes that signed a batch with an invalid transaction in it (D1), or sent a consensus message with an invalid
-    /// signature in it; once for each. No honest node does.
+    /// Nodes that signed a batch with an invalid transaction (D1) or sent a consensus message with an invalid
+    /// signature, with one entry for each offense. An honest node does neither.
     pub blamed: Vec<NodeIndex>,
 }
 
-/// Why a driver cannot go on. The node stops; nothing of the failed turn was let out.
+/// The reason why the driver cannot continue. The node must stop. No output of the failed turn has been released.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
     /// S2: no retry after a failed write or sync.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// S3: the record refuses.
+    /// S3: the signing record is unusable or rejects the votes.
     #[error(transparent)]
     Record(#[from] RecordError),
     /// S5: another copy of the key has signed.
     #[error(
-        "a peer holds a vote of this key in view {1} of epoch {0} that the signing record does not know: rotate the key"
+        "a peer holds a vote of this key in view {1} of epoch {0} that is not in the signing record: rotate the key"
     )]
     SignedElsewhere(Epoch, View),
-    /// P3: the rules of the epoch are not known here.
+    /// P3: this node does not support the epoch's protocol version.
     #[error(
-        "epoch {epoch} goes by version {needed} of the protocol and this node knows {supported} at most: upgrade the node"
+        "epoch {epoch} requires protocol version {needed}, but this node supports at most {supported}: upgrade the node"
     )]
     UpgradeRequired {
-        /// The epoch it would have to enter.
+        /// The epoch that the node would have to enter.
         epoch: Epoch,
-        /// The version of its rules.
+        /// The epoch's protocol version.
         needed: Version,
-        /// The highest version this node goes by.
+        /// The highest version that this node supports.
         supported: Version,
     },
-    /// H1: a quorum vouches for another state than the one executed here.
-    #[error(
-        "a quorum vouches for another state at height {0} than the one executed here: rebuild the database from peers"
-    )]
+    /// H1: a quorum finalized a state that differs from the one this node computed.
+    #[error("the state at height {0} differs from the one that a quorum finalized: rebuild the database from peers")]
     Diverged(Height),
 }
 
-/// Whether this node may sign, for its status.
+/// The signing state that the node reports in its status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signing {
     /// A full node.
     NotAValidator,
-    /// Asking peers which view this key signed last.
+    /// The node is querying its peers for the last view in which its key signed.
     Locked,
-    /// May sign.
+    /// The node may sign.
     Allowed,
-    /// Told not to sign ([`Fence::Closed`]).
+    /// The node is configured not to sign ([`Fence::Closed`]).
     Fenced,
 }
 
-/// One node without its I/O.
-#[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on each other")]
+/// The consensus logic of one node, without I/O.
 pub struct Driver<D, K> {
     pub(crate) core: State,
     pub(crate) disk: D,
     pub(crate) keys: K,
     pub(crate) settings: Settings,
     pub(crate) rosters: Rosters,
-    pub(crate) record: Option<SigningRecord>,
-    pub(crate) lock: Lock,
-    /// What tells this start's questions from those of earlier ones.
-    pub(crate) stamp: PublicKey,
-    /// True if the core knows that it may sign.
-    pub(crate) signing_released: bool,
-    pub(crate) data: Data,
-    pub(crate) holding: Holding,
-    /// Finalised blocks that wait for their bodies or their turn to be executed.
-    pub(crate) to_execute: VecDeque<Block>,
-    pub(crate) executed: Height,
-    /// Up to here the effects of execution are committed and can be read.
-    pub(crate) applied: Height,
-    /// The newest checkpoint at or below that.
-    pub(crate) checkpoint: Checkpoint,
-    /// The checkpoint of a finalised header that was compared last.
-    pub(crate) vouched: Checkpoint,
-    /// What came of the next epoch, by sender.
-    pub(crate) early: BTreeMap<NodeIndex, Early>,
-    /// When a peer was last asked for batches that it had named, and for how many.
+    pub(crate) turn: Turn,
+    pub(crate) signer: Signer,
+    pub(crate) catch_up: CatchUp,
+    pub(crate) execution: Execution,
+    pub(crate) pacing: Pacing,
+    pub(crate) data: BatchStore,
+    pub(crate) availability: Availability,
+    /// Messages and batches of the next epoch, by sender.
+    pub(crate) early: BTreeMap<NodeIndex, NextEpochBuffer>,
+    /// For each peer, the start of the current rate-limit window and the number of hinted batches requested in it.
     pub(crate) hinted: BTreeMap<NodeIndex, (Millis, usize)>,
-    /// Blocks whose bodies are awaited for a vote.
-    pub(crate) undecided: BTreeMap<Digest, Awaited>,
-    pub(crate) heights: BTreeMap<NodeIndex, Height>,
-    pub(crate) highest_votes: BTreeMap<PublicKey, SignedVote>,
-    /// The keys of those that are not on the disk yet.
-    unwritten_votes: BTreeSet<PublicKey>,
+    /// Blocks that need their bodies before this node can vote.
+    pub(crate) undecided: BTreeMap<Digest, PendingBlock>,
     pub(crate) forwarding: Forwarding,
-    /// Contradictions that a block may still report (V7), by the key that signed both votes and the epoch.
+    /// Equivocations that a block may still report (V7), by signing key and epoch.
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
-    /// When to ask for finalised blocks next; `None` while nothing shows that some are missing.
-    pub(crate) range_due: Option<Millis>,
-    pub(crate) range_asked: Millis,
-    pub(crate) ranges_paused: bool,
-    pub(crate) attempts: u64,
-    pub(crate) next_status: Millis,
     core_timer: Option<Millis>,
-    last_voted: Height,
-    /// There is something to order.
-    pub(crate) work: bool,
-    /// There is [`MUCH_WORK_BYTES`] of it.
-    much_work: bool,
-    /// The view whose leader was told of it.
-    pub(crate) told: Option<(Epoch, View)>,
-    /// Nothing may be ordered until a snapshot is made.
-    paused: bool,
-    /// What `work` was found from.
-    work_seen: Option<(u64, BestTip)>,
-    /// What the undecided blocks were last examined with: bodies, executed height and snapshot. `None` if a block is new.
+    /// The batch store version, applied height and snapshot root with which `undecided` was last examined. It is `None`
+    /// after a block is added.
     pub(crate) decided_with: Option<(u64, Height, Option<Digest>)>,
     pub(crate) now: Millis,
     pub(crate) wall_milliseconds: u64,
-    // Collected during a turn.
-    pub(crate) events: VecDeque<Event>,
-    /// Answers to the checks that the core has asked for.
-    checked: VecDeque<Event>,
-    /// Who sent the messages among these events, in their order.
-    heard: VecDeque<NodeIndex>,
-    /// Who sent the message that the core is at.
-    hearing: Option<NodeIndex>,
-    pub(crate) changes: Vec<Change>,
-    to_sign: Vec<Vote>,
-    held_back: Vec<(Destination, PeerMessage)>,
-    pub(crate) must_sync: bool,
-    /// Something was committed since the last sync.
-    unsynced: bool,
-    pub(crate) output: Output,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// Takes up where the disk left off. `record` is the signing record of a node with a key, already opened; `None` for
-    /// one that never votes. `wall_milliseconds` is the time of day, used to number this node's batches after earlier ones.
+    /// Resumes from the state on disk. `record` is the opened signing record, or `None` for a node that never votes.
+    /// `wall_milliseconds` is the wall-clock time, which is used to number this node's batches above earlier ones.
     pub fn start(
         settings: Settings,
         mut disk: D,
@@ -257,13 +212,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     ) -> Result<(Self, Output), Halt> {
         let recovered = disk.recover()?;
         let last = &recovered.anchor.block;
-        let mut to_execute = VecDeque::new();
-        for height in recovered.executed.0 + 1..=last.height.0 {
-            let block = disk.finalized_block(Height(height))?;
-            to_execute
-                .push_back(block.ok_or_else(|| DiskError::Corrupt(format!("finalised block {height} is missing")))?);
-        }
-        // An epoch whose last block is final and executed far enough is left behind at once.
+        let queue = Execution::read_queue(&disk, recovered.executed, last.height)?;
+        // If the epoch's last block is final and the next validators are known, start directly in the next epoch.
         let next = match settings.restarts.after(last) {
             Some(next) => epochs::rosters(next, &disk, &keys, &settings)?.map(|rosters| (next, rosters)),
             None => None,
@@ -278,106 +228,61 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let roster = rosters.get(&epoch).ok_or_else(|| DiskError::Corrupt("no validators".to_owned()))?;
         let protocol = epochs::protocol(epoch, &disk, &settings)?;
         let core = epochs::core(epoch, roster, (&settings, protocol), record.as_ref(), anchor, recovered.records);
-        let lock = Lock::new(settings.fence, core.config().me, &core.config().validators);
-        let newest = Height(recovered.executed.0 - recovered.executed.0 % CHECKPOINT_INTERVAL);
-        let checkpoint = match newest {
-            Height(0) => Checkpoint::default(),
-            newest => disk.checkpoint(newest)?.unwrap_or_default(),
-        };
+        let signer = Signer::new(record, settings.fence, core.config(), recovered.highest_votes, wall_milliseconds);
+        let execution = Execution::recover(&disk, recovered.executed, queue)?;
         let mut driver = Self {
             core,
             disk,
             keys,
             settings,
             rosters,
-            record,
-            lock,
-            stamp: stamp(wall_milliseconds),
-            signing_released: false,
-            data: Data::default(),
-            holding: Holding::default(),
-            to_execute,
-            executed: recovered.executed,
-            applied: recovered.executed,
-            checkpoint,
-            vouched: Checkpoint::default(),
+            turn: Turn::new(),
+            signer,
+            catch_up: CatchUp::new(now),
+            execution,
+            pacing: Pacing::default(),
+            data: BatchStore::default(),
+            availability: Availability::default(),
             early: BTreeMap::new(),
             hinted: BTreeMap::new(),
             undecided: BTreeMap::new(),
-            heights: BTreeMap::new(),
-            highest_votes: recovered.highest_votes.into_iter().collect(),
-            unwritten_votes: BTreeSet::new(),
             forwarding: Forwarding::default(),
-            evidence: recovered.evidence.into_iter().map(|(key, told)| ((key, told.of().0), told)).collect(),
+            evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
             next_sequence: wall_milliseconds << 20,
             reminder: Reminder::default(),
-            range_due: None,
-            range_asked: Millis(0),
-            ranges_paused: false,
-            attempts: 0,
-            next_status: now,
             core_timer: None,
-            last_voted: Height(0),
-            work: false,
-            much_work: false,
-            told: None,
-            paused: false,
-            work_seen: None,
             decided_with: None,
             now,
             wall_milliseconds,
-            events: VecDeque::new(),
-            checked: VecDeque::new(),
-            heard: VecDeque::new(),
-            hearing: None,
-            changes: Vec::new(),
-            to_sign: Vec::new(),
-            held_back: Vec::new(),
-            // What the process before wrote may not be durable: nothing rests on it until it is.
-            must_sync: !planted(Bug::StartNotSynced),
-            unsynced: true,
-            output: Output::default(),
         };
         for batch in recovered.batches.into_iter().filter(|_| !planted(Bug::UnorderedBatchLost)) {
             let (digest, author) = (driver.digest_of(&batch), driver.author(&batch));
             driver.data.hold(now, digest, batch, author);
         }
-        for block in driver.to_execute.clone() {
+        for block in driver.execution.queue().clone() {
             driver.load_bodies(&block)?;
         }
-        driver.leave_behind(epoch);
+        driver.drop_expired_batches(epoch);
         driver.forget_old_evidence();
         driver.begin();
         let output = driver.turn(now, wall_milliseconds, [])?;
         Ok((driver, output))
     }
 
-    /// The core is new: at the start, and in each epoch.
+    /// Starts a new core, at startup and in each epoch.
     pub(crate) fn begin(&mut self) {
         self.core_timer = None;
-        (self.work, self.much_work) = (false, false);
-        self.work_seen = None;
-        self.events.push_back(Event::Started);
-        self.signing_released = false;
+        self.pacing.reset();
+        self.turn.push_event(Event::Started);
         self.release_signing();
     }
 
-    /// Hands the core a message of a peer.
-    pub(crate) fn hear(&mut self, from: NodeIndex, message: Message) {
-        self.heard.push_back(from);
-        self.events.push_back(Event::Received(message));
-    }
-
-    pub(crate) fn push_change(&mut self, change: Change) {
-        self.changes.push(change);
-    }
-
-    /// The validators of the present epoch.
+    /// Returns the validators of the current epoch.
     pub(crate) fn roster(&self) -> Option<&Roster> {
         self.rosters.get(&self.core.config().epoch)
     }
 
-    /// Handles inputs, makes everything durable that follows from them, and returns what may leave the node.
+    /// Handles inputs, makes their consequences durable, and returns the output that may leave the node.
     pub fn turn(
         &mut self,
         now: Millis,
@@ -388,7 +293,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.wall_milliseconds = wall_milliseconds;
         for input in inputs {
             match input {
-                Input::Tick => self.events.push_back(Event::Tick),
+                Input::Tick => self.turn.push_event(Event::Tick),
                 Input::Message(from, message) => self.receive(from, message)?,
                 Input::Holder(node, key) => self.note_holder(node, key),
                 Input::Payload(payload) => self.add_payload(payload),
@@ -399,118 +304,92 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         loop {
             self.settle()?;
             let (signed, executed) = self.flush()?;
-            self.applied(&executed)?;
+            self.execution.note_applied(&self.disk, &executed)?;
             let entered = self.enter_next_epoch()?;
             let may_decide = !executed.is_empty() && !self.undecided.is_empty();
             if signed.is_empty() && !entered && !may_decide {
                 break;
             }
-            self.events.extend(signed.into_iter().map(Event::Signed));
+            for vote in signed {
+                self.turn.push_event(Event::Signed(vote));
+            }
         }
-        self.tell_leader();
+        self.notify_leader();
         self.timers();
-        self.output.sends.append(&mut self.held_back);
-        self.output.wake = [
+        let wake = [
             self.core_timer,
             self.forwarding.due(),
             self.data.next_fetch(),
             self.reminder.next(),
-            self.lock.next_question(),
-            self.range_due.filter(|_| !self.ranges_paused),
-            Some(self.next_status),
+            self.signer.next_query(),
+            self.catch_up.range_due(),
+            Some(self.catch_up.next_status()),
         ]
         .into_iter()
         .flatten()
         .min();
-        Ok(std::mem::take(&mut self.output))
+        Ok(self.turn.finish(wake))
     }
 
-    /// Runs core and data until nothing is left to do but to write.
+    /// Runs the core and processes batches until only the write remains.
     fn settle(&mut self) -> Result<(), Halt> {
         loop {
-            // What was checked is known before the next message: of many copies of a certificate only the first one is checked.
-            while let Some(event) = self.next_event() {
-                self.hearing = if matches!(event, Event::Received(_)) { self.heard.pop_front() } else { None };
+            while let Some(event) = self.turn.next_event() {
                 for effect in self.core.step(self.now, event) {
                     self.apply(effect)?;
                 }
             }
             self.decide()?;
             self.execute();
-            let seen = (self.data.version(), self.core.best_tip());
-            if self.paused || self.work_seen != Some(seen) {
-                self.work_seen = Some(seen);
-                let best_chain = if self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
-                let waiting = self.data.work(&best_chain);
-                let much = waiting.is_some_and(|bytes| bytes >= MUCH_WORK_BYTES);
-                if much != self.much_work {
-                    self.much_work = much;
-                    self.events.push_back(Event::MuchWork(much));
-                }
-                self.paused = waiting.is_some() && self.is_paused(&best_chain)?;
-                let work = waiting.is_some() && !self.paused;
-                if work != self.work {
-                    self.work = work;
-                    self.events.push_back(Event::Work(work));
-                }
-            }
-            if self.events.is_empty() {
+            self.report_work()?;
+            if !self.turn.has_events() {
                 return Ok(());
             }
         }
     }
 
-    fn next_event(&mut self) -> Option<Event> {
-        if planted(Bug::CopiesChecked) && !self.events.is_empty() {
-            return self.events.pop_front();
+    /// Notifies the core if the amount of work that waits to be ordered has changed.
+    fn report_work(&mut self) -> Result<(), DiskError> {
+        let inputs = (self.data.version(), self.core.best_tip());
+        if !self.pacing.is_stale(inputs) {
+            return Ok(());
         }
-        self.checked.pop_front().or_else(|| self.events.pop_front())
+        let best_chain = if self.data.unordered_count() > 0 { self.core.best_chain() } else { Vec::new() };
+        let waiting = self.data.work(&best_chain);
+        let paused = waiting.is_some() && self.is_paused(&best_chain)?;
+        for event in self.pacing.update(inputs, waiting, paused) {
+            self.turn.push_event(event);
+        }
+        Ok(())
     }
 
-    /// S4: one database sync and one signer sync, in parallel but for finalize votes, then signatures and messages. Says what was signed and executed.
+    /// S4: syncs the database and the signing record once, then releases messages and signs votes. The two syncs run in
+    /// parallel, except for finalize votes. Returns the signed votes and the executed blocks.
     fn flush(&mut self) -> Result<(Vec<SignedVote>, Vec<Block>), Halt> {
-        // What does not fit one slot of the record (S3) waits for the next round of this turn.
-        let fitting = self.to_sign.len().min(VOTES_PER_SLOT_MAX);
-        let votes: Vec<Vote> = self.to_sign.drain(..fitting).collect();
-        for vote in votes.iter().filter(|vote| matches!(vote.kind, VoteKind::Notarize | VoteKind::Finalize)) {
-            if let Some(block) = self.core.block(vote.digest) {
-                self.last_voted = self.last_voted.max(block.height);
-            }
-        }
-        let signing = match &mut self.record {
-            Some(record) => record.reserve(&votes)?,
-            None => Vec::new(),
-        };
-        let mut changes = std::mem::take(&mut self.changes);
-        let executed = changes.iter().filter_map(|change| match change {
-            Change::Execute(block, _) => Some(block.clone()),
-            _ => None,
-        });
-        let executed: Vec<Block> = executed.collect();
-        // D2: a vote that is recorded already needs no slot, but its bodies may have come in this turn or a late one.
-        let promises =
-            votes.iter().any(|vote| vote.kind != VoteKind::Nullify) && (self.unsynced || !changes.is_empty());
-        // S5: votes of others are worth no write of their own while another is near.
-        let votes_due = !self.unwritten_votes.is_empty() && self.next_status <= self.now;
-        if !changes.is_empty() || !signing.is_empty() || promises || self.must_sync || votes_due {
-            let highest = |key| Some(Change::HighestVote(key, *self.highest_votes.get(&key)?));
-            changes.extend(std::mem::take(&mut self.unwritten_votes).into_iter().filter_map(highest));
-            let sync = self.must_sync || !signing.is_empty() || promises;
+        let votes = self.turn.take_votes();
+        let signing = self.signer.reserve(&votes, &self.core)?;
+        let needs_durable_data = self.turn.votes_need_sync(&votes);
+        let executed: Vec<Block> = self.turn.executed_blocks().cloned().collect();
+        let mut changes = self.turn.take_changes();
+        // S5: other validators' votes wait for the next write, and force one only when the status is due.
+        let votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
+        if !changes.is_empty() || !signing.is_empty() || needs_durable_data || self.turn.must_sync() || votes_due {
+            changes.extend(self.signer.take_unwritten_votes());
+            let sync = self.turn.must_sync() || !signing.is_empty() || needs_durable_data;
             let sync = sync && !planted(Bug::VoteBeforeSync);
             let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
-            // A recorded finalize forbids to nullify its view for ever (V3). If a crash kept it and lost the notarization it
-            // rests on, and nobody else had that, the view might never end: the database goes first.
+            // A recorded finalize vote permanently forbids nullifying its view (V3). If a crash kept the vote but lost
+            // the only copy of its notarization, the view might never end. The database is therefore synced first.
             let finalizes = votes.iter().any(|vote| vote.kind == VoteKind::Finalize);
-            if finalizes && promises && !signing.is_empty() && !planted(Bug::FinalizeBeforeNotarization) {
+            if finalizes && needs_durable_data && !signing.is_empty() && !planted(Bug::FinalizeBeforeNotarization) {
                 self.write(changes, Vec::new(), sync)?;
                 self.write(Vec::new(), signing, sync)?;
             } else {
                 self.write(changes, signing, sync)?;
             }
-            self.must_sync = false;
-            self.unsynced = !sync;
+            self.turn.note_written(sync);
         }
-        self.output.sends.append(&mut self.held_back);
+        self.turn.release_messages();
         let Some(me) = self.core.config().me else { return Ok((Vec::new(), executed)) };
         let signed = votes
             .into_iter()
@@ -529,14 +408,10 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    pub(crate) fn send(&mut self, to: Destination, message: PeerMessage) {
-        self.held_back.push((to, message));
-    }
-
-    /// R1: sends the certificates that wait.
+    /// R1: sends the deferred certificates.
     pub(crate) fn forward(&mut self) {
         for certificate in self.forwarding.take() {
-            self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+            self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
         }
     }
 
@@ -548,39 +423,33 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     for vote in &votes {
                         self.note_highest(vote);
                     }
-                } else {
-                    // Votes come from who signed them, certificates and proposals from who has checked them.
-                    self.output.blamed.extend(self.hearing);
                 }
-                self.checked.push_back(Event::Verified(token, valid));
+                self.turn.push_verified(token, valid);
             }
-            // S2: reserved, synced and signed at the end of the turn.
-            Effect::Sign(vote) => self.to_sign.push(vote),
-            // R1, R2.
+            Effect::Sign(vote) => self.turn.push_vote(vote),
             Effect::Persist(record) => {
                 self.note_nullification(&record);
-                // Nothing follows from a block but a vote, and that has a sync of its own.
-                self.must_sync |= matches!(record, Record::Certificate(_));
-                self.changes.push(Change::Record(record));
+                self.turn.persist(record);
             }
             Effect::Broadcast(Message::Certificate(certificate)) => {
                 if let Some(certificate) = self.forwarding.defer(self.now, certificate) {
-                    self.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
+                    self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
                 }
             }
-            Effect::Broadcast(message) => self.send(Destination::All, PeerMessage::Consensus(message)),
+            Effect::Broadcast(message) => self.turn.send(Destination::All, PeerMessage::Consensus(message)),
             // D3, D4, H1, E1, V7.
             Effect::Build { view, parent, ancestors } => {
                 let batches = self.select(&ancestors);
                 let named = self.core.block(parent).map(|block| block.checkpoint.height).unwrap_or_default();
                 let next = Height(named.0.saturating_add(CHECKPOINT_INTERVAL));
                 let boundary = self.boundary()?;
-                // While the snapshot is being made, the chain goes on with the checkpoint that its parent names.
+                // Until the snapshot is complete, blocks repeat their parent's checkpoint.
                 let waits = boundary.is_none() && next >= self.core.config().cutoff;
-                let checkpoint = if waits { None } else { self.own_checkpoint(next)? }.unwrap_or_default();
+                let checkpoint =
+                    if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
                 let contradictions = self.reportable(&ancestors)?;
                 let time_milliseconds = self.wall_milliseconds;
-                self.events.push_back(Event::Built {
+                self.turn.push_event(Event::Built {
                     view,
                     parent,
                     batches,
@@ -599,11 +468,11 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     Want::Block(digest) => PeerMessage::FetchBlock(digest),
                     Want::View(view) => PeerMessage::FetchView(view),
                 };
-                if let Some(peer) = self.choose_peer(hint, Whom::Anyone) {
-                    self.send(Destination::One(peer), message);
+                if let Some(peer) = self.choose_peer(hint, Candidates::Any) {
+                    self.turn.send(Destination::One(peer), message);
                 }
             }
-            Effect::CatchUp(_) => self.want_range(),
+            Effect::CatchUp(_) => self.catch_up.want_range(self.now),
             Effect::Commit(blocks, certificate) => self.commit(blocks, certificate),
             Effect::SetTimer(at) => self.core_timer = Some(at),
             // V6.
@@ -616,7 +485,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Checks votes of the present epoch.
+    /// Verifies votes of the current epoch.
     pub(crate) fn verify(&self, votes: &[SignedVote]) -> bool {
         let check =
             |vote: &SignedVote| Some((self.roster()?.key(vote.signer)?, self.signed_bytes(vote), vote.signature));
@@ -628,17 +497,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.settings.signed_bytes(&vote.vote)
     }
 
-    /// S5: everyone keeps the highest signed vote seen of each key.
+    /// S5: every node keeps the highest signed vote that it has seen from each key.
     fn note_highest(&mut self, vote: &SignedVote) {
-        let Some(key) = self.roster().and_then(|roster| roster.key(vote.signer)) else { return };
-        let rank = |vote: &Vote| (vote.epoch, vote.view, vote.kind);
-        if self.highest_votes.get(&key).is_none_or(|known| rank(&known.vote) < rank(&vote.vote)) {
-            self.highest_votes.insert(key, *vote);
-            self.unwritten_votes.insert(key);
+        if let Some(key) = self.roster().and_then(|roster| roster.key(vote.signer)) {
+            self.signer.note_vote(key, vote);
         }
     }
 
-    /// D4: batches of a nullified view make their origins suspect, unless its leader is to blame.
+    /// D4: the origins of the batches in a nullified view become suspects, unless the leader caused the failure.
     fn note_nullification(&mut self, record: &Record) {
         if let Record::Certificate(certificate) = record
             && certificate.vote.kind == VoteKind::Nullify
@@ -646,36 +512,37 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             && let Some(block) = self.core.proposed(certificate.view())
         {
             let data = &self.data;
-            self.holding.nullified(block, |digest| data.get(*digest));
+            self.availability.nullified(block, |digest| data.get(*digest));
         }
     }
 
-    /// The core, to look at.
+    /// Returns the core for inspection.
     pub fn core(&self) -> &State {
         &self.core
     }
 
-    /// The disk, to look at.
+    /// Returns the disk for inspection.
     pub fn disk(&self) -> &D {
         &self.disk
     }
 
-    /// Gives the disk back, for instance to start again from it.
+    /// Consumes the driver and returns its disk, for example to restart from it.
     pub fn into_disk(self) -> D {
         self.disk
     }
 
     /// Height up to which blocks are executed.
     pub fn executed(&self) -> Height {
-        self.executed
+        self.execution.executed()
     }
 
-    /// Highest finalised height that at least one honest validator must have, by what they report; at least the own.
+    /// Returns the highest finalized height that, according to the validators' reports, at least one honest validator
+    /// has reached. It is never below this node's own height.
     pub fn network_height(&self) -> Height {
         let validators = &self.core.config().validators;
-        let power_of = |node: &NodeIndex| validators.power(self.roster()?.validator(*node)?);
+        let power_of = |node: NodeIndex| validators.power(self.roster()?.validator(node)?);
         let mut reported: Vec<(Height, u64)> =
-            self.heights.iter().filter_map(|(node, height)| Some((*height, power_of(node)?.0))).collect();
+            self.catch_up.heights().filter_map(|(node, height)| Some((height, power_of(node)?.0))).collect();
         reported.sort_unstable_by(|left, right| right.cmp(left));
         let mut power = 0_u128;
         let believable = reported.into_iter().find(|(_, more)| {
@@ -685,36 +552,32 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         believable.map_or(Height(0), |(height, _)| height).max(self.core.anchor().height())
     }
 
-    /// True if enough validators have reported their height for [`Self::network_height`] to mean something: more than a
-    /// third of the power, this node included.
+    /// Returns true if [`Self::network_height`] is meaningful: validators with more than a third of the power,
+    /// including this node, have reported their height.
     pub fn knows_network(&self) -> bool {
         let Config { validators, me, .. } = self.core.config();
-        let heard = self.heights.keys().filter_map(|node| self.roster()?.validator(*node)).chain(*me);
+        let heard = self.catch_up.heights().filter_map(|(node, _)| self.roster()?.validator(node)).chain(*me);
         let power: u128 = heard.filter_map(|index| validators.power(index)).map(|power| u128::from(power.0)).sum();
         3 * power > u128::from(validators.total().0)
     }
 
-    /// Last finalised height a peer has reported.
+    /// Last finalized height a peer has reported.
     pub fn reported_height(&self, node: NodeIndex) -> Height {
-        self.heights.get(&node).copied().unwrap_or_default()
+        self.catch_up.height(node)
     }
 
     /// Whether this node may sign.
     pub fn signing(&self) -> Signing {
-        match self.lock {
-            Lock::NotAValidator => Signing::NotAValidator,
-            Lock::Fenced => Signing::Fenced,
-            Lock::Open if self.signing_released => Signing::Allowed,
-            Lock::Asking { .. } | Lock::Open => Signing::Locked,
-        }
+        self.signer.status()
     }
 
-    /// Height of the latest block this node notarized or finalized; 0 if none since the start.
+    /// Returns the height of the latest block that this node voted to notarize or finalize, or 0 if there is none since
+    /// startup.
     pub fn last_voted(&self) -> Height {
-        self.last_voted
+        self.signer.last_voted()
     }
 
-    /// Verified batches that no finalised block orders yet.
+    /// Returns the number of verified batches that no finalized block orders yet.
     pub fn unordered_batches(&self) -> usize {
         self.data.unordered_count()
     }
