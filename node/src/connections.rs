@@ -31,7 +31,7 @@ const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the address under which a client is counted. IPv6 addresses are reduced to their /64 prefix, because one
 /// client may control all 2^64 addresses in it.
-pub(crate) fn household(address: IpAddr) -> IpAddr {
+pub(crate) fn client_prefix(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
         IpAddr::V6(address) => address
@@ -67,7 +67,7 @@ impl Slots {
 
     /// Takes a slot for a client at this address, if one is available.
     pub(crate) fn take(&self, address: IpAddr) -> Option<Slot> {
-        let address = household(address);
+        let address = client_prefix(address);
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let mine = taken.by_address.get(&address).copied().unwrap_or_default();
         if taken.all >= self.max || mine >= self.per_address_max {

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 
-use crate::api::admin::{AdminEndpoint, look_at};
+use crate::api::admin::{AdminEndpoint, on_demand_fields};
 use crate::api::{Gateway, GatewayError, GatewayMetrics, history_client, ledger_endpoint, serve_grpc, serve_http};
 use crate::block_store::{BlockReader as _, BlockStore};
 use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, SigningConfiguration};
@@ -144,7 +144,7 @@ impl Node {
         };
         let mut network = Network::start(network_config, tls.clone(), &registry, event_sender).await?;
         let signing = network.follow(configuration_file.to_owned(), configuration.clone(), FOLLOW_INTERVAL);
-        status.look_with(look_at(tls.clone(), configuration.data_dir.clone()));
+        status.set_on_demand_fields(on_demand_fields(tls.clone(), configuration.data_dir.clone()));
         let key = Arc::clone(&consensus_key);
         let admin = AdminEndpoint::start(configuration.listen.admin, tls, status.clone(), key).await?;
         let grpc = bind("grpc", configuration.listen.grpc).await?;

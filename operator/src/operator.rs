@@ -10,7 +10,7 @@ use crate::{
     controllers::{self, Context, RunError, Settings},
     metrics::Metrics,
     probe::{PollSettings, Probes, poll_forever},
-    runtime::{Announcer, counted},
+    runtime::{EventRecorder, counted},
 };
 
 /// Name of the lease that the leader holds, in the operator's namespace.
@@ -49,8 +49,8 @@ fn run<'a>(
         let probes = Arc::new(Probes::new(freshness.max(Duration::from_secs(1))));
         let (sender, receiver) = mpsc::channel(CHANGES_MAX);
         let poller = poll_forever(Arc::clone(&probes), polling, metrics.probes.clone(), sender);
-        let announcer = Announcer::new(client.clone(), identity);
-        let context = Arc::new(Context::new(client, settings, announcer, probes, metrics));
+        let recorder = EventRecorder::new(client.clone(), identity);
+        let context = Arc::new(Context::new(client, settings, recorder, probes, metrics));
         tokio::select! {
             result = controllers::run(context, receiver, stop) => result,
             () = poller => Err(RunError::Ended("poller")),

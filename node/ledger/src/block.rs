@@ -16,7 +16,7 @@ use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply}
 use crate::payload::Payload;
 use crate::receipt::Receipt;
 use crate::stored::StorageError;
-use crate::validator::{Entries, Money, Notes, RECENT_BLOCKS, Registry, Report, Turn};
+use crate::validator::{Entries, OperationContext, RECENT_BLOCKS, Registry, Report, SideEffects, StakeTotals};
 
 /// The storage that execution reads and changes, apart from the registry and the totals.
 pub trait State {
@@ -40,13 +40,13 @@ pub struct Sums {
     /// The fee pool, base units.
     pub fees: u64,
     /// Staked and slashed funds.
-    pub money: Money,
+    pub money: StakeTotals,
     /// Height of the next cut-off.
     pub next_cutoff: u64,
 }
 
 /// Context that a block refers to but does not contain.
-pub struct Surroundings<'a> {
+pub struct BlockEnvironment<'a> {
     /// Digests of the most recent blocks, ending with the parent.
     pub recent: &'a VecDeque<Digest>,
     /// Returns the signing domain for the votes of an epoch.
@@ -128,7 +128,7 @@ pub fn execute<S: State>(
     sums: &mut Sums,
     registry: &mut Registry,
     state: &mut S,
-    surroundings: &Surroundings<'_>,
+    surroundings: &BlockEnvironment<'_>,
 ) -> Result<Executed, StorageError> {
     let height = block.height.0;
     let rules = protocol(registry, block.epoch)?.rules();
@@ -147,7 +147,7 @@ pub fn execute<S: State>(
         fees: &mut sums.fees,
         money: &mut sums.money,
         registry,
-        turn: Turn {
+        turn: OperationContext {
             rules,
             entries: state.entries(),
             height,
@@ -155,7 +155,7 @@ pub fn execute<S: State>(
             domain: surroundings.domain,
             verify: surroundings.verify,
             signature_checks: &mut 0,
-            notes: &mut Notes::default(),
+            notes: &mut SideEffects::default(),
         },
     };
     context.registry.note_signal(block, context.turn.entries)?;

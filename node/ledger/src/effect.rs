@@ -6,7 +6,7 @@ use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, Operation};
 
 use crate::failure::Failure;
-use crate::validator::{Member, Money, Notes, Registry, Report};
+use crate::validator::{Member, Registry, Report, SideEffects, StakeTotals};
 
 /// When in a block something happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,8 +79,8 @@ pub enum Effect {
 /// Derives the effects of an applied operation from its notes and from the totals before and after it.
 pub(super) fn of_operation(
     operation: &Operation,
-    (before, after): (Money, Money),
-    notes: Notes,
+    (before, after): (StakeTotals, StakeTotals),
+    notes: SideEffects,
     registry: &Registry,
 ) -> Vec<Effect> {
     let paid_out = |amount: u64| (amount > 0).then_some(Effect::StakePaidOut { amount });

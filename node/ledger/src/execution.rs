@@ -29,7 +29,7 @@
 use crate::accounts::{Account, BlockAccounts, Slot};
 use crate::failure::Failure;
 use crate::stored::StorageError;
-use crate::validator::{Domain, Entries, EntryKey, Money, OperationError, Registry, Turn};
+use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
 use bizra_simplex::planted::{Bug, planted};
 use bizra_transaction::{Address, Operation};
 
@@ -98,7 +98,7 @@ pub enum Skip {
     /// The sender cannot pay the fee. It may still apply.
     Unpaid,
     /// The ledger does not know the sender. It may still apply.
-    Stranger,
+    UnknownSender,
 }
 
 /// Everything outside of accounts that a transaction may change.
@@ -106,11 +106,11 @@ pub struct ExecutionContext<'a, E> {
     /// The fee pool, base units.
     pub fees: &'a mut u64,
     /// Staked and slashed funds.
-    pub money: &'a mut Money,
+    pub money: &'a mut StakeTotals,
     /// Validators, sets, parameters.
     pub registry: &'a mut Registry,
     /// The rest of the context of an operation.
-    pub turn: Turn<'a, E>,
+    pub turn: OperationContext<'a, E>,
 }
 
 /// A sum overflowed 64 bits. The genesis bounds the supply, so the database must be inconsistent.
@@ -168,7 +168,7 @@ fn check_inclusion<E: Entries>(
     } else if context.turn.rules.charges_failures
         && !is_known(accounts.address(step.sender), &sender, context.turn.entries)?
     {
-        return Ok(Some(Verdict::Skipped(Skip::Stranger)));
+        return Ok(Some(Verdict::Skipped(Skip::UnknownSender)));
     } else {
         return Ok(None);
     };
@@ -234,7 +234,7 @@ mod tests {
     use bizra_simplex::Protocol;
     use bizra_simplex::types::Digest;
 
-    use crate::validator::Notes;
+    use crate::validator::SideEffects;
 
     /// State that contains only a stake of the account with this number.
     struct Staked(Option<u8>);
@@ -277,7 +277,7 @@ mod tests {
             let action = StepAction::Transfer { recipient, amount };
             let step = Step { sender, nonce, fee, expiry_height: 200_000, action };
             let mut registry = Registry::genesis(Vec::new(), Parameters::default(), &mut Staked(None)).unwrap();
-            let turn = Turn {
+            let turn = OperationContext {
                 rules: self.protocol.rules(),
                 entries: &mut Staked(self.staked),
                 height: at,
@@ -285,9 +285,9 @@ mod tests {
                 domain: &|_| Digest::default(),
                 verify: &bizra_transaction::verify,
                 signature_checks: &mut 0,
-                notes: &mut Notes::default(),
+                notes: &mut SideEffects::default(),
             };
-            let mut money = Money::default();
+            let mut money = StakeTotals::default();
             let mut context =
                 ExecutionContext { fees: &mut self.fees, money: &mut money, registry: &mut registry, turn };
             apply(&step, at, &mut self.accounts, &mut context).unwrap()
@@ -329,7 +329,7 @@ mod tests {
         assert_eq!(world.run(0, 1, 1, 1, 1), Verdict::Skipped(Skip::Early));
         assert_eq!(world.run_at(200_001, 0, 1, 0, 0, 1), Verdict::Skipped(Skip::Expired));
         assert_eq!(world.run(0, 1, 0, 11, 0), Verdict::Skipped(Skip::Unpaid));
-        assert_eq!(world.run(1, 0, 0, 0, 0), Verdict::Skipped(Skip::Stranger));
+        assert_eq!(world.run(1, 0, 0, 0, 0), Verdict::Skipped(Skip::UnknownSender));
         assert_eq!((world.account(0), world.account(1), world.fees), ((10, 0), (0, 0), 0));
 
         assert_eq!(world.run(0, 1, 0, 1, 10), Verdict::Failed(Failure::InsufficientBalance));

@@ -1,7 +1,7 @@
 //! The ledger's logic, without a database: the payload layout, block execution ([`execute`]), receipts, the resulting
 //! [`events`], and the commitments that a light client verifies.
 //!
-//! The crate does no I/O. It accesses storage through [`State`] and verifies signatures through [`Surroundings`]. The
+//! The crate does no I/O. It accesses storage through [`State`] and verifies signatures through [`BlockEnvironment`]. The
 //! node executes blocks on `RocksDB`, and the simulator on a disk model.
 
 mod accounts;
@@ -20,7 +20,7 @@ mod validator;
 mod xof;
 
 pub use accounts::{Account, BlockAccounts, Slot, Touched};
-pub use block::{BlockOutcome, Executed, Ordered, Skipped, State, Sums, Surroundings, execute};
+pub use block::{BlockEnvironment, BlockOutcome, Executed, Ordered, Skipped, State, Sums, execute};
 pub use commitment::{LATTICE_BYTES, LtHash};
 pub use effect::{Effect, Moment, of_set};
 pub use execution::{ExecutionContext, RECEIPT_BLOCKS, Skip, Step, StepAction, Verdict, apply};
@@ -30,6 +30,7 @@ pub use receipt::Receipt;
 pub use stored::{Fields, StorageError};
 pub use summary::{BlockSummary, checkpoint_of, covered, decode_checkpoint, encode_checkpoint};
 pub use validator::{
-    Conduct, Domain, Entries, EntryKey, Member, Money, Notes, OperationError, RECENT_BLOCKS, Registry, Report, Stake,
-    Turn, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus, decode_turns, is_reported,
+    Domain, Entries, EntryKey, LeaderRecord, Member, OperationContext, OperationError, RECENT_BLOCKS, Registry, Report,
+    SideEffects, Stake, StakeTotals, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus, decode_turns,
+    is_reported,
 };

@@ -48,8 +48,8 @@ impl AdminEndpoint {
     ) -> Result<Self, NetworkError> {
         let (listener, local_address) = listener::bind("admin", listen).await?;
         let (stop, stopped) = watch::channel(false);
-        let guests = listener::Guests::operators();
-        let connections = listener::accept(listener, tls.clone(), Audience::Operators, guests, stopped.clone());
+        let limits = listener::ConnectionLimits::operators();
+        let connections = listener::accept(listener, tls.clone(), Audience::Operators, limits, stopped.clone());
         let service = AdminServer::new(AdminService { status, key });
         let ledger = OpenedLater::new(None);
         let opened_later = ledger.clone();
@@ -91,7 +91,7 @@ impl AdminEndpoint {
 }
 
 /// Returns a function that adds the certificate fields and the usage of the volume at `data_dir` to a status.
-pub fn look_at(tls: TlsMaterial, data_dir: PathBuf) -> impl Fn(&mut NodeStatus) + Send + Sync + 'static {
+pub fn on_demand_fields(tls: TlsMaterial, data_dir: PathBuf) -> impl Fn(&mut NodeStatus) + Send + Sync + 'static {
     move |status| {
         status.certificate_not_after_seconds = tls.not_after_seconds();
         (status.trusted_authorities, status.certificate_authority) = tls.authorities();

@@ -52,7 +52,7 @@ impl Gateway {
                     }
                 }
             };
-            let headers = gateway.blocks.finalised_headers(from)?;
+            let headers = gateway.blocks.finalized_headers(from)?;
             let missing = if from.0 < oldest {
                 QueryError::Pruned { oldest }
             } else {

@@ -75,7 +75,7 @@ impl From<&Rejection> for Problem {
             Rejection::Busy => StatusCode::TOO_MANY_REQUESTS,
             Rejection::TimedOut | Rejection::NotAValidator | Rejection::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
-        Self { retry: rejection.is_passing(), ..Self::new(status, rejection.reason(), rejection.to_string()) }
+        Self { retry: rejection.is_transient(), ..Self::new(status, rejection.reason(), rejection.to_string()) }
     }
 }
 

@@ -51,7 +51,7 @@ impl BlockReader for Blocks {
         Ok(Vec::new())
     }
 
-    fn finalised_headers(&self, _: Height) -> Result<Option<Headers>, StorageError> {
+    fn finalized_headers(&self, _: Height) -> Result<Option<Headers>, StorageError> {
         Ok(None)
     }
 

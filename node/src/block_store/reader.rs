@@ -30,7 +30,7 @@ pub trait BlockReader: Send + Sync {
     /// Up to `limit` links from one epoch to the next, encoded, of consecutive epochs from `from` on.
     fn epoch_links(&self, from: Epoch, limit: usize) -> Result<Vec<Bytes>, StorageError>;
     /// The headers from a height up to the first with a finalization, or `None` if any is missing.
-    fn finalised_headers(&self, from: Height) -> Result<Option<Headers>, StorageError>;
+    fn finalized_headers(&self, from: Height) -> Result<Option<Headers>, StorageError>;
     /// Height of the first header that names a checkpoint; `oldest` is the oldest height kept.
     fn header_naming(&self, checkpoint: Height, oldest: Height) -> Result<Option<Height>, StorageError>;
 }

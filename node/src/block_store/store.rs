@@ -387,7 +387,7 @@ impl BlockReader for BlockStore {
         self.links(from, limit)
     }
 
-    fn finalised_headers(&self, from: Height) -> Result<Option<Headers>, StorageError> {
+    fn finalized_headers(&self, from: Height) -> Result<Option<Headers>, StorageError> {
         self.headers(from)
     }
 

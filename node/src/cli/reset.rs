@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::output::OutputArgs;
 use super::termination::CliError;
-use crate::snapshot::{DatabaseFolders, Obeyed, ResetWhen};
+use crate::snapshot::{DatabaseFolders, ResetOutcome, ResetWhen};
 use crate::storage::{Database, StorageError};
 
 /// Move a stopped node's database aside, so that the next start rebuilds it from peers. The keys and the signing record
@@ -45,11 +45,11 @@ impl ResetDatabaseCommand {
         }
         if let Some(order) = &self.order {
             let when = if self.if_corrupt { ResetWhen::FoundCorrupt } else { ResetWhen::Always };
-            let obeyed = folders.obey(order, when).map_err(storage)?;
+            let obeyed = folders.reset_once(order, when).map_err(storage)?;
             let said = match obeyed {
-                Obeyed::Now => "the database is set aside; the next start makes it anew from peers",
-                Obeyed::Before => "this order was obeyed before; the database stays",
-                Obeyed::NotNeeded => "there is no database that was found damaged; nothing is done",
+                ResetOutcome::Now => "the database is set aside; the next start makes it anew from peers",
+                ResetOutcome::Before => "this order was obeyed before; the database stays",
+                ResetOutcome::NotNeeded => "there is no database that was found damaged; nothing is done",
             };
             let document = json!({ "order": order, "obeyed": format!("{obeyed:?}") });
             return self.output.print(&document, |_| format!("{said}; `signer/` is untouched."));

@@ -17,7 +17,7 @@ mod tests;
 mod whole;
 
 pub use bizra_ledger::events::{
-    BlockRecord, Event, EventData, EventFilter, EventKind, OfTransaction, Position, PositionError, Verdict,
+    BlockRecord, Event, EventData, EventFilter, EventKind, Position, PositionError, TransactionRef, Verdict,
 };
 pub use store::{EventError, EventLog, EventWriter, append, open, prune_events, stored_record};
 pub use subscription::{Subscription, SubscriptionRequest};

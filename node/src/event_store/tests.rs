@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bizra_ledger::events::{Assembler, PartError};
-use bizra_ledger::{Conduct, Member};
+use bizra_ledger::{LeaderRecord, Member};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_proto::v1::block_part::Part;
@@ -214,7 +214,7 @@ fn version_1_of_the_stored_record_never_changes() {
         name: "v1".to_owned(),
         consensus_key: [8; 32],
         power: 450,
-        conduct: Conduct::default(),
+        conduct: LeaderRecord::default(),
     };
     let mut whole = record.clone();
     whole.skipped_views = Some(2);
@@ -276,12 +276,12 @@ async fn whole_blocks_yield_the_same_events_and_tampering_is_detected() {
     };
     let known = Some(genesis_block().digest());
     assert!(refusal(GENESIS_HASH, known, &all_parts).is_none());
-    assert!(matches!(refusal(Digest([1; 32]), known, &all_parts), Some(PartError::OutOfTurn(1))));
+    assert!(matches!(refusal(Digest([1; 32]), known, &all_parts), Some(PartError::UnexpectedPart(1))));
     let other = refusal(GENESIS_HASH, Some(Digest([1; 32])), &all_parts);
     assert!(matches!(other, Some(PartError::OtherChain { height: 1, .. })));
     let batch = all_parts.iter().position(|part| matches!(part.part, Some(Part::Batch(_)))).unwrap();
     let without = [&all_parts[..batch], &all_parts[batch + 1..]].concat();
-    assert!(matches!(refusal(GENESIS_HASH, known, &without), Some(PartError::OutOfTurn(_))));
+    assert!(matches!(refusal(GENESIS_HASH, known, &without), Some(PartError::UnexpectedPart(_))));
     let mut changed = all_parts;
     let Some(Part::Batch(bytes)) = &mut changed[batch].part else { panic!() };
     bytes[60] ^= 1;

@@ -124,7 +124,7 @@ impl Rejection {
     }
 
     /// True if the same bytes may be admitted a moment later, or by another node.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::NonceTooHigh { .. } | Self::Busy | Self::TimedOut | Self::NotAValidator | Self::Unavailable

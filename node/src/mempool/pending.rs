@@ -122,7 +122,7 @@ impl PendingSet {
             Skip::Early | Skip::Used => {
                 self.early.insert((pending.sender, pending.nonce), (skipped.trace, skipped.bytes.clone()));
             }
-            Skip::Unpaid | Skip::Stranger => {
+            Skip::Unpaid | Skip::UnknownSender => {
                 self.reject(&skipped.id, &Rejection::InsufficientBalance { balance: 0 });
             }
             Skip::Known | Skip::Expired => {}

@@ -39,7 +39,7 @@ impl StatusHandle {
 
     /// Sets the function with which [`Self::complete`] fills in the certificate and volume fields. Only the first call
     /// has an effect.
-    pub fn look_with(&self, on_demand: impl Fn(&mut NodeStatus) + Send + Sync + 'static) {
+    pub fn set_on_demand_fields(&self, on_demand: impl Fn(&mut NodeStatus) + Send + Sync + 'static) {
         let _ = self.on_demand.set(Box::new(on_demand));
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use super::budget::Budget;
-use crate::connections::household;
+use crate::connections::client_prefix;
 
 /// Sustained handshakes per second per address, about 2 percent of a CPU.
 const HANDSHAKES_PER_SECOND: u64 = 50;
@@ -26,7 +26,7 @@ impl HandshakeLimiter {
 
     /// True if this address may start a handshake, in which case its budget is charged.
     pub(super) fn admits(&mut self, address: IpAddr) -> bool {
-        let address = household(address);
+        let address = client_prefix(address);
         if self.known.len() >= ADDRESSES_MAX && !self.known.contains_key(&address) {
             // An address with a full budget is equivalent to an untracked one.
             self.known.retain(|_, budget| !budget.is_full());

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use tokio::task::AbortHandle;
 
-use crate::connections::household;
+use crate::connections::client_prefix;
 
 /// Maximum concurrent handshakes, which bounds the resources that unauthenticated clients can hold.
 const HANDSHAKES_MAX: usize = 64;
@@ -19,7 +19,7 @@ impl Handshakes {
     /// true.
     pub(super) fn add(&mut self, address: IpAddr, handshake: AbortHandle) -> bool {
         self.0.retain(|(_, handshake)| !handshake.is_finished());
-        self.0.push((household(address), handshake));
+        self.0.push((client_prefix(address), handshake));
         if self.0.len() <= HANDSHAKES_MAX {
             return false;
         }

@@ -47,14 +47,14 @@ pub(crate) async fn bind(
 }
 
 /// Limits the connections per client certificate.
-pub(crate) struct Guests {
+pub(crate) struct ConnectionLimits {
     directory: Option<Arc<Directory>>,
     others: Arc<Semaphore>,
     refused: Option<IntCounter>,
     warning: Throttle,
 }
 
-impl Guests {
+impl ConnectionLimits {
     /// Each configured peer has its own limit, and all other certificates share one. Rejections are counted in
     /// `refused`.
     pub(super) fn peers(directory: Arc<Directory>, refused: IntCounter) -> Arc<Self> {
@@ -110,7 +110,7 @@ pub(crate) fn accept(
     listener: TcpListener,
     tls: TlsMaterial,
     audience: Audience,
-    guests: Arc<Guests>,
+    limits: Arc<ConnectionLimits>,
     mut stopped: watch::Receiver<bool>,
 ) -> ReceiverStream<io::Result<Connection>> {
     let (sender, receiver) = mpsc::channel(1);
@@ -131,11 +131,11 @@ pub(crate) fn accept(
                 }
             };
             if !limiter.admits(address.ip()) {
-                guests.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
+                limits.note_refusal(address, &io::Error::other("this address exceeded the handshake rate limit"));
                 continue;
             }
             let acceptor = TlsAcceptor::from(tls.server(audience));
-            let (host, sender) = (Arc::clone(&guests), sender.clone());
+            let (host, sender) = (Arc::clone(&limits), sender.clone());
             let handshake = tokio::spawn(async move {
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, admit(socket, acceptor, &host)).await;
                 match admitted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -145,14 +145,14 @@ pub(crate) fn accept(
                 }
             });
             if handshakes.add(address.ip(), handshake.abort_handle()) {
-                guests.note_refusal(address, &io::Error::other("too many pending handshakes; aborting the oldest"));
+                limits.note_refusal(address, &io::Error::other("too many pending handshakes; aborting the oldest"));
             }
         }
     });
     ReceiverStream::new(receiver)
 }
 
-async fn admit(socket: TcpStream, acceptor: TlsAcceptor, guests: &Guests) -> io::Result<Connection> {
+async fn admit(socket: TcpStream, acceptor: TlsAcceptor, limits: &ConnectionLimits) -> io::Result<Connection> {
     socket.set_nodelay(true)?;
     let stream = acceptor.accept(socket).await?;
     let (_, session) = stream.get_ref();
@@ -160,7 +160,7 @@ async fn admit(socket: TcpStream, acceptor: TlsAcceptor, guests: &Guests) -> io:
     let exporter = session
         .export_keying_material(Exporter::default(), EXPORTER_LABEL, None)
         .map_err(|error| io::Error::other(format!("the connection has no exporter: {error}")))?;
-    let place = guests.admit(&names).ok_or_else(|| io::Error::other("the caller has too many connections"))?;
+    let place = limits.admit(&names).ok_or_else(|| io::Error::other("the caller has too many connections"))?;
     Ok(Connection { stream, caller: Caller { names: Arc::new(names), exporter }, _place: place })
 }
 

@@ -227,10 +227,10 @@ impl Network {
         keeper.apply(&wanted_peers.borrow().clone()).await;
         tasks.spawn(keeper.run(wanted_peers));
 
-        let guests = listener::Guests::peers(Arc::clone(&directory), metrics.connections_refused.clone());
+        let limits = listener::ConnectionLimits::peers(Arc::clone(&directory), metrics.connections_refused.clone());
         let connector = Connector { directory: Arc::clone(&directory), tls: tls.clone() };
         let relay = OpenedLater::new(Some(Arc::clone(&directory)));
-        let connections = listener::accept(listener, tls, tls::Audience::Peers, guests, stopped.clone());
+        let connections = listener::accept(listener, tls, tls::Audience::Peers, limits, stopped.clone());
         let service = receiver::Receiver {
             own,
             directory,

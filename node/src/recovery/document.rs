@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bizra_driver::codec::{Reader, Write as _};
 use bizra_driver::{RESTART_EPOCHS, Restart};
-use bizra_ledger::{Conduct, Member};
+use bizra_ledger::{LeaderRecord, Member};
 use bizra_proto::ceremony::{CeremonyError, Genesis, GenesisValidator, decode_hex, is_node_name};
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Block, Certificate, VoteKind};
@@ -251,7 +251,7 @@ impl RestartDocument {
             // A validator without an owner could never approve a later restart.
             let owner = Address(decode_hex(validator.owner.as_deref()?)?);
             let name = Some(&validator.name).filter(|name| is_node_name(name))?.clone();
-            Some(Member { owner, name, consensus_key, power: validator.power()?, conduct: Conduct::default() })
+            Some(Member { owner, name, consensus_key, power: validator.power()?, conduct: LeaderRecord::default() })
         };
         let wrong =
             |name: &str| field("validators", format!("include {name:?}, which has no owner or is not a DNS label"));

@@ -139,7 +139,7 @@ impl Runs {
             }
             // The run has since moved to another validator.
             Err(_) if !has_it => {}
-            Err(rejection) if rejection.is_passing() => {
+            Err(rejection) if rejection.is_transient() => {
                 in_flight.refused = Some(rejection);
                 run.pause(now);
             }

@@ -14,7 +14,7 @@ use bizra_simplex::types::{Epoch, Height};
 use crate::block_store::BlockReader as _;
 use crate::block_store::{BlockStore, ChainCheck, ChainReport, IndexReport, VerifyError, verify_indexes};
 use crate::configuration::LoadedGenesis;
-use crate::event_store::{self, Event, EventData, EventError, EventLog, OfTransaction};
+use crate::event_store::{self, Event, EventData, EventError, EventLog, TransactionRef};
 use crate::recovery::PinnedRestarts;
 use crate::state::{
     CommitmentError, Difference, Ledger, LedgerError, LedgerMetrics, LedgerReader, Receipt, Since, compare_ledgers,
@@ -243,7 +243,7 @@ fn compare_past(reader: &LedgerReader, events: &EventLog, height: u64) -> Result
             EventData::TransactionFailed { failure, .. } => Some(failure),
             _ => continue,
         };
-        if let Some(OfTransaction { id, index, trace }) = transaction {
+        if let Some(TransactionRef { id, index, trace }) = transaction {
             receipts.push(Receipt { id, height, index, failure, trace });
         }
     }

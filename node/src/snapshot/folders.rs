@@ -37,7 +37,7 @@ pub enum ResetWhen {
 
 /// The outcome of a request to reset the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obeyed {
+pub enum ResetOutcome {
     /// The database was moved aside.
     Now,
     /// A request with this ID was already handled, so nothing changed.
@@ -149,10 +149,10 @@ impl DatabaseFolders {
     /// Moves the database aside, at most once for the ID `order`. Only the most recent such database is kept, so
     /// repeated resets cannot fill the volume. The ID is recorded first: after a crash in between, nothing has changed,
     /// and the requester can see that.
-    pub fn obey(&self, order: &str, when: ResetWhen) -> Result<Obeyed, StorageError> {
+    pub fn reset_once(&self, order: &str, when: ResetWhen) -> Result<ResetOutcome, StorageError> {
         let noted = self.data_dir.join(RESET_ID_FILE);
         if fs::read_to_string(&noted).is_ok_and(|before| before == order) {
-            return Ok(Obeyed::Before);
+            return Ok(ResetOutcome::Before);
         }
         let new = self.data_dir.join("reset-order.new");
         File::create(&new)
@@ -160,13 +160,13 @@ impl DatabaseFolders {
             .map_err(cannot("write", &new))?;
         self.rename(&new, &noted)?;
         if !self.database().exists() || (when == ResetWhen::FoundCorrupt && !self.is_marked_corrupt()) {
-            return Ok(Obeyed::NotNeeded);
+            return Ok(ResetOutcome::NotNeeded);
         }
         self.remove_derived()?;
         let aside = self.data_dir.join("database.set-aside");
         Self::remove(&aside)?;
         self.rename(&self.database(), &aside)?;
-        Ok(Obeyed::Now)
+        Ok(ResetOutcome::Now)
     }
 
     fn remove_derived(&self) -> Result<(), StorageError> {
@@ -237,12 +237,12 @@ mod tests {
     #[test]
     fn a_reset_runs_once_per_id() {
         let (data, folders) = folders();
-        assert_eq!(folders.obey("pod-1", ResetWhen::Always).unwrap(), Obeyed::Now);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always).unwrap(), ResetOutcome::Now);
         assert!(!folders.database().exists());
         make(&folders, "second");
-        assert_eq!(folders.obey("pod-1", ResetWhen::Always).unwrap(), Obeyed::Before);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always).unwrap(), ResetOutcome::Before);
         assert!(folders.is_started());
-        assert_eq!(folders.obey("pod-2", ResetWhen::Always).unwrap(), Obeyed::Now);
+        assert_eq!(folders.reset_once("pod-2", ResetWhen::Always).unwrap(), ResetOutcome::Now);
         let kept = fs::read_to_string(data.path().join("database.set-aside/CURRENT")).unwrap();
         assert_eq!(kept, "second", "only the last one is kept");
     }
@@ -250,16 +250,16 @@ mod tests {
     #[test]
     fn a_healthy_database_is_never_mistaken_for_the_corrupt_one() {
         let (_data, folders) = folders();
-        assert_eq!(folders.obey("pod-1", ResetWhen::FoundCorrupt).unwrap(), Obeyed::NotNeeded);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
         folders.mark_corrupt().unwrap();
-        assert_eq!(folders.obey("pod-1", ResetWhen::FoundCorrupt).unwrap(), Obeyed::Before);
-        assert_eq!(folders.obey("pod-2", ResetWhen::FoundCorrupt).unwrap(), Obeyed::Now);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::Before);
+        assert_eq!(folders.reset_once("pod-2", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::Now);
         make(&folders, "new");
-        assert_eq!(folders.obey("pod-3", ResetWhen::FoundCorrupt).unwrap(), Obeyed::NotNeeded);
+        assert_eq!(folders.reset_once("pod-3", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
         folders.mark_corrupt().unwrap();
         folders.unmark_corrupt().unwrap();
         folders.unmark_corrupt().unwrap();
-        assert_eq!(folders.obey("pod-4", ResetWhen::FoundCorrupt).unwrap(), Obeyed::NotNeeded);
+        assert_eq!(folders.reset_once("pod-4", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
         assert!(folders.is_started());
     }
 }

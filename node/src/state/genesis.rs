@@ -1,6 +1,6 @@
 //! The ledger at height 0.
 
-use bizra_ledger::{Account, Conduct, Domain, EntryKey, Member, Money, Registry};
+use bizra_ledger::{Account, Domain, EntryKey, LeaderRecord, Member, Registry, StakeTotals};
 use bizra_proto::ceremony::{Genesis, decode_hex};
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Checkpoint};
@@ -33,7 +33,7 @@ fn state(genesis: &Genesis) -> Result<(State, Vec<(Address, Account)>), LedgerEr
     }
     genesis.parameters.check().map_err(|error| invalid(error.to_string()))?;
     let next_cutoff = genesis.parameters.epoch_blocks;
-    let money = Money { staked, slashed: 0 };
+    let money = StakeTotals { staked, slashed: 0 };
     let state = State { chain, executed: 0, supply, fees: 0, transactions: 0, money, next_cutoff };
     Ok((state, accounts))
 }
@@ -43,7 +43,7 @@ fn members(genesis: &Genesis) -> Result<Vec<(Member, u64)>, LedgerError> {
     let member = |validator: &bizra_proto::ceremony::GenesisValidator| {
         let consensus_key = decode_hex(&validator.public_key)?;
         let owner = Address(validator.owner(consensus_key)?);
-        let (name, power, conduct) = (validator.name.clone(), validator.power()?, Conduct::default());
+        let (name, power, conduct) = (validator.name.clone(), validator.power()?, LeaderRecord::default());
         Some((Member { owner, name, consensus_key, power, conduct }, validator.stake()?))
     };
     let invalid = |name: &str| LedgerError::Genesis(format!("validator {name} is malformed"));

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bizra_driver::batch::Batch;
 use bizra_ledger::{
-    BlockAccounts, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt, Registry, Report,
-    Skipped, Sums, Surroundings, ValidatorSetRecord,
+    BlockAccounts, BlockEnvironment, BlockOutcome, Executed, Moment, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Receipt,
+    Registry, Report, Skipped, Sums, ValidatorSetRecord,
 };
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
@@ -229,7 +229,7 @@ impl Ledger {
         let mut state = self.state;
         let mut sums = Sums { fees: state.fees, money: state.money, next_cutoff: state.next_cutoff };
         let (restarts, genesis_hash) = (Arc::clone(&self.restarts), self.genesis_hash);
-        let surroundings = Surroundings {
+        let surroundings = BlockEnvironment {
             recent: &self.recent,
             domain: &|epoch| Self::domain(&restarts, genesis_hash, epoch),
             verify: &bizra_transaction::verify,

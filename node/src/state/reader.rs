@@ -1,6 +1,6 @@
 //! Reads of the ledger as of the last committed block. Cheap to clone; safe from any thread.
 
-use bizra_ledger::{Account, Domain, EntryKey, Money, Receipt, Stake, Validator, ValidatorSetRecord};
+use bizra_ledger::{Account, Domain, EntryKey, Receipt, Stake, StakeTotals, Validator, ValidatorSetRecord};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::{Checkpoint, Turns};
@@ -82,7 +82,7 @@ impl LedgerReader {
             .get(Family::Ledger, STATE_KEY)?
             .ok_or_else(|| StorageError::Corrupt("the ledger is not initialized".to_owned()))?;
         let State { executed, supply, fees, transactions, money, next_cutoff, .. } = State::decode(&bytes)?;
-        let Money { staked, slashed } = money;
+        let StakeTotals { staked, slashed } = money;
         Ok(Totals { height: executed, supply, fees, transactions, staked, slashed, next_cutoff })
     }
 

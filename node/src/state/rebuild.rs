@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use bizra_ledger::{Domain, EntryKey, LtHash, Money, RECENT_BLOCKS, Stake};
+use bizra_ledger::{Domain, EntryKey, LtHash, RECENT_BLOCKS, Stake, StakeTotals};
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
 use bizra_transaction::Address;
@@ -131,7 +131,7 @@ pub fn rebuild(
         executed: checkpoint,
         fees: less(now.fees, since.fees)?,
         transactions: less(now.transactions, since.transactions)?,
-        money: Money { staked, slashed: less(now.money.slashed, since.slashed)? },
+        money: StakeTotals { staked, slashed: less(now.money.slashed, since.slashed)? },
         next_cutoff: next_cutoff(source, checkpoint, restarts)?,
         ..now
     };

@@ -1,6 +1,6 @@
 //! Encodings of the state's column families: fixed-width and big-endian. A decoding failure means corruption.
 
-use bizra_ledger::{Failure, Money, Receipt};
+use bizra_ledger::{Failure, Receipt, StakeTotals};
 use bizra_transaction::{ChainId, TraceId, TransactionId};
 
 use crate::storage::{Fields, RECEIPT_BYTES, StorageError};
@@ -52,7 +52,7 @@ pub(super) struct State {
     pub(super) supply: u64,
     pub(super) fees: u64,
     pub(super) transactions: u64,
-    pub(super) money: Money,
+    pub(super) money: StakeTotals,
     /// Height of the next cut-off.
     pub(super) next_cutoff: u64,
 }
@@ -103,7 +103,8 @@ impl State {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![STATE_VERSION];
         bytes.extend_from_slice(self.chain.as_bytes());
-        let Self { executed, supply, fees, transactions, money: Money { staked, slashed }, next_cutoff, .. } = *self;
+        let Self { executed, supply, fees, transactions, money: StakeTotals { staked, slashed }, next_cutoff, .. } =
+            *self;
         for number in [executed, supply, fees, transactions, staked, slashed, next_cutoff] {
             bytes.extend_from_slice(&number.to_be_bytes());
         }
@@ -121,7 +122,7 @@ impl State {
                 supply: fields.u64()?,
                 fees: fields.u64()?,
                 transactions: fields.u64()?,
-                money: Money { staked: fields.u64()?, slashed: fields.u64()? },
+                money: StakeTotals { staked: fields.u64()?, slashed: fields.u64()? },
                 next_cutoff: fields.u64()?,
             };
             fields.end().map(|()| state)
@@ -152,7 +153,7 @@ mod tests {
         assert!(TransactionRecord::decode(TransactionId([1; 32]), &[99; 37]).is_err());
 
         let chain = ChainId::new("demo-1").unwrap();
-        let money = Money { staked: 5, slashed: 6 };
+        let money = StakeTotals { staked: 5, slashed: 6 };
         let state = State { chain, executed: 1, supply: 2, fees: 3, transactions: 4, money, next_cutoff: 32 };
         assert_eq!(State::decode(&state.encode()).unwrap(), state);
         assert!(State::decode(&[]).is_err());

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bizra_operator::plugin::{
-    Picture, QueryError, Verdict, ask,
+    NetworkHealth, QueryError, Verdict, ask,
     complete::complete,
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
@@ -352,7 +352,7 @@ impl Cli {
     }
 }
 
-fn code(pictures: &[Picture]) -> ExitCode {
+fn code(pictures: &[NetworkHealth]) -> ExitCode {
     match pictures.iter().map(|picture| picture.verdict).max() {
         Some(Verdict::Well) => ExitCode::SUCCESS,
         Some(Verdict::Trouble) => ExitCode::from(1),

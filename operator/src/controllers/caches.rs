@@ -18,9 +18,9 @@ use kube::ResourceExt as _;
 
 use crate::{
     api::{BizraNode, Network, NodePool, Validator},
-    domain::quorum::Sighting,
+    domain::quorum::PodSummary,
     resources::{labels, pod},
-    runtime::{Cache, Cached, Debt, Target},
+    runtime::{Cache, Cached, PendingWrite, Target},
 };
 
 /// Every resource of a network has this label.
@@ -59,21 +59,21 @@ pub struct Caches {
 
 impl Caches {
     /// Records a write by this process that the cache has yet to see. Uncached kinds are ignored.
-    pub fn owe(&self, target: &Target, debt: Debt) {
+    pub fn record_write(&self, target: &Target, pending_write: PendingWrite) {
         let key = target.key();
         match target.kind() {
-            "Network" => self.networks.owe(key, debt),
-            "NodePool" => self.pools.owe(key, debt),
-            "BizraNode" => self.nodes.owe(key, debt),
-            "Validator" => self.validators.owe(key, debt),
-            "Pod" => self.pods.owe(key, debt),
-            "PersistentVolumeClaim" => self.claims.owe(key, debt),
-            "ConfigMap" => self.config_maps.owe(key, debt),
-            "Service" => self.services.owe(key, debt),
-            "NetworkPolicy" => self.policies.owe(key, debt),
-            "PodDisruptionBudget" => self.budgets.owe(key, debt),
-            "Deployment" => self.deployments.owe(key, debt),
-            "HorizontalPodAutoscaler" => self.autoscalers.owe(key, debt),
+            "Network" => self.networks.record_write(key, pending_write),
+            "NodePool" => self.pools.record_write(key, pending_write),
+            "BizraNode" => self.nodes.record_write(key, pending_write),
+            "Validator" => self.validators.record_write(key, pending_write),
+            "Pod" => self.pods.record_write(key, pending_write),
+            "PersistentVolumeClaim" => self.claims.record_write(key, pending_write),
+            "ConfigMap" => self.config_maps.record_write(key, pending_write),
+            "Service" => self.services.record_write(key, pending_write),
+            "NetworkPolicy" => self.policies.record_write(key, pending_write),
+            "PodDisruptionBudget" => self.budgets.record_write(key, pending_write),
+            "Deployment" => self.deployments.record_write(key, pending_write),
+            "HorizontalPodAutoscaler" => self.autoscalers.record_write(key, pending_write),
             _ => {}
         }
     }
@@ -200,12 +200,12 @@ cached_by_reference!(BizraNode);
 cached_by_reference!(Validator);
 
 impl Cached for Pod {
-    type Brief = Sighting;
+    type Brief = PodSummary;
 
     const SELECTOR: &'static str = OF_A_NETWORK;
 
-    fn brief(&self) -> Sighting {
-        Sighting::of(self)
+    fn brief(&self) -> PodSummary {
+        PodSummary::of(self)
     }
 
     fn network(&self) -> Option<&str> {

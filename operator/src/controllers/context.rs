@@ -22,7 +22,7 @@ use crate::{
     planted::{self, Bug},
     probe::Probes,
     resources::platform::Platform,
-    runtime::{Announcer, Debt, Write, WriteError, WriteOutcome, execute, key_of},
+    runtime::{EventRecorder, PendingWrite, Write, WriteError, WriteOutcome, execute, key_of},
 };
 
 /// Settings of the controllers.
@@ -58,7 +58,7 @@ pub struct Context {
     /// Settings.
     pub settings: Settings,
     /// Publishes events.
-    pub announcer: Announcer,
+    pub recorder: EventRecorder,
     /// The polled statuses of nodes.
     pub probes: Arc<Probes>,
     /// Metrics.
@@ -122,14 +122,14 @@ impl Context {
     pub fn new(
         client: Client,
         settings: Settings,
-        announcer: Announcer,
+        recorder: EventRecorder,
         probes: Arc<Probes>,
         metrics: Metrics,
     ) -> Self {
         let next_numbers_at = Mutex::new(Instant::now());
         let (caches, states) = (Caches::default(), Mutex::default());
         let (shared_reads, busy_at) = (SharedReads::default(), Mutex::default());
-        Self { client, settings, announcer, probes, metrics, caches, shared_reads, next_numbers_at, busy_at, states }
+        Self { client, settings, recorder, probes, metrics, caches, shared_reads, next_numbers_at, busy_at, states }
     }
 
     /// Whether this operator manages the network. True also if the network is unclaimed or missing. Two operators
@@ -225,9 +225,9 @@ impl Context {
 
     /// Executes one write and counts it.
     pub async fn write(&self, write: &Write) -> Result<WriteOutcome, WriteError> {
-        let owe = |debt| self.caches.owe(write.target(), debt);
-        let result = settled(execute(&self.client, write), owe, |result| {
-            result.as_ref().map_or(Debt::Unknown, |done| done.debt.clone())
+        let record_write = |pending_write| self.caches.record_write(write.target(), pending_write);
+        let result = settled(execute(&self.client, write), record_write, |result| {
+            result.as_ref().map_or(PendingWrite::Unknown, |done| done.pending_write.clone())
         });
         let result = result.await;
         let result = result.map(|done| done.outcome);
@@ -245,7 +245,7 @@ impl Context {
     /// Replaces an object's status. The write carries the resource version, so it fails if the spec has changed since.
     pub async fn write_status<K: Kept + Serialize>(&self, object: &K) -> Result<(), kube::Error> {
         let api: Api<K> = Api::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
-        let owe = |debt| K::cache(&self.caches).owe(key_of(object), debt);
+        let record_write = |pending_write| K::cache(&self.caches).record_write(key_of(object), pending_write);
         let (name, parameters) = (object.name_any(), PostParams::default());
         let unbound = planted::is(Bug::StatusUnbound).then(|| {
             let mut object = object.clone();
@@ -253,28 +253,32 @@ impl Context {
             object
         });
         let object = unbound.as_ref().unwrap_or(object);
-        let result = settled(api.replace_status(&name, &parameters, object), owe, |result| {
+        let result = settled(api.replace_status(&name, &parameters, object), record_write, |result| {
             let version = result.as_ref().ok().and_then(kube::ResourceExt::resource_version);
-            version.map_or(Debt::Unknown, |version| Debt::Version { version, is_report: true })
+            version.map_or(PendingWrite::Unknown, |version| PendingWrite::Version { version, is_report: true })
         });
         result.await.map(drop)
     }
 }
 
 /// Awaits a write and records it as pending in the cache. If the future is dropped, the outcome is recorded as unknown.
-async fn settled<T>(write: impl Future<Output = T>, owe: impl Fn(Debt), debt: impl FnOnce(&T) -> Debt) -> T {
-    struct Unsettled<F: Fn(Debt)> {
-        owe: F,
-        debt: Debt,
+async fn settled<T>(
+    write: impl Future<Output = T>,
+    record_write: impl Fn(PendingWrite),
+    pending_write: impl FnOnce(&T) -> PendingWrite,
+) -> T {
+    struct Unsettled<F: Fn(PendingWrite)> {
+        record_write: F,
+        pending_write: PendingWrite,
     }
-    impl<F: Fn(Debt)> Drop for Unsettled<F> {
+    impl<F: Fn(PendingWrite)> Drop for Unsettled<F> {
         fn drop(&mut self) {
-            (self.owe)(self.debt.clone());
+            (self.record_write)(self.pending_write.clone());
         }
     }
-    let mut unsettled = Unsettled { owe, debt: Debt::Unknown };
+    let mut unsettled = Unsettled { record_write, pending_write: PendingWrite::Unknown };
     let result = write.await;
-    unsettled.debt = debt(&result);
+    unsettled.pending_write = pending_write(&result);
     result
 }
 
@@ -292,11 +296,11 @@ mod tests {
     #[tokio::test]
     async fn a_canceled_write_is_recorded_with_an_unknown_outcome() {
         let owed = Mutex::new(Vec::new());
-        let owe = |debt| owed.lock().unwrap_or_else(PoisonError::into_inner).push(debt);
-        let end = Debt::End { uid: "u".to_owned() };
-        let hanging = settled(std::future::pending::<()>(), owe, |()| end.clone());
+        let record_write = |pending_write| owed.lock().unwrap_or_else(PoisonError::into_inner).push(pending_write);
+        let end = PendingWrite::End { uid: "u".to_owned() };
+        let hanging = settled(std::future::pending::<()>(), record_write, |()| end.clone());
         assert!(tokio::time::timeout(Duration::from_millis(1), hanging).await.is_err());
-        settled(std::future::ready(()), owe, |()| end.clone()).await;
-        assert_eq!(owed.into_inner().unwrap_or_else(PoisonError::into_inner), [Debt::Unknown, end]);
+        settled(std::future::ready(()), record_write, |()| end.clone()).await;
+        assert_eq!(owed.into_inner().unwrap_or_else(PoisonError::into_inner), [PendingWrite::Unknown, end]);
     }
 }

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     api::{BizraNode, ImageSpec, Network, NodePool, NodePoolSpec, Reconciliation, StorageSpec},
     ledger::OwnerSeed,
-    probe::Word,
+    probe::ReportedStatus,
     resources::{claim, labels, names, node as node_builder, platform::Platform, pod},
     runtime::{Manifest, Write, needs_apply},
 };
@@ -127,7 +127,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         keeper: None,
         replaced_by: None,
         pod: None,
-        word: Word::Unknown("not asked yet".to_owned()),
+        word: ReportedStatus::Unknown("not asked yet".to_owned()),
         idle: k8s_openapi::jiff::SignedDuration::ZERO,
         is_on_trial: false,
         last_height: None,

@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     controllers::fixtures::{network, network_observed, node, running},
     domain::quorum::Freshness,
-    probe::Word,
+    probe::ReportedStatus,
 };
 
 const KEY: &str = "0505050505050505050505050505050505050505050505050505050505050505";
@@ -94,7 +94,7 @@ fn seven(jailings: &[i32]) -> Observed {
             total_power: 7,
             ..NodeStatus::default()
         };
-        observed.words.insert(node.name_any(), Word::Status(Box::new(said)));
+        observed.words.insert(node.name_any(), ReportedStatus::Status(Box::new(said)));
         observed.nodes.push(node);
         observed.pods.push(running(ordinal));
     }
@@ -133,7 +133,7 @@ fn no_node_is_fenced_automatically_while_the_others_lack_a_quorum() {
     let mut network = network("demo-1");
     let mut observed = seven(&[0]);
     for silent in ["demo-v5", "demo-v6"] {
-        observed.words.insert(silent.to_owned(), Word::Unknown("no answer".to_owned()));
+        observed.words.insert(silent.to_owned(), ReportedStatus::Unknown("no answer".to_owned()));
     }
     assert_eq!(fenced(&mut network, &observed), Vec::<i32>::new());
     assert_eq!(fenced(&mut network, &seven(&[0])), [0], "they are back");

@@ -9,14 +9,15 @@ use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
 
 use super::{Context, ReconcileError, caches::Kept};
 use crate::{
-    domain::quorum::Sighting,
+    domain::quorum::PodSummary,
     resources::labels,
-    runtime::{Answer, Cached as _, Patience, find, key_of, named, workers::aside},
+    runtime::{Answer, Cached as _, WatchTimeouts, find, key_of, named, workers::aside},
 };
 
 /// How long a read waits for a watch to deliver this process's write before it queries the API server. Watches lag when
 /// the API server is overloaded, and more reads would not help then.
-const CATCH_UP_TIMEOUTS: Patience = Patience { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
+const CATCH_UP_TIMEOUTS: WatchTimeouts =
+    WatchTimeouts { silence: Duration::from_millis(500), lag: Duration::from_secs(5) };
 
 /// Where to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,7 +176,7 @@ pub(super) async fn sightings(
     context: &Context,
     namespace: &str,
     network: &str,
-) -> Result<BTreeMap<String, Sighting>, ReconcileError> {
+) -> Result<BTreeMap<String, PodSummary>, ReconcileError> {
     let cache = &context.caches.pods;
     let mut seen = cache.briefs_of_network(namespace, network);
     for (_, name) in cache.behind(namespace) {

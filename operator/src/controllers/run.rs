@@ -180,7 +180,7 @@ where
         let (context, queues) = (Arc::clone(context), Arc::clone(queues));
         begun.spawn(worker.run(async move {
             let started = Instant::now();
-            let again = match K::cache(&context.caches).last_told(&key) {
+            let again = match K::cache(&context.caches).last_watched(&key) {
                 Some(object) => Box::pin(measured(kind, object, &context, reconcile)).await,
                 None => None,
             };

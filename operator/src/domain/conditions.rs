@@ -16,13 +16,13 @@ const MESSAGE_MAX_BYTES: usize = 2048;
 /// A condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
-pub enum Truth {
+pub enum ConditionStatus {
     True,
     False,
     Unknown,
 }
 
-impl Truth {
+impl ConditionStatus {
     fn text(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -32,7 +32,7 @@ impl Truth {
     }
 }
 
-impl From<bool> for Truth {
+impl From<bool> for ConditionStatus {
     fn from(value: bool) -> Self {
         if value { Self::True } else { Self::False }
     }
@@ -76,7 +76,7 @@ impl<'a> Conditions<'a> {
     }
 
     /// Sets a condition.
-    pub fn set(&mut self, type_: &str, status: Truth, reason: &Reason) {
+    pub fn set(&mut self, type_: &str, status: ConditionStatus, reason: &Reason) {
         let kept = self.old.iter().find(|old| old.type_ == type_ && old.status == status.text());
         self.new.push(Condition {
             type_: type_.to_owned(),
@@ -89,26 +89,28 @@ impl<'a> Conditions<'a> {
     }
 
     /// Sets `Reconciling` and `Stalled`.
-    pub fn set_progress(&mut self, progress: &Headway<'_>) {
-        let Headway { ready, reason, is_done, behind, failure, stalled, order } = progress;
+    pub fn set_progress(&mut self, progress: &ReconcileProgress<'_>) {
+        let ReconcileProgress { ready, reason, is_done, behind, failure, stalled, order } = progress;
         let (truth, reconciling) = match (failure, stalled, order) {
-            (Some(failure), _, _) => (Truth::True, &Reason::new("WriteFailed", failure.clone())),
-            (None, Some(_), _) => (Truth::False, &Reason::new("Stalled", "see the Stalled condition")),
+            (Some(failure), _, _) => (ConditionStatus::True, &Reason::new("WriteFailed", failure.clone())),
+            (None, Some(_), _) => (ConditionStatus::False, &Reason::new("Stalled", "see the Stalled condition")),
             // An object that is paused or hibernated on request is not progressing toward anything.
-            (None, None, Some(order)) => (Truth::False, *order),
+            (None, None, Some(order)) => (ConditionStatus::False, *order),
             // Everything is ready but not yet up to date: a rolling update is in progress.
-            (None, None, None) if *ready && behind.is_some() => (Truth::True, behind.unwrap_or(reason)),
+            (None, None, None) if *ready && behind.is_some() => (ConditionStatus::True, behind.unwrap_or(reason)),
             (None, None, None) if *ready && *is_done => {
-                (Truth::False, &Reason::new("AsSpecified", "the object matches its spec"))
+                (ConditionStatus::False, &Reason::new("AsSpecified", "the object matches its spec"))
             }
-            (None, None, None) => (Truth::from(!ready), *reason),
+            (None, None, None) => (ConditionStatus::from(!ready), *reason),
         };
         self.set(condition::RECONCILING, truth, reconciling);
         match stalled {
-            Some(reason) => self.set(condition::STALLED, Truth::True, reason),
-            None => {
-                self.set(condition::STALLED, Truth::False, &Reason::new("NotStalled", "no manual action is required"))
-            }
+            Some(reason) => self.set(condition::STALLED, ConditionStatus::True, reason),
+            None => self.set(
+                condition::STALLED,
+                ConditionStatus::False,
+                &Reason::new("NotStalled", "no manual action is required"),
+            ),
         }
     }
 
@@ -124,7 +126,7 @@ pub fn refused(error: &WriteError) -> Reason {
 }
 
 /// The reconciliation progress of an object of any kind.
-pub struct Headway<'a> {
+pub struct ReconcileProgress<'a> {
     /// Whether the object is ready.
     pub ready: bool,
     /// Why the object is or is not ready.
@@ -235,14 +237,14 @@ mod tests {
         let early = Timestamp::from_second(1).unwrap_or_default();
         let late = Timestamp::from_second(2).unwrap_or_default();
         let mut first = Conditions::new(&[], 1, early);
-        first.set(condition::READY, Truth::False, &Reason::new("PodMissing", "no pod"));
+        first.set(condition::READY, ConditionStatus::False, &Reason::new("PodMissing", "no pod"));
         let first = first.finish();
         let mut second = Conditions::new(&first, 1, late);
-        second.set(condition::READY, Truth::False, &Reason::new("Starting", "starting"));
+        second.set(condition::READY, ConditionStatus::False, &Reason::new("Starting", "starting"));
         let second = second.finish();
         assert_eq!(second[0].last_transition_time, Time(early));
         let mut third = Conditions::new(&second, 1, late);
-        third.set(condition::READY, Truth::True, &Reason::new("InSync", "in sync"));
+        third.set(condition::READY, ConditionStatus::True, &Reason::new("InSync", "in sync"));
         let third = third.finish();
         assert_eq!(third[0].last_transition_time, Time(late));
         assert_eq!(announcements(&second, &third).len(), 1);
@@ -255,7 +257,8 @@ mod tests {
         let told = |behind, order| {
             let mut conditions = Conditions::new(&[], 1, Timestamp::default());
             let (failure, stalled) = (None, None);
-            let headway = Headway { ready: true, reason: &ready, is_done: true, behind, failure, stalled, order };
+            let headway =
+                ReconcileProgress { ready: true, reason: &ready, is_done: true, behind, failure, stalled, order };
             conditions.set_progress(&headway);
             let told = conditions.finish();
             find(&told, condition::RECONCILING)
@@ -277,13 +280,13 @@ mod tests {
             (words, next)
         };
         let none = Vec::<String>::new();
-        let (first, pending) = told(&[], Truth::False, "VolumePending");
+        let (first, pending) = told(&[], ConditionStatus::False, "VolumePending");
         assert_eq!(first, none);
-        let (next, pending) = told(&pending, Truth::Unknown, "Unasked");
+        let (next, pending) = told(&pending, ConditionStatus::Unknown, "Unasked");
         assert_eq!(next, none);
-        assert_eq!(told(&pending, Truth::False, "Unschedulable").0, ["Unschedulable"]);
-        let (up, ready) = told(&pending, Truth::True, "InSync");
+        assert_eq!(told(&pending, ConditionStatus::False, "Unschedulable").0, ["Unschedulable"]);
+        let (up, ready) = told(&pending, ConditionStatus::True, "InSync");
         assert_eq!(up, ["InSync"]);
-        assert_eq!(told(&ready, Truth::False, "CatchingUp").0, ["CatchingUp"]);
+        assert_eq!(told(&ready, ConditionStatus::False, "CatchingUp").0, ["CatchingUp"]);
     }
 }

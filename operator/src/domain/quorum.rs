@@ -20,7 +20,7 @@ use super::conditions::{Reason, find, is_true};
 use crate::{
     api::{BizraNode, Signing, condition},
     chain::reached,
-    probe::Word,
+    probe::ReportedStatus,
     resources::pod,
     runtime::named,
 };
@@ -103,7 +103,7 @@ impl Verdict {
 
 /// A summary of a pod that is available without reading the whole object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sighting {
+pub struct PodSummary {
     /// UID of the pod.
     pub uid: String,
     /// The kubelet reports that the node container is running.
@@ -112,7 +112,7 @@ pub struct Sighting {
     pub is_ending: bool,
 }
 
-impl Sighting {
+impl PodSummary {
     /// Summarizes a pod.
     pub fn of(pod: &Pod) -> Self {
         let uid = pod.uid().unwrap_or_default();
@@ -133,7 +133,7 @@ impl Census {
         genesis: Option<&Genesis>,
         nodes: &[&BizraNode],
         pods: &[Pod],
-        words: &BTreeMap<String, Word>,
+        words: &BTreeMap<String, ReportedStatus>,
         freshness: Freshness,
     ) -> Self {
         let in_genesis = |name: &str| {
@@ -157,7 +157,7 @@ impl Census {
         let by_genesis: u128 = genesis
             .map_or(0, |genesis| genesis.validators.iter().filter_map(GenesisValidator::power).map(u128::from).sum());
         let by_chain = words.values().filter_map(|word| match word {
-            Word::Status(said) if said.total_power > 0 => Some(u128::from(said.total_power)),
+            ReportedStatus::Status(said) if said.total_power > 0 => Some(u128::from(said.total_power)),
             _ => None,
         });
         // The totals differ during an epoch change, when some nodes were weighed with the previous set. Using the
@@ -191,7 +191,7 @@ impl Census {
     }
 
     /// Whether any node may vote.
-    pub fn anybody_votes(&self) -> bool {
+    pub fn any_node_votes(&self) -> bool {
         self.voters.iter().any(|voter| voter.standing != Standing::NotVoting && voter.power > 0)
     }
 
@@ -281,14 +281,16 @@ impl Census {
 
 /// Derives a node's contribution to the quorum from the kubelet's report and its own. A node counts as fenced only if
 /// the fence is both requested and reported, because its report may predate an unfence.
-pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&Word>) -> Standing {
+pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&ReportedStatus>) -> Standing {
     let Some(pod) = pod.filter(|pod| container_runs(pod)) else { return Standing::NotVoting };
     match word {
-        Some(Word::Status(said)) if never_votes(said) => Standing::NotVoting,
-        Some(Word::Status(said)) if said.signing_state() == SigningState::Fenced && is_fence_requested(node) => {
+        Some(ReportedStatus::Status(said)) if never_votes(said) => Standing::NotVoting,
+        Some(ReportedStatus::Status(said))
+            if said.signing_state() == SigningState::Fenced && is_fence_requested(node) =>
+        {
             Standing::NotVoting
         }
-        Some(Word::Status(said)) if pod.metadata.deletion_timestamp.is_none() && votes_in_sync(said) => {
+        Some(ReportedStatus::Status(said)) if pod.metadata.deletion_timestamp.is_none() && votes_in_sync(said) => {
             Standing::InSync
         }
         _ => Standing::Unknown,
@@ -309,8 +311,8 @@ pub fn is_full_node(node: &BizraNode) -> bool {
 
 /// True if the node has no power according to any source, awaits no repair, and either is not running or reports that
 /// it does not vote. Further details of its pod cannot affect the other nodes.
-pub fn is_bystander(node: &BizraNode, seen: &Sighting, word: &Word) -> bool {
-    let says_so = matches!(word, Word::Status(said) if never_votes(said) && said.power == 0);
+pub fn is_bystander(node: &BizraNode, seen: &PodSummary, word: &ReportedStatus) -> bool {
+    let says_so = matches!(word, ReportedStatus::Status(said) if never_votes(said) && said.power == 0);
     let awaits_repair = node.status.as_ref().is_some_and(|status| status.repair.is_some());
     (!seen.runs || says_so) && !has_power(node) && !awaits_repair
 }

@@ -4,8 +4,8 @@ use serde_json::json;
 use super::*;
 use crate::controllers::fixtures::{genesis_map, node, pod_of, report, running};
 
-fn says(power: u64, total: u64, height: u64) -> Word {
-    Word::Status(Box::new(NodeStatus {
+fn says(power: u64, total: u64, height: u64) -> ReportedStatus {
+    ReportedStatus::Status(Box::new(NodeStatus {
         sync_state: SyncState::InSync.into(),
         signing_state: SigningState::Allowed.into(),
         power,
@@ -16,14 +16,15 @@ fn says(power: u64, total: u64, height: u64) -> Word {
 }
 
 /// The census of running nodes that report these statuses.
-fn census(said: Vec<Word>, freshness: Freshness) -> Census {
+fn census(said: Vec<ReportedStatus>, freshness: Freshness) -> Census {
     census_with(None, said, freshness)
 }
 
-fn census_with(genesis: Option<&Genesis>, said: Vec<Word>, freshness: Freshness) -> Census {
+fn census_with(genesis: Option<&Genesis>, said: Vec<ReportedStatus>, freshness: Freshness) -> Census {
     let nodes: Vec<BizraNode> = (0..).zip(&said).map(|(ordinal, _)| node(ordinal)).collect();
     let pods: Vec<Pod> = (0..).zip(&said).map(|(ordinal, _)| running(ordinal)).collect();
-    let words = (0..).zip(said).map(|(ordinal, word): (i32, Word)| (format!("demo-v{ordinal}"), word)).collect();
+    let words =
+        (0..).zip(said).map(|(ordinal, word): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), word)).collect();
     Census::take(genesis, &nodes.iter().collect::<Vec<_>>(), &pods, &words, freshness)
 }
 
@@ -38,9 +39,9 @@ fn verdict(census: &Census) -> &'static str {
 
 #[test]
 fn one_of_four_may_go_if_the_other_three_are_in_sync() {
-    let all: Vec<Word> = (0..4).map(|_| says(1, 4, 9)).collect();
+    let all: Vec<ReportedStatus> = (0..4).map(|_| says(1, 4, 9)).collect();
     assert_eq!(verdict(&census(all.clone(), Freshness::Polled)), "Safe");
-    let silent = Word::Unknown("no answer".to_owned());
+    let silent = ReportedStatus::Unknown("no answer".to_owned());
     let mut one_silent = all.clone();
     one_silent[2] = silent.clone();
     assert_eq!(verdict(&census(one_silent, Freshness::Polled)), "NotNow");
@@ -53,15 +54,16 @@ fn one_of_four_may_go_if_the_other_three_are_in_sync() {
 
 #[test]
 fn a_replaced_node_has_no_power() {
-    let mut said: Vec<Word> = (0..5).map(|_| says(1, 4, 9)).collect();
-    said[4] = Word::Unknown("its host is lost".to_owned());
+    let mut said: Vec<ReportedStatus> = (0..5).map(|_| says(1, 4, 9)).collect();
+    said[4] = ReportedStatus::Unknown("its host is lost".to_owned());
     let mut nodes: Vec<BizraNode> = (0..5).map(node).collect();
     let replaced = json!({"type": "Replaced", "status": "True", "reason": "HostLost", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     let taken = |conditions: serde_json::Value, nodes: &mut Vec<BizraNode>| {
         let status = json!({"power": "1", "conditions": conditions});
         nodes[4].status = Some(serde_json::from_value(status).unwrap());
         let pods: Vec<Pod> = (0..5).map(running).collect();
-        let words = (0..).zip(said.clone()).map(|(ordinal, word): (i32, Word)| (format!("demo-v{ordinal}"), word));
+        let words =
+            (0..).zip(said.clone()).map(|(ordinal, word): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), word));
         Census::take(None, &nodes.iter().collect::<Vec<_>>(), &pods, &words.collect(), Freshness::Polled)
     };
     assert_eq!(verdict(&taken(json!([]), &mut nodes)), "PowersContradict");
@@ -83,7 +85,7 @@ fn a_false_power_report_can_only_block_a_change() {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let map = genesis_map(&reports);
     let genesis = Genesis::parse(map.data.unwrap()["genesis.json"].as_bytes()).unwrap();
-    let boaster = [says(1, 4, 9), says(3, 4, 9), Word::Unasked, Word::Unasked].to_vec();
+    let boaster = [says(1, 4, 9), says(3, 4, 9), ReportedStatus::Unasked, ReportedStatus::Unasked].to_vec();
     assert_eq!(verdict(&census_with(Some(&genesis), boaster, Freshness::Polled)), "PowersContradict");
     let boaster = [says(1, 4, 9), says(9, 4, 9), says(1, 4, 9), says(1, 4, 9)].to_vec();
     assert_eq!(verdict(&census(boaster, Freshness::Polled)), "PowersContradict");
@@ -100,7 +102,7 @@ fn a_lagging_node_is_not_in_sync_and_one_node_cannot_make_others_appear_to_lag()
 
 #[test]
 fn a_stopped_node_may_go_regardless_of_the_others() {
-    let silent = || Word::Unknown("no answer".to_owned());
+    let silent = || ReportedStatus::Unknown("no answer".to_owned());
     let nodes: Vec<BizraNode> = (0..4).map(node).collect();
     let pods = [pod_of(0, None), running(1), running(2), running(3)];
     let words = (0..4).map(|ordinal| (format!("demo-v{ordinal}"), silent())).collect();
@@ -125,11 +127,11 @@ fn an_accepted_quorum_loss_covers_only_this_node() {
 #[test]
 fn a_node_stops_voting_once_its_fence_is_requested_and_reported() {
     let mut said = says(1, 4, 9);
-    if let Word::Status(said) = &mut said {
+    if let ReportedStatus::Status(said) = &mut said {
         said.set_signing_state(SigningState::Fenced);
     }
     let mut node = node(0);
-    let standing = |node: &BizraNode, said: &Word| standing(node, Some(&running(0)), Some(said));
+    let standing = |node: &BizraNode, said: &ReportedStatus| standing(node, Some(&running(0)), Some(said));
     assert_eq!(standing(&node, &said), Standing::Unknown, "an unfence may be in progress");
     node.spec.signing = Signing::Fenced;
     assert_eq!(standing(&node, &said), Standing::NotVoting);
@@ -138,8 +140,8 @@ fn a_node_stops_voting_once_its_fence_is_requested_and_reported() {
 
 #[test]
 fn no_other_node_may_go_while_one_of_four_is_fenced() {
-    let mut said: Vec<Word> = (0..4).map(|_| says(1, 4, 9)).collect();
-    if let Word::Status(said) = &mut said[3] {
+    let mut said: Vec<ReportedStatus> = (0..4).map(|_| says(1, 4, 9)).collect();
+    if let ReportedStatus::Status(said) = &mut said[3] {
         said.set_signing_state(SigningState::Fenced);
     }
     assert_eq!(verdict(&census(said, Freshness::Polled)), "NotNow");

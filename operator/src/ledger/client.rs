@@ -38,7 +38,7 @@ pub enum LedgerError {
 
 /// A node that can be queried.
 #[derive(Clone)]
-pub struct Asked {
+pub struct LedgerNode {
     /// Its name.
     pub name: String,
     /// The voting power of the key that it has proven.
@@ -53,16 +53,16 @@ pub struct Asked {
 
 /// The ledger, as a network's nodes report it.
 pub struct Ledger {
-    voters: Vec<Asked>,
+    voters: Vec<LedgerNode>,
 }
 
-fn total_power(voters: &[Asked]) -> u64 {
+fn total_power(voters: &[LedgerNode]) -> u64 {
     voters.iter().map(|voter| voter.total_power).max().unwrap_or(0)
 }
 
 /// Returns the highest height that nodes with more than a third of the power have finalized, and those nodes. The state
 /// at that height is final.
-fn witnesses(mut voters: Vec<Asked>) -> Result<(u64, Vec<Asked>), LedgerError> {
+fn witnesses(mut voters: Vec<LedgerNode>) -> Result<(u64, Vec<LedgerNode>), LedgerError> {
     voters.retain(|voter| voter.power > 0 && voter.height > 0);
     let told = voters.iter().map(|voter| (voter.height, voter.power.into()));
     let height = reached(told, total_power(&voters).into()).ok_or(LedgerError::TooFew)?;
@@ -85,7 +85,7 @@ fn agreed<T: PartialEq>(answers: Vec<(u64, T)>, total: u64) -> Result<T, LedgerE
 
 impl Ledger {
     /// Creates a client that queries these nodes.
-    pub fn new(voters: Vec<Asked>) -> Self {
+    pub fn new(voters: Vec<LedgerNode>) -> Self {
         Self { voters }
     }
 
@@ -189,9 +189,9 @@ mod tests {
 
     use super::*;
 
-    fn voter(power: u64, height: u64) -> Asked {
+    fn voter(power: u64, height: u64) -> LedgerNode {
         let channel = Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
-        Asked { name: "n".to_owned(), power, total_power: 4, height, channel }
+        LedgerNode { name: "n".to_owned(), power, total_power: 4, height, channel }
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ use tokio::io::DuplexStream;
 
 use super::{
     NodeMetrics,
-    judge::{Node, Operator, Picture, judge},
+    judge::{NetworkHealth, Node, Operator, judge},
 };
 use crate::{
     api::{BizraNode, Network},
@@ -48,13 +48,17 @@ pub enum QueryError {
 }
 
 /// Returns the status of one network, of all networks in a namespace, or of the networks in all namespaces.
-pub async fn ask(client: &Client, namespace: Option<&str>, name: Option<&str>) -> Result<Vec<Picture>, QueryError> {
+pub async fn ask(
+    client: &Client,
+    namespace: Option<&str>,
+    name: Option<&str>,
+) -> Result<Vec<NetworkHealth>, QueryError> {
     let (networks, nodes) = networks(client, namespace, name).await?;
     Ok(join_all(networks.iter().map(|network| network_status(client, network, &nodes))).await)
 }
 
 /// Returns the status of one network.
-pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<Picture, QueryError> {
+pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<NetworkHealth, QueryError> {
     let pictures = ask(client, Some(namespace), Some(name)).await?;
     pictures.into_iter().next().ok_or_else(|| QueryError::None(name.to_owned()))
 }
@@ -100,7 +104,7 @@ pub(super) fn nodes_of<'a>(network: &'a Network, nodes: &'a [BizraNode]) -> impl
     nodes.iter().filter(is_its)
 }
 
-async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode]) -> Picture {
+async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode]) -> NetworkHealth {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &network.namespace().unwrap_or_default());
     let asked = nodes_of(network, nodes)
         .map(async |object| Node { object: object.clone(), samples: samples(&pods, &object.name_any()).await });
@@ -111,7 +115,7 @@ async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode])
 /// Determines whether an operator currently manages the network.
 pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     let Some(namespace) = network.status.as_ref().and_then(|status| status.operator.as_deref()) else {
-        return Operator::Absent("no operator has taken it up yet".to_owned());
+        return Operator::Absent("no operator has reconciled the network yet".to_owned());
     };
     let leases: Api<Lease> = Api::namespaced(client.clone(), namespace);
     let lease = match leases.get_opt(LEASE).await {
@@ -126,7 +130,7 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     if silent > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
         || lease.holder_identity.is_none_or(|holder| holder.is_empty())
     {
-        return Operator::Absent(format!("nobody has led in namespace {namespace} for {silent} s"));
+        return Operator::Absent(format!("no replica has held the lease in namespace {namespace} for {silent} s"));
     }
     Operator::Leading
 }
@@ -154,7 +158,7 @@ pub(super) async fn fetch_metrics(pods: &Api<Pod>, name: &str) -> Result<String,
         let stream = forwarder.take_stream(port).ok_or("its port cannot be forwarded")?;
         metrics(stream).await.map_err(|error| format!("its metrics cannot be read: {error}"))
     };
-    tokio::time::timeout(REQUEST_TIMEOUT, asking).await.unwrap_or_else(|_| Err("it does not answer".to_owned()))
+    tokio::time::timeout(REQUEST_TIMEOUT, asking).await.unwrap_or_else(|_| Err("it does not respond".to_owned()))
 }
 
 /// Requests `/metrics` over the stream.
@@ -179,7 +183,7 @@ pub(super) fn message(error: &kube::Error) -> String {
 
 /// Describes an error for the user. `what` is the attempted action.
 pub(super) fn brief(error: &kube::Error, what: &str) -> String {
-    if matches!(code(error), 401 | 403) { format!("your account has no right to {what}") } else { message(error) }
+    if matches!(code(error), 401 | 403) { format!("your account has no permission to {what}") } else { message(error) }
 }
 
 /// The HTTP status code of the API server's response, or 0 if there is none.

@@ -73,7 +73,7 @@ pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>
     let ours = definitions().map_err(kube::Error::SerdeError)?;
     let (classes, hosts, fields) =
         futures::join!(all::<StorageClass>(client), all::<Host>(client), unknown_fields(client, &ours));
-    let fields = fields.map_err(|error| brief(&error, "read what the API server serves"));
+    let fields = fields.map_err(|error| brief(&error, "read the OpenAPI schema"));
     let mut findings = Vec::new();
     for network in networks {
         let namespace = network.namespace().unwrap_or_default();
@@ -121,8 +121,8 @@ pub fn examine(seen: &Observed) -> Findings {
     let mut not_seen = Vec::new();
     match &seen.operator {
         Operator::Leading => {}
-        Operator::Absent(why) => mistakes.push(format!("no operator is at work: {why}; install or repair it")),
-        Operator::Unknown(why) => not_seen.push(format!("whether an operator is at work: {why}")),
+        Operator::Absent(why) => mistakes.push(format!("no operator is active: {why}; install or repair it")),
+        Operator::Unknown(why) => not_seen.push(format!("operator status: {why}")),
     }
     let mut look = |what: &str, found: Result<Vec<String>, String>| match found {
         Ok(found) => mistakes.extend(found),
@@ -146,7 +146,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     let status = seen.network.status.clone().unwrap_or_default();
     if spec.reconciliation == Reconciliation::Paused {
         found.push(
-            "spec.reconciliation is Paused: nothing is healed, and certificates are not renewed; set it to Active"
+            "spec.reconciliation is Paused: nodes are not repaired, and certificates are not renewed; set it to Active"
                 .to_owned(),
         );
     }
@@ -158,15 +158,15 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     let limits = spec.template.resources.as_ref().and_then(|resources| resources.limits.as_ref());
     if limits.is_some_and(|limits| limits.contains_key("cpu")) {
         found.push(
-            "spec.resources.limits.cpu slows validators down just when there is much to do, and votes come late; leave it out"
-                .to_owned(),
+            "spec.resources.limits.cpu throttles validators under load and delays their votes; remove it".to_owned(),
         );
     }
     let is_full_node =
         |node: &BizraNode| pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
     if spec.service.backends == ServiceBackends::FullNodes && !seen.nodes.iter().any(is_full_node) {
         found.push(
-            "spec.service.backends is FullNodes, and there is none: clients reach nobody; create a NodePool".to_owned(),
+            "spec.service.backends is FullNodes, but there are no full nodes to serve clients; create a NodePool"
+                .to_owned(),
         );
     }
     if let Some(condition) =
@@ -177,11 +177,12 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     for node in &seen.nodes {
         let name = node.name_any();
         if node.spec.reconciliation == Reconciliation::Paused {
-            found.push(format!("spec.reconciliation of {name} is Paused: it is not healed; set it to Active"));
+            found.push(format!("spec.reconciliation of {name} is Paused: it is not repaired; set it to Active"));
         }
         if node.spec.signing == Signing::Fenced {
-            found
-                .push(format!("{name} is fenced by order and signs nothing; `kubectl bizra unfence {name}` ends that"));
+            found.push(format!(
+                "{name} is fenced and signs nothing; to lift the fence, run `kubectl bizra unfence {name}`"
+            ));
         }
     }
     let versions: BTreeSet<&str> = seen
@@ -193,7 +194,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     if versions.len() > 1 && is_true(&status.conditions, condition::UP_TO_DATE) {
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         found.push(format!(
-            "validators of one image run different versions ({versions}): its tag was given to another one; name the image by its digest"
+            "validators with the same image run different versions ({versions}): the tag was moved; pin the image by digest"
         ));
     }
     found
@@ -205,7 +206,7 @@ fn old_definitions(fields: &[String]) -> Vec<String> {
     }
     let fields = fields.join(", ");
     vec![format!(
-        "the API server's definitions are older than this program and drop {fields}; apply those of the release, `kubectl apply --server-side -f crds/`"
+        "the installed CRDs are older than this plugin and drop {fields}; apply the CRDs of this release with `kubectl apply --server-side -f crds/`"
     )]
 }
 
@@ -217,8 +218,7 @@ fn floating_images(pods: &[Pod]) -> Vec<String> {
         let last = image.rsplit('/').next().unwrap_or_default();
         !last.contains('@') && last.split_once(':').is_none_or(|(_, tag)| tag == "latest")
     };
-    let tell =
-        |image| format!("the image {image} may be another one after the next restart; name a version or a digest");
+    let tell = |image| format!("the image {image} may change at the next restart; specify a version or a digest");
     images.into_iter().filter(is_floating).map(tell).collect()
 }
 
@@ -233,11 +233,13 @@ fn volumes(seen: &Observed, classes: &[StorageClass]) -> Vec<String> {
     let has_volume = |node: &BizraNode| node.status.as_ref().is_some_and(|status| status.volume_id.is_some());
     match (class, &storage.class_name) {
         (Some(class), _) if storage.auto_grow.is_some() && class.allow_volume_expansion != Some(true) => vec![format!(
-            "volumes are to grow by themselves, and storage class {} cannot let them; set its allowVolumeExpansion, or take another",
+            "spec.storage.autoGrow is set, but storage class {} cannot expand volumes; set its allowVolumeExpansion, or use another class",
             class.name_any()
         )],
         (None, Some(name)) => {
-            vec![format!("there is no storage class {name}: no further volume can be made; set spec.storage.className")]
+            vec![format!(
+                "there is no storage class {name}: new volumes cannot be provisioned; set spec.storage.className"
+            )]
         }
         (None, None) if !seen.nodes.iter().all(has_volume) => {
             vec!["the cluster has no default storage class; name one in spec.storage.className".to_owned()]
@@ -255,7 +257,7 @@ fn cordoned_hosts(seen: &Observed) -> Result<Vec<String>, String> {
         let here: Vec<String> = pods.iter().filter(|pod| hosts::host(pod) == name).map(ResourceExt::name_any).collect();
         (!here.is_empty()).then(|| {
             format!(
-                "host {name} takes no pods, and {} would not come back there; `kubectl uncordon {name}`",
+                "host {name} is cordoned, so {} could not be recreated there; run `kubectl uncordon {name}`",
                 here.join(", ")
             )
         })
@@ -279,7 +281,7 @@ fn second_budgets(seen: &Observed) -> Result<Vec<String>, String> {
     Ok(found
         .map(|budget| {
             format!(
-                "PodDisruptionBudget {} covers nodes that have one already, so that none can be evicted; delete it, or change its selector",
+                "PodDisruptionBudget {} covers pods that already have a budget, which blocks their eviction; delete it, or change its selector",
                 budget.name_any()
             )
         })

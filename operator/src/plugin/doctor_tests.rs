@@ -65,7 +65,7 @@ fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
             status.conditions = conditions(&[("PowerConcentrated", "one host has it all")]);
         }),
         ("1.0.0, 1.1.0", |seen| seen.nodes[3].status.as_mut().unwrap().version = Some("1.1.0".to_owned())),
-        ("registry:5000/bizra may be another", |seen| {
+        ("registry:5000/bizra may change", |seen| {
             let pod = &mut seen.pods.as_mut().unwrap()[0];
             pod.spec.as_mut().unwrap().containers[0].image = Some("registry:5000/bizra".to_owned());
         }),
@@ -75,7 +75,7 @@ fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
             seen.classes = Ok(vec![class("fast", false)]);
         }),
         ("no storage class slow", |seen| seen.network.spec.template.storage.class_name = Some("slow".to_owned())),
-        ("host-2 takes no pods, and demo-v2", |seen| {
+        ("host-2 is cordoned, so demo-v2", |seen| {
             seen.hosts.as_mut().unwrap()[2].spec.as_mut().unwrap().unschedulable = Some(true);
         }),
         ("PodDisruptionBudget mine", |seen| {

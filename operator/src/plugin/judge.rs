@@ -44,7 +44,7 @@ pub enum Verdict {
 /// The status of a network, as the plugin shows it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Picture {
+pub struct NetworkHealth {
     /// Namespace and name.
     pub network: String,
     /// The chain ID.
@@ -98,7 +98,7 @@ pub struct NodeSample {
 }
 
 /// Evaluates the health of a network.
-pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture {
+pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkHealth {
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
     let samples: Vec<&[NodeMetrics; 2]> = nodes.iter().filter_map(|node| node.samples.as_ref().ok()).collect();
@@ -117,18 +117,18 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
             now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
         });
     if hibernated {
-        troubles.push("it is hibernated by order: spec.activity says so".to_owned());
+        troubles.push("the network is hibernated: spec.activity is Hibernated".to_owned());
     } else if stands {
         let who = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
-        troubles.push(format!("THE CHAIN STANDS STILL{who}"));
+        troubles.push(format!("THE CHAIN IS HALTED{who}"));
         verdict = Verdict::Trouble;
     } else if samples.is_empty() {
         let mut why: Vec<&str> =
             nodes.iter().filter_map(|node| node.samples.as_ref().err()).map(String::as_str).collect();
         why.dedup();
-        let why = if why.is_empty() { "there is none".to_owned() } else { why.join(", ") };
+        let why = if why.is_empty() { "the network has no nodes".to_owned() } else { why.join(", ") };
         troubles.push(format!(
-            "no node could be asked ({why}): whether there are blocks is not known, and figures are the operator's last"
+            "no node could be queried ({why}): block production is unknown, and the values shown are from the operator's last status"
         ));
         verdict = Verdict::Unknown;
     } else if let Some(power) = power {
@@ -160,10 +160,11 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
     match operator {
         Operator::Leading => {}
         Operator::Absent(why) => {
-            troubles.push(format!("no operator is at work: {why}. Nothing is healed, changed or renewed"));
+            troubles
+                .push(format!("no operator is active: {why}. Repairs, updates and certificate renewals are suspended"));
             verdict = verdict.max(Verdict::Trouble);
         }
-        Operator::Unknown(why) => troubles.push(format!("whether an operator is at work is not known: {why}")),
+        Operator::Unknown(why) => troubles.push(format!("cannot determine whether an operator is active: {why}")),
     }
 
     let height = samples
@@ -179,7 +180,15 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> Picture 
     let name =
         [metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default()].join("/");
     let chain_id = network.spec.chain_id.clone();
-    Picture { network: name, chain_id, verdict, troubles, height, power, nodes: nodes.iter().map(heard).collect() }
+    NetworkHealth {
+        network: name,
+        chain_id,
+        verdict,
+        troubles,
+        height,
+        power,
+        nodes: nodes.iter().map(heard).collect(),
+    }
 }
 
 /// The power that the operator last reported.
@@ -194,11 +203,11 @@ fn of_node(node: &Node, others_answer: bool) -> Option<String> {
     let conditions = node.object.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let said = find(conditions, condition::DEGRADED)
         .or_else(|| find(conditions, condition::READY).filter(|ready| ready.status != "True"))
-        .map(|condition| format!("; the operator says: {}", condition.message))
+        .map(|condition| format!("; the operator reports: {}", condition.message))
         .unwrap_or_default();
     match &node.samples {
         Err(_) if !others_answer && said.is_empty() => None,
-        Err(error) => Some(format!("{name} cannot be asked: {error}{said}")),
+        Err(error) => Some(format!("{name} cannot be queried: {error}{said}")),
         Ok([_, now]) if now.signing.as_deref() == Some("Fenced") && now.power != Some(0) => {
             Some(format!("{name} is fenced and signs nothing{said}"))
         }
@@ -236,14 +245,14 @@ mod tests {
     }
 
     /// Four validators that finalize a block between their two samples, with `change` applied to each.
-    fn picture(change: impl Fn(usize, &mut Node)) -> Picture {
+    fn picture(change: impl Fn(usize, &mut Node)) -> NetworkHealth {
         let mut nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
         nodes.iter_mut().enumerate().for_each(|(index, node)| change(index, node));
         judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
-    fn of(index: usize, change: impl Fn(&mut Node)) -> Picture {
+    fn of(index: usize, change: impl Fn(&mut Node)) -> NetworkHealth {
         picture(|at, node| {
             if at == index {
                 change(node);
@@ -277,7 +286,7 @@ mod tests {
             }
         });
         for (picture, why) in [
-            (gone, "demo-v1 cannot be asked: there is no pod"),
+            (gone, "demo-v1 cannot be queried: there is no pod"),
             (fenced, "demo-v1 is fenced and signs nothing"),
             (behind, "demo-v1 is catching up, at 7 of 42"),
         ] {
@@ -297,13 +306,10 @@ mod tests {
         let halted = picture(
             |index, node| if index < 2 { stall(node) } else { node.samples = Err("it does not answer".to_owned()) },
         );
-        assert!(
-            halted.troubles[0].starts_with("THE CHAIN STANDS STILL; validators with power 200 of 400"),
-            "{halted:?}"
-        );
+        assert!(halted.troubles[0].starts_with("THE CHAIN IS HALTED; validators with power 200 of 400"), "{halted:?}");
         // A single isolated node.
         let cut_off = of(2, stall);
-        assert!(cut_off.troubles.iter().all(|trouble| !trouble.contains("STANDS STILL")), "{cut_off:?}");
+        assert!(cut_off.troubles.iter().all(|trouble| !trouble.contains("IS HALTED")), "{cut_off:?}");
     }
 
     #[test]

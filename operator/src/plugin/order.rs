@@ -10,7 +10,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use super::{
-    Operator, Picture, QueryError, Verdict,
+    NetworkHealth, Operator, QueryError, Verdict,
     ask::{list, message, operator, picture, sample},
     folder::OutputDirError,
     wait::until,
@@ -38,7 +38,7 @@ impl From<OutputDirError> for OrderError {
 }
 
 /// Checks that the chain keeps its quorum without this node.
-pub fn check_quorum_without(picture: &Picture, name: &str) -> Result<(), String> {
+pub fn check_quorum_without(picture: &NetworkHealth, name: &str) -> Result<(), String> {
     if picture.verdict == Verdict::Unknown {
         return Err(format!(
             "no node could be queried, so it is unknown whether the chain keeps its quorum without {name}"
@@ -202,7 +202,7 @@ mod tests {
     };
 
     /// Four validators of which the first `silent` do not vote.
-    fn seen(silent: usize) -> Picture {
+    fn seen(silent: usize) -> NetworkHealth {
         let sample = |ready| NodeMetrics {
             height: 7,
             network_height: 7,
@@ -226,7 +226,7 @@ mod tests {
         let needed = check_quorum_without(&seen(1), "demo-v1").unwrap_err();
         assert!(needed.starts_with("without demo-v1 the chain stops: validators with power 300 of 400"), "{needed}");
         assert_eq!(check_quorum_without(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
-        let silent = Picture { verdict: Verdict::Unknown, ..seen(0) };
+        let silent = NetworkHealth { verdict: Verdict::Unknown, ..seen(0) };
         assert!(check_quorum_without(&silent, "demo-v1").unwrap_err().contains("is unknown"));
     }
 

@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{NodeMetrics, NodeSample, Picture, Power, Verdict};
+use super::{NetworkHealth, NodeMetrics, NodeSample, Power, Verdict};
 
 const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING", "VOLUME", "CERTIFICATE"];
 
@@ -10,8 +10,8 @@ const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING"
 const UNKNOWN: &str = "?";
 
 /// Formats a two-line summary, the problems, and a table with one row per node.
-pub fn show(picture: &Picture, now: Timestamp) -> String {
-    let Picture { network, chain_id, verdict, troubles, height, power, nodes } = picture;
+pub fn show(picture: &NetworkHealth, now: Timestamp) -> String {
+    let NetworkHealth { network, chain_id, verdict, troubles, height, power, nodes } = picture;
     let health = match verdict {
         Verdict::Well => "healthy",
         Verdict::Trouble => "UNHEALTHY",

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::{
-    NodeMetrics, Picture,
+    NetworkHealth, NodeMetrics,
     show::{or_unknown, table},
 };
 
 const HEAD: [&str; 8] = ["NODE", "HEIGHT", "BLOCKS/S", "TRANSACTIONS/S", "NULLIFIED VIEWS", "CPU", "MEMORY", "PEERS"];
 
 /// Formats a summary line and one row per node from two samples.
-pub fn pace(before: &Picture, now: &Picture, apart: Duration) -> String {
+pub fn pace(before: &NetworkHealth, now: &NetworkHealth, apart: Duration) -> String {
     let cells = |name: &str, now: &NodeMetrics| {
         let earlier = before.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
         figures(earlier, now, apart.as_secs_f64()).into()
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn rates_are_computed_from_two_samples() {
-        let picture = |figures| Picture {
+        let picture = |figures| NetworkHealth {
             network: "default/demo".to_owned(),
             chain_id: "demo-1".to_owned(),
             verdict: Verdict::Well,

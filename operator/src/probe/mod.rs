@@ -52,7 +52,7 @@ pub type NodeKey = (String, String);
 
 /// The status that a node reports.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Word {
+pub enum ReportedStatus {
     /// The node is running but has not been polled, because this operator has only just discovered it. Its previous
     /// state is assumed to hold. The first response or timeout follows within seconds.
     Unasked,
@@ -64,7 +64,7 @@ pub enum Word {
     Status(Box<NodeStatus>),
 }
 
-impl Word {
+impl ReportedStatus {
     /// The response, if there is a usable one.
     pub fn status(&self) -> Option<&NodeStatus> {
         match self {
@@ -121,7 +121,7 @@ struct Proof {
 
 struct Entry {
     target: ProbeTarget,
-    word: Word,
+    word: ReportedStatus,
     proof: Option<Proof>,
     pace: Pace,
     /// When the current pace took effect.
@@ -186,7 +186,7 @@ impl Probes {
             let known_since = Instant::now();
             let entry = Entry {
                 target,
-                word: Word::Unasked,
+                word: ReportedStatus::Unasked,
                 proof: None,
                 pace: Pace::Usual,
                 known_since,
@@ -219,24 +219,24 @@ impl Probes {
     }
 
     /// The latest status of the node in this pod.
-    pub fn latest(&self, key: &NodeKey, pod_uid: &str) -> Word {
+    pub fn latest(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
         let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         match entries.get(key) {
             Some(entry) if entry.target.pod_uid == pod_uid => {
                 let freshness = self.freshness.max(entry.pace.round(entries.len()) * FRESHNESS_ROUNDS);
                 if entry.asked_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
-                    Word::Unknown("there is no recent response".to_owned())
+                    ReportedStatus::Unknown("there is no recent response".to_owned())
                 } else {
                     entry.word.clone()
                 }
             }
-            _ => Word::Unasked,
+            _ => ReportedStatus::Unasked,
         }
     }
 
     /// Like [`Self::latest`], for irreversible actions. If the last response dates from rare polling, the node is
     /// queried now.
-    pub async fn recent(&self, key: &NodeKey, pod_uid: &str) -> Word {
+    pub async fn recent(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
         let rested =
             |entry: &Entry| entry.pace == Pace::Rare || entry.asked_at.is_some_and(|at| at < entry.known_since);
         let has_rested = self.entries.lock().unwrap_or_else(PoisonError::into_inner).get(key).is_some_and(rested);
@@ -257,14 +257,14 @@ impl Probes {
     }
 
     /// Queries the node in this pod now. Returns `Unasked` for an unknown pod.
-    pub async fn ask_now(&self, key: &NodeKey, pod_uid: &str) -> Word {
+    pub async fn ask_now(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
         match self.probe(key).filter(|probe| probe.target.pod_uid == pod_uid) {
             Some(probe) => {
                 let answer = poller::put(&probe, LIVE_REQUEST_TIMEOUT).await;
                 let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
                 self.weighed(&entries, &probe.key, &probe.target, answer.proof, answer.word)
             }
-            None => Word::Unasked,
+            None => ReportedStatus::Unasked,
         }
     }
 
@@ -325,9 +325,9 @@ impl Probes {
         node: &NodeKey,
         target: &ProbeTarget,
         proof: Option<Proof>,
-        word: Word,
-    ) -> Word {
-        let Word::Status(mut said) = word else { return word };
+        word: ReportedStatus,
+    ) -> ReportedStatus {
+        let ReportedStatus::Status(mut said) = word else { return word };
         let validators = self.chain(&target.network_uid).and_then(|chain| chain.validators());
         weigh(&mut said, validators.as_deref(), |key| {
             let namespace = entries.range((node.0.clone(), String::new())..).take_while(|(other, _)| other.0 == node.0);
@@ -344,7 +344,7 @@ impl Probes {
                 (None, None) => Holder::Nobody,
             }
         });
-        Word::Status(said)
+        ReportedStatus::Status(said)
     }
 
     fn trusted(&self, network_uid: &str) -> Option<Arc<Trusted>> {
@@ -424,7 +424,7 @@ impl Probes {
         let word = self.weighed(&entries, key, target, proof, word);
         let Some(entry) = entries.get_mut(key).filter(|entry| entry.target == *target) else { return false };
         let changed = significance(&entry.word) != significance(&word);
-        if let Word::Status(said) = &word {
+        if let ReportedStatus::Status(said) = &word {
             let chunks = said.snapshot.as_ref().map_or(0, |snapshot| snapshot.chunks);
             let now = Progress { height: said.finalized_height, chunks };
             if now > entry.furthest {
@@ -455,7 +455,7 @@ struct ProbeRequest {
 /// The result of a request.
 struct ProbeResult {
     /// The reported status, not yet weighed.
-    word: Word,
+    word: ReportedStatus,
     proof: Option<Proof>,
     /// The connection, if it can be reused.
     connection: Option<Connection>,
@@ -476,11 +476,11 @@ enum Significance<'a> {
     Says { sync_state: i32, signing_state: i32, power: Option<u64>, version: &'a str, genesis_hash: &'a str },
 }
 
-fn significance(word: &Word) -> Significance<'_> {
+fn significance(word: &ReportedStatus) -> Significance<'_> {
     match word {
-        Word::Unasked => Significance::Unasked,
-        Word::Unknown(_) => Significance::Silent,
-        Word::Status(status) => Significance::Says {
+        ReportedStatus::Unasked => Significance::Unasked,
+        ReportedStatus::Unknown(_) => Significance::Silent,
+        ReportedStatus::Status(status) => Significance::Says {
             sync_state: status.sync_state,
             signing_state: status.signing_state,
             power: (status.total_power > 0).then_some(status.power),

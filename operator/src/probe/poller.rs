@@ -11,7 +11,7 @@ use prometheus::IntCounterVec;
 use tokio::sync::mpsc;
 
 use super::{
-    Connection, Keep, NodeKey, ProbeRequest, ProbeResult, Probes, REQUESTS_PER_SECOND, Trusted, Word,
+    Connection, Keep, NodeKey, ProbeRequest, ProbeResult, Probes, REQUESTS_PER_SECOND, ReportedStatus, Trusted,
     client::{self, ProbeError},
     witness,
 };
@@ -57,7 +57,7 @@ pub async fn poll_forever(
                 let (probes, answers, changed) = (&probes, &answers, &changed);
                 async move {
                     let mut answer = put(&probe, settings.timeout).await;
-                    let result = if matches!(answer.word, Word::Status(_)) { "answered" } else { "silent" };
+                    let result = if matches!(answer.word, ReportedStatus::Status(_)) { "answered" } else { "silent" };
                     answers.with_label_values(&[result]).inc();
                     answer.connection = answer.connection.filter(|_| probe.keep == Keep::Yes);
                     if probes.record(&probe.key, &probe.target, answer) {
@@ -80,7 +80,7 @@ pub(super) fn connection(probe: &ProbeRequest) -> Result<Connection, ProbeError>
 
 /// Requests the node's status, and then its proofs. Each of the two may take up to `timeout`.
 pub(super) async fn put(probe: &ProbeRequest, timeout: Duration) -> ProbeResult {
-    let silent = |why| ProbeResult { word: Word::Unknown(why), proof: probe.proof, connection: None };
+    let silent = |why| ProbeResult { word: ReportedStatus::Unknown(why), proof: probe.proof, connection: None };
     let connection = match connection(probe) {
         Ok(connection) => connection,
         Err(error) => return silent(error.to_string()),
@@ -88,7 +88,7 @@ pub(super) async fn put(probe: &ProbeRequest, timeout: Duration) -> ProbeResult 
     match tokio::time::timeout(timeout, client::ask(connection.channel.clone())).await {
         Ok(Ok(status)) => {
             let proof = witness::examine(probe, &connection.channel, &status, timeout).await;
-            ProbeResult { word: Word::Status(Box::new(status)), proof, connection: Some(connection) }
+            ProbeResult { word: ReportedStatus::Status(Box::new(status)), proof, connection: Some(connection) }
         }
         // The next round reconnects, in case the certificates have changed.
         Ok(Err(error)) => silent(error.to_string()),

@@ -8,11 +8,11 @@ fn target(uid: &str) -> ProbeTarget {
     ProbeTarget { pod_uid: uid.to_owned(), address: IpAddr::from([127, 0, 0, 1]), network_uid: "n".to_owned() }
 }
 
-fn status(height: u64) -> Word {
-    Word::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
+fn status(height: u64) -> ReportedStatus {
+    ReportedStatus::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
 }
 
-fn answer(word: Word) -> ProbeResult {
+fn answer(word: ReportedStatus) -> ProbeResult {
     ProbeResult { word, proof: None, connection: None }
 }
 
@@ -24,10 +24,10 @@ fn a_response_is_valid_only_for_its_pod_and_heights_trigger_no_reconcile() {
     assert!(probes.record(&key, &target("pod-1"), answer(status(1))));
     assert!(!probes.record(&key, &target("pod-1"), answer(status(2))));
     assert_eq!(probes.latest(&key, "pod-1"), status(2));
-    assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
+    assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
     probes.ask(key.clone(), target("pod-2"));
     assert!(!probes.record(&key, &target("pod-1"), answer(status(3))));
-    assert_eq!(probes.latest(&key, "pod-2"), Word::Unasked);
+    assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_node_met_before_its_network_stays_unasked() {
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
     assert!(probes.due_probes(Duration::ZERO, 10).is_empty());
-    assert_eq!(probes.latest(&key, "pod-1"), Word::Unasked);
+    assert_eq!(probes.latest(&key, "pod-1"), ReportedStatus::Unasked);
     probes.trust("n", trust());
     assert_eq!(probes.due_probes(Duration::ZERO, 0).len(), 1);
 }
@@ -67,8 +67,8 @@ fn new_nodes_are_polled_first_and_then_the_least_recently_polled() {
 }
 
 /// The status of one of a network's five nodes. Those with keys 1 to 4 are validators.
-fn claims(key: u8, power: u64, height: u64) -> Word {
-    Word::Status(Box::new(NodeStatus {
+fn claims(key: u8, power: u64, height: u64) -> ReportedStatus {
+    ReportedStatus::Status(Box::new(NodeStatus {
         public_key: hex::encode([key; 32]),
         power,
         total_power: power.max(4),
@@ -148,7 +148,7 @@ async fn an_irreversible_action_never_uses_a_rarely_polled_status() {
     for pace in [Pace::Rare, Pace::Usual] {
         probes.set_pace(&node, pace);
         assert!(probes.latest(&node, "pod-1").status().is_some());
-        assert_eq!(probes.recent(&node, "pod-1").await, Word::Unasked, "{pace:?}");
+        assert_eq!(probes.recent(&node, "pod-1").await, ReportedStatus::Unasked, "{pace:?}");
     }
     answers();
     assert!(probes.recent(&node, "pod-1").await.status().is_some());
@@ -161,7 +161,7 @@ fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
     probes.ask(key.clone(), target("pod-1"));
     probes.record(&key, &target("pod-1"), answer(status(7)));
     std::thread::sleep(Duration::from_millis(5));
-    probes.record(&key, &target("pod-1"), answer(Word::Unknown("no answer".to_owned())));
+    probes.record(&key, &target("pod-1"), answer(ReportedStatus::Unknown("no answer".to_owned())));
     probes.record(&key, &target("pod-1"), answer(status(7)));
     assert!(probes.idle(&key, "pod-1") >= Duration::from_millis(5));
     assert_eq!((probes.last_height(&key), probes.idle(&key, "pod-2")), (Some(7), Duration::ZERO));
@@ -177,5 +177,5 @@ fn a_stale_response_is_unknown() {
     probes.ask(key.clone(), target("pod-1"));
     probes.record(&key, &target("pod-1"), answer(status(1)));
     std::thread::sleep(Duration::from_millis(2));
-    assert!(matches!(probes.latest(&key, "pod-1"), Word::Unknown(_)));
+    assert!(matches!(probes.latest(&key, "pod-1"), ReportedStatus::Unknown(_)));
 }

@@ -52,7 +52,7 @@ struct Peers {
 
 /// The peers of a node. A node accepts no connections from unknown peers.
 #[derive(Clone, Copy, Debug)]
-pub struct Neighbours<'a> {
+pub struct Neighbors<'a> {
     /// The validators, from which every node receives the chain.
     pub validators: &'a [String],
     /// The full nodes that follow this node, if it is a validator.
@@ -61,7 +61,7 @@ pub struct Neighbours<'a> {
 
 /// The process settings from the specs of a node and its Network.
 #[derive(Clone, Copy, Debug)]
-pub struct Wishes<'a> {
+pub struct NodeSettings<'a> {
     /// Whether it may sign.
     pub signing: Signing,
     /// Origins from which browsers may call the REST API.
@@ -76,8 +76,8 @@ pub fn node_file(
     namespace: &str,
     network: &str,
     volume_id: &str,
-    neighbours: Neighbours<'_>,
-    wishes: Wishes<'_>,
+    neighbours: Neighbors<'_>,
+    wishes: NodeSettings<'_>,
 ) -> Result<String, toml::ser::Error> {
     let certificates = Path::new(pod::CERTIFICATES_DIR);
     let peers = |names: &[String]| -> Vec<PeerConfiguration> {
@@ -158,13 +158,13 @@ mod tests {
     use super::*;
 
     fn file_of(followers: &[&str], signing: Signing) -> String {
-        file_with(followers, Wishes { signing, allowed_origins: &[], retention: None })
+        file_with(followers, NodeSettings { signing, allowed_origins: &[], retention: None })
     }
 
-    fn file_with(followers: &[&str], wishes: Wishes<'_>) -> String {
+    fn file_with(followers: &[&str], wishes: NodeSettings<'_>) -> String {
         let validators = ["demo-v0", "demo-v1"].map(str::to_owned);
         let followers: Vec<String> = followers.iter().map(|name| (*name).to_owned()).collect();
-        let neighbours = Neighbours { validators: &validators, followers: &followers };
+        let neighbours = Neighbors { validators: &validators, followers: &followers };
         node_file("demo-v0", "default", "demo", "uid-1", neighbours, wishes).unwrap()
     }
 
@@ -191,7 +191,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     #[test]
     fn retention_is_written_to_the_node_file() {
         let retention = RetentionSpec { blocks: 50_000 };
-        let wishes = Wishes { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
+        let wishes = NodeSettings { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
         let file = file_with(&["reader-0"], wishes);
         assert!(file.contains("[retention]\narchive = false\nblocks = 50000\n"), "{file}");
         assert!(pod_part(&file).contains("blocks = 50000"), "a node reads it only at startup");

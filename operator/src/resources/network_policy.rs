@@ -168,13 +168,13 @@ fn rule_unless_empty(peers: Option<Vec<NetworkPolicyPeer>>, ports: &[u16]) -> Op
     (peers != Some(Vec::new())).then(|| from(peers, ports))
 }
 
-/// The peers that the API server would accept. The others admit no traffic, and [`unsound`] reports them.
+/// The peers that the API server would accept. The others admit no traffic, and [`invalid_peer`] reports them.
 fn valid_peers(peers: &[NetworkPolicyPeer]) -> Vec<NetworkPolicyPeer> {
     peers.iter().filter(|peer| check(peer).is_ok()).cloned().collect()
 }
 
 /// Describes the first peer that the API server would reject.
-pub fn unsound(network: &Network) -> Option<String> {
+pub fn invalid_peer(network: &Network) -> Option<String> {
     let spec = &network.spec.network_policy;
     let lists = [("clients", &spec.clients), ("monitoring", &spec.monitoring)];
     lists.into_iter().find_map(|(field, peers)| {

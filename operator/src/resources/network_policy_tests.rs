@@ -116,11 +116,11 @@ fn an_invalid_peer_admits_no_traffic_and_is_reported() {
     ] {
         let spec = json!({"networkPolicy": {"clients": [good, bad]}});
         assert_eq!(rule(&spec, 7200)["from"], json!([good]), "{bad}");
-        let told = unsound(&network(&spec)).unwrap();
+        let told = invalid_peer(&network(&spec)).unwrap();
         assert!(told.starts_with("spec.networkPolicy.clients[1] ") && told.contains(sentence), "{bad}: {told}");
     }
     let only_bad = json!({"networkPolicy": {"clients": [{}]}});
     assert_eq!(rule(&only_bad, 7200), Value::Null);
     let sound = json!({"networkPolicy": {"monitoring": [good, {"ipBlock": {"cidr": "fd00::/8", "except": ["fd01::/16"]}}, {"ipBlock": {"cidr": "0.0.0.0/0"}}]}});
-    assert_eq!(unsound(&network(&sound)), None);
+    assert_eq!(invalid_peer(&network(&sound)), None);
 }

@@ -91,7 +91,7 @@ pub fn template(network: &Network, default_image: &ImageSpec) -> NodeTemplate {
 
 /// Rewrites the template's quantities to the notation that existing nodes use, if the values are equal. Changing
 /// `1024Mi` to `1Gi` thus recreates no pod.
-pub fn in_known_words<'a>(wanted: NodeTemplate, nodes: impl Iterator<Item = &'a BizraNode>) -> NodeTemplate {
+pub fn in_existing_notation<'a>(wanted: NodeTemplate, nodes: impl Iterator<Item = &'a BizraNode>) -> NodeTemplate {
     let mut known = None;
     for resources in nodes.map(|node| &node.spec.template.resources) {
         if *resources == wanted.resources {

@@ -96,7 +96,7 @@ pub struct Change<K> {
 
 /// A write by this process that the watch has not delivered yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Debt {
+pub enum PendingWrite {
     /// This version of the object, or a later one.
     Version {
         /// The version.
@@ -159,21 +159,21 @@ impl<K: Cached> Body<K> {
 }
 
 struct PendingEntry {
-    debt: Debt,
+    pending_write: PendingWrite,
     /// Sequence number of the write.
     write: u64,
     since: Instant,
 }
 
 impl PendingEntry {
-    fn new(debt: Debt, write: u64) -> Self {
-        Self { debt, write, since: Instant::now() }
+    fn new(pending_write: PendingWrite, write: u64) -> Self {
+        Self { pending_write, write, since: Instant::now() }
     }
 }
 
 /// How long to wait for a watch.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct WatchTimeouts {
     /// Timeout while the watch delivers no events, in case it hangs.
     pub silence: Duration,
     /// Timeout while the watch delivers events for other objects, counted from the write or the last live read.
@@ -221,12 +221,12 @@ impl<K: Cached> Cache<K> {
 
     /// Waits until the watch has delivered this process's pending write to the object. Returns false if the write's
     /// outcome is unknown, if the watch is silent for `timeouts.silence`, or if the write is older than `timeouts.lag`.
-    pub async fn catch_up(&self, key: &ObjectKey, timeouts: Patience) -> bool {
+    pub async fn catch_up(&self, key: &ObjectKey, timeouts: WatchTimeouts) -> bool {
         loop {
             let progress = self.progress.notified();
             let left = match self.inner().pending_writes.get(key) {
                 None => return true,
-                Some(PendingEntry { debt: Debt::Unknown, .. }) => return false,
+                Some(PendingEntry { pending_write: PendingWrite::Unknown, .. }) => return false,
                 Some(pending) => timeouts.lag.saturating_sub(pending.since.elapsed()),
             };
             if left.is_zero() || tokio::time::timeout(left.min(timeouts.silence), progress).await.is_err() {
@@ -236,7 +236,7 @@ impl<K: Cached> Cache<K> {
     }
 
     /// The last state that the watch delivered, ignoring pending writes. Use it to route events, never for planning.
-    pub fn last_told(&self, key: &ObjectKey) -> Option<Arc<K>> {
+    pub fn last_watched(&self, key: &ObjectKey) -> Option<Arc<K>> {
         let body = self.inner().objects.get(key).map(|stored| stored.body.clone());
         body?.open()
     }
@@ -264,9 +264,12 @@ impl<K: Cached> Cache<K> {
     /// The objects in a namespace that have pending writes, other than status updates.
     pub fn behind(&self, namespace: &str) -> Vec<ObjectKey> {
         let inner = self.inner();
-        let is_report = |debt: &Debt| matches!(debt, Debt::Version { is_report: true, .. });
-        let behind =
-            inner.pending_writes.iter().filter(|(key, pending)| key.0 == namespace && !is_report(&pending.debt));
+        let is_report =
+            |pending_write: &PendingWrite| matches!(pending_write, PendingWrite::Version { is_report: true, .. });
+        let behind = inner
+            .pending_writes
+            .iter()
+            .filter(|(key, pending)| key.0 == namespace && !is_report(&pending.pending_write));
         behind.map(|(key, _)| key.clone()).collect()
     }
 
@@ -281,39 +284,40 @@ impl<K: Cached> Cache<K> {
     }
 
     /// Records a write by this process.
-    pub fn owe(&self, key: ObjectKey, mut debt: Debt) {
+    pub fn record_write(&self, key: ObjectKey, mut pending_write: PendingWrite) {
         let mut inner = self.inner();
         inner.absences.remove(&key);
         inner.writes += 1;
         let write = inner.writes;
-        let is_observed = is_observed(inner.open(&key).as_deref(), &debt);
-        match (inner.pending_writes.get_mut(&key), &mut debt) {
+        let is_observed = is_observed(inner.open(&key).as_deref(), &pending_write);
+        match (inner.pending_writes.get_mut(&key), &mut pending_write) {
             // A version that may not be the latest must not mask an unknown outcome.
-            (Some(pending), _) if pending.debt == Debt::Unknown => {
+            (Some(pending), _) if pending.pending_write == PendingWrite::Unknown => {
                 pending.write = write;
                 return;
             }
-            (Some(PendingEntry { debt: Debt::Version { version: old, .. }, .. }), Debt::Version { version, .. })
-                if is_at_least(old, version) =>
-            {
+            (
+                Some(PendingEntry { pending_write: PendingWrite::Version { version: old, .. }, .. }),
+                PendingWrite::Version { version, .. },
+            ) if is_at_least(old, version) => {
                 return;
             }
             // The entry now represents both writes.
             (
-                Some(PendingEntry { debt: Debt::Version { is_report: was_report, .. }, .. }),
-                Debt::Version { is_report, .. },
+                Some(PendingEntry { pending_write: PendingWrite::Version { is_report: was_report, .. }, .. }),
+                PendingWrite::Version { is_report, .. },
             ) => {
                 *is_report = *is_report && *was_report;
             }
             // The watch has not delivered the earlier write yet, so a cache miss does not prove the deletion.
-            (Some(_), Debt::End { .. }) => {
-                inner.pending_writes.insert(key, PendingEntry::new(debt, write));
+            (Some(_), PendingWrite::End { .. }) => {
+                inner.pending_writes.insert(key, PendingEntry::new(pending_write, write));
                 return;
             }
             _ => {}
         }
         if !is_observed {
-            inner.pending_writes.insert(key, PendingEntry::new(debt, write));
+            inner.pending_writes.insert(key, PendingEntry::new(pending_write, write));
         }
     }
 
@@ -333,10 +337,12 @@ impl<K: Cached> Cache<K> {
         inner.pending_writes.remove(key);
         let cached = inner.open(key);
         let cached = cached.as_deref();
-        let debt = match live {
+        let pending_write = match live {
             // No watch selects this object, so it must be read live every time.
-            Some(live) if !selects(K::SELECTOR, live) => Debt::Unknown,
-            Some(live) => Debt::Version { version: live.resource_version().unwrap_or_default(), is_report: false },
+            Some(live) if !selects(K::SELECTOR, live) => PendingWrite::Unknown,
+            Some(live) => {
+                PendingWrite::Version { version: live.resource_version().unwrap_or_default(), is_report: false }
+            }
             None => {
                 let Some(uid) = cached.and_then(kube::ResourceExt::uid) else {
                     if inner.absences.len() >= ABSENCES_MAX {
@@ -345,11 +351,11 @@ impl<K: Cached> Cache<K> {
                     inner.absences.insert(key.clone(), Instant::now());
                     return;
                 };
-                Debt::End { uid }
+                PendingWrite::End { uid }
             }
         };
-        if !is_observed(cached, &debt) {
-            inner.pending_writes.insert(key.clone(), PendingEntry::new(debt, write));
+        if !is_observed(cached, &pending_write) {
+            inner.pending_writes.insert(key.clone(), PendingEntry::new(pending_write, write));
         }
     }
 
@@ -410,9 +416,10 @@ impl<K: Cached> Inner<K> {
         }
         self.absences.remove(&key);
         let mut is_own_report = false;
-        if let Some(PendingEntry { debt, .. }) = self.pending_writes.get(&key) {
-            is_own_report = matches!(debt, Debt::Version { version: own, is_report: true } if *own == version);
-            if is_observed(Some(&object), debt) {
+        if let Some(PendingEntry { pending_write, .. }) = self.pending_writes.get(&key) {
+            is_own_report =
+                matches!(pending_write, PendingWrite::Version { version: own, is_report: true } if *own == version);
+            if is_observed(Some(&object), pending_write) {
                 self.pending_writes.remove(&key);
             }
         }
@@ -434,9 +441,9 @@ impl<K: Cached> Inner<K> {
         if let Some(old) = &old {
             self.leave_network(key, old);
         }
-        let is_observed = match (self.pending_writes.get(key).map(|pending| &pending.debt), version) {
-            (Some(Debt::End { .. }), _) => true,
-            (Some(Debt::Version { version: own, .. }), Some(version)) => is_at_least(&version, own),
+        let is_observed = match (self.pending_writes.get(key).map(|pending| &pending.pending_write), version) {
+            (Some(PendingWrite::End { .. }), _) => true,
+            (Some(PendingWrite::Version { version: own, .. }), Some(version)) => is_at_least(&version, own),
             _ => false,
         };
         if is_observed {
@@ -467,15 +474,15 @@ pub fn named<'a, K: Resource>(objects: &'a [K], name: &str) -> Option<&'a K> {
     objects.iter().find(|object| object.meta().name.as_deref() == Some(name))
 }
 
-fn is_observed<K: Cached>(object: Option<&K>, debt: &Debt) -> bool {
-    match debt {
-        Debt::Version { version, .. } => {
+fn is_observed<K: Cached>(object: Option<&K>, pending_write: &PendingWrite) -> bool {
+    match pending_write {
+        PendingWrite::Version { version, .. } => {
             object.is_some_and(|object| is_at_least(&object.resource_version().unwrap_or_default(), version))
         }
-        Debt::End { uid } => {
+        PendingWrite::End { uid } => {
             object.is_none_or(|object| object.uid().as_ref() != Some(uid) || object.meta().deletion_timestamp.is_some())
         }
-        Debt::Unknown => false,
+        PendingWrite::Unknown => false,
     }
 }
 

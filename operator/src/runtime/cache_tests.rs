@@ -22,8 +22,8 @@ fn key(name: &str) -> ObjectKey {
     ("default".to_owned(), name.to_owned())
 }
 
-fn version(version: u64) -> Debt {
-    Debt::Version { version: version.to_string(), is_report: false }
+fn version(version: u64) -> PendingWrite {
+    PendingWrite::Version { version: version.to_string(), is_report: false }
 }
 
 /// Simulates a relist with exactly these objects, and returns the number of changes.
@@ -44,7 +44,7 @@ fn known(cache: &Cache<ConfigMap>, name: &str) -> Option<String> {
 fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
-    cache.owe(key("a"), version(12));
+    cache.record_write(key("a"), version(12));
     assert_eq!(cache.look(&key("a")), Answer::Behind);
     assert_eq!(cache.behind("default"), [key("a")]);
     cache.put(map("a", "u", 11));
@@ -52,19 +52,19 @@ fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
     cache.put(map("a", "u", 13));
     assert_eq!(known(&cache, "a").as_deref(), Some("13"));
     // A response that arrives after the watch event leaves no pending write.
-    cache.owe(key("a"), version(13));
+    cache.record_write(key("a"), version(13));
     assert_eq!(known(&cache, "a").as_deref(), Some("13"));
 }
 
 #[test]
 fn an_object_is_behind_until_its_creation_or_termination_is_observed() {
     let cache = Cache::default();
-    cache.owe(key("new"), version(5));
+    cache.record_write(key("new"), version(5));
     assert_eq!(cache.look(&key("new")), Answer::Behind);
     cache.put(map("new", "u", 5));
     assert!(known(&cache, "new").is_some());
 
-    cache.owe(key("new"), Debt::End { uid: "u".to_owned() });
+    cache.record_write(key("new"), PendingWrite::End { uid: "u".to_owned() });
     assert_eq!(cache.look(&key("new")), Answer::Behind);
     let mut ending = map("new", "u", 6);
     ending.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
@@ -77,11 +77,11 @@ fn an_object_is_behind_until_its_creation_or_termination_is_observed() {
 #[test]
 fn a_write_to_an_externally_deleted_object_does_not_stay_pending() {
     let cache = Cache::default();
-    cache.owe(key("a"), version(5));
+    cache.record_write(key("a"), version(5));
     cache.remove(&map("a", "u", 6));
     assert_eq!(cache.look(&key("a")), Answer::Absent);
     // The watch was interrupted and relists, so one live read is needed.
-    cache.owe(key("b"), version(5));
+    cache.record_write(key("b"), version(5));
     list(&cache, None, Vec::new());
     assert_eq!(cache.look(&key("b")), Answer::Behind);
     cache.learn(&key("b"), None, cache.before());
@@ -92,8 +92,8 @@ fn a_write_to_an_externally_deleted_object_does_not_stay_pending() {
 fn an_unknown_outcome_requires_a_live_read() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
-    cache.owe(key("a"), Debt::Unknown);
-    cache.owe(key("a"), version(9));
+    cache.record_write(key("a"), PendingWrite::Unknown);
+    cache.record_write(key("a"), version(9));
     cache.put(map("a", "u", 11));
     assert_eq!(cache.look(&key("a")), Answer::Behind);
     cache.learn(&key("a"), Some(&map("a", "u", 12)), cache.before());
@@ -108,10 +108,10 @@ fn a_live_read_older_than_a_write_does_not_clear_it() {
     cache.put(map("a", "u", 10));
     let before = cache.before();
     // The object is written while the live read is in flight.
-    cache.owe(key("a"), version(12));
+    cache.record_write(key("a"), version(12));
     cache.learn(&key("a"), Some(&map("a", "u", 10)), before);
     assert_eq!(cache.look(&key("a")), Answer::Behind);
-    cache.owe(key("b"), version(13));
+    cache.record_write(key("b"), version(13));
     cache.learn(&key("b"), None, before);
     assert_eq!(cache.look(&key("b")), Answer::Behind);
     cache.put(map("a", "u", 12));
@@ -122,8 +122,8 @@ fn a_live_read_older_than_a_write_does_not_clear_it() {
 #[test]
 fn an_object_created_and_deleted_before_the_watch_event_is_not_alive() {
     let cache = Cache::default();
-    cache.owe(key("a"), version(5));
-    cache.owe(key("a"), Debt::End { uid: "u".to_owned() });
+    cache.record_write(key("a"), version(5));
+    cache.record_write(key("a"), PendingWrite::End { uid: "u".to_owned() });
     cache.put(map("a", "u", 5));
     assert_eq!(cache.look(&key("a")), Answer::Behind);
     cache.remove(&map("a", "u", 6));
@@ -173,13 +173,13 @@ fn a_network_finds_its_objects_and_a_list_touches_its_own_namespace_only() {
 fn an_own_status_update_is_distinguished_from_other_changes() {
     let cache = Cache::default();
     cache.put(map("a", "u", 1));
-    cache.owe(key("a"), Debt::Version { version: "2".to_owned(), is_report: true });
+    cache.record_write(key("a"), PendingWrite::Version { version: "2".to_owned(), is_report: true });
     assert!(cache.behind("default").is_empty());
     assert!(cache.put(map("a", "u", 2)).unwrap().is_own_report);
     assert!(!cache.put(map("a", "u", 3)).unwrap().is_own_report);
     // A status update on top of another write represents both writes.
-    cache.owe(key("a"), version(4));
-    cache.owe(key("a"), Debt::Version { version: "5".to_owned(), is_report: true });
+    cache.record_write(key("a"), version(4));
+    cache.record_write(key("a"), PendingWrite::Version { version: "5".to_owned(), is_report: true });
     cache.put(map("a", "u", 4));
     assert_eq!(cache.behind("default"), [key("a")]);
 }
@@ -187,7 +187,7 @@ fn an_own_status_update_is_distinguished_from_other_changes() {
 #[tokio::test]
 async fn waiting_ends_with_the_watch_event_or_a_timeout() {
     let cache = Arc::new(Cache::default());
-    cache.owe(key("a"), version(5));
+    cache.record_write(key("a"), version(5));
     assert!(!cache.catch_up(&key("a"), timeouts(10, 600_000)).await);
     let told = Arc::clone(&cache);
     let telling = tokio::spawn(async move {
@@ -199,15 +199,15 @@ async fn waiting_ends_with_the_watch_event_or_a_timeout() {
     assert!(cache.catch_up(&key("never-written"), timeouts(0, 0)).await);
 }
 
-fn timeouts(silence: u64, lag: u64) -> Patience {
-    Patience { silence: Duration::from_millis(silence), lag: Duration::from_millis(lag) }
+fn timeouts(silence: u64, lag: u64) -> WatchTimeouts {
+    WatchTimeouts { silence: Duration::from_millis(silence), lag: Duration::from_millis(lag) }
 }
 
 #[tokio::test]
 async fn a_lagging_watch_is_awaited_only_until_the_lag_timeout() {
     for (lag, is_told) in [(600_000, true), (100, false)] {
         let cache = Cache::default();
-        cache.owe(key("a"), version(1_000));
+        cache.record_write(key("a"), version(1_000));
         let telling = async {
             // In total, longer than the silence timeout.
             for number in 1..=60 {

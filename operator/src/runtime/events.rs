@@ -60,11 +60,11 @@ pub struct Announcement {
 
 /// Publishes events.
 #[derive(Clone)]
-pub struct Announcer {
+pub struct EventRecorder {
     waiting: mpsc::Sender<(ObjectReference, Announcement)>,
 }
 
-impl Announcer {
+impl EventRecorder {
     /// Spawns a task that publishes as this operator instance until the last clone is dropped. Must be called within a
     /// Tokio runtime.
     pub fn new(client: Client, instance: &str) -> Self {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    cache::{Debt, ObjectKey},
+    cache::{ObjectKey, PendingWrite},
     compare::covers,
 };
 use crate::{
@@ -227,7 +227,7 @@ pub struct Done {
     /// The outcome.
     pub outcome: WriteOutcome,
     /// The pending write for the cache of this kind.
-    pub debt: Debt,
+    pub pending_write: PendingWrite,
 }
 
 /// A write failed.
@@ -254,11 +254,11 @@ impl WriteError {
     }
 }
 
-/// Executes one write. After a failure the object's state is unknown, so the cache must record [`Debt::Unknown`].
+/// Executes one write. After a failure the object's state is unknown, so the cache must record [`PendingWrite::Unknown`].
 pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError> {
     let written = |object: DynamicObject| match object.metadata.resource_version {
-        Some(version) => Debt::Version { version, is_report: false },
-        None => Debt::Unknown,
+        Some(version) => PendingWrite::Version { version, is_report: false },
+        None => PendingWrite::Unknown,
     };
     let result = match write {
         Write::Apply(manifest) => {
@@ -293,7 +293,7 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
                     .then(|| Preconditions { uid: Some(uid.clone()), resource_version: resource_version.clone() }),
                 ..DeleteParams::default()
             };
-            target.api(client).delete(&target.name, &parameters).await.map(|_| Debt::End { uid: uid.clone() })
+            target.api(client).delete(&target.name, &parameters).await.map(|_| PendingWrite::End { uid: uid.clone() })
         }
         Write::Evict { target, uid, resource_version } => {
             let mut preconditions = if planted::is(Bug::EvictionUnbound) { json!({}) } else { json!({"uid": uid}) };
@@ -311,22 +311,26 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
             let pods: Api<Pod> = Api::namespaced(client.clone(), &target.namespace);
             let parameters = PostParams::default();
             let evicted = pods.create_subresource::<Value, Value>("eviction", &target.name, &parameters, &eviction);
-            evicted.await.map(|_| Debt::End { uid: uid.clone() })
+            evicted.await.map(|_| PendingWrite::End { uid: uid.clone() })
         }
     };
     // Another writer was first, so the object must be read again.
-    let superseded = Ok(Done { outcome: WriteOutcome::Superseded, debt: Debt::Unknown });
+    let superseded = Ok(Done { outcome: WriteOutcome::Superseded, pending_write: PendingWrite::Unknown });
     match result {
-        Ok(debt) => Ok(Done { outcome: WriteOutcome::Written, debt }),
+        Ok(pending_write) => Ok(Done { outcome: WriteOutcome::Written, pending_write }),
         // 429 may also be an overloaded API server, and 500 is the answer if two budgets cover the pod; either way the eviction
         // is tried again later.
         Err(kube::Error::Api(status)) if matches!(status.code, 429 | 500) && matches!(write, Write::Evict { .. }) => {
-            Ok(Done { outcome: WriteOutcome::Refused(rejection_message(&status)), debt: Debt::Unknown })
+            Ok(Done {
+                outcome: WriteOutcome::Refused(rejection_message(&status)),
+                pending_write: PendingWrite::Unknown,
+            })
         }
         // No other patch of a PVC can be forbidden, so its storage class does not allow expansion.
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) && write.grows_a_volume() => {
-            Ok(Done { outcome: WriteOutcome::Refused(rejection_message(&status)), debt: Debt::Unknown })
-        }
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) && write.grows_a_volume() => Ok(Done {
+            outcome: WriteOutcome::Refused(rejection_message(&status)),
+            pending_write: PendingWrite::Unknown,
+        }),
         // 409 is a conflict or `AlreadyExists`. A 404 is what a delete wanted, and a patch must observe again.
         Err(kube::Error::Api(status)) if status.code == 409 => superseded,
         Err(kube::Error::Api(status)) if status.code == 404 && is_on_existing(write) => superseded,

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bizra_operator::api::{BizraNode, Network, NodePool};
-use bizra_operator::plugin::{Picture, ask};
+use bizra_operator::plugin::{NetworkHealth, ask};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
@@ -197,7 +197,7 @@ impl Scene {
     }
 
     /// What `kubectl bizra status` shows of the network `demo`.
-    pub async fn told(&self) -> Result<Picture, SceneError> {
+    pub async fn told(&self) -> Result<NetworkHealth, SceneError> {
         let pictures = ask(&self.client, Some(&self.namespace), Some("demo")).await;
         let mut pictures = pictures.map_err(|error| SceneError::Unexpected(error.to_string()))?;
         Ok(pictures.remove(0))

@@ -172,14 +172,14 @@ pub struct Event {
     /// Block time, in milliseconds since the Unix epoch. Monotonic and informational.
     pub time_milliseconds: u64,
     /// The transaction that the event belongs to, if any.
-    pub transaction: Option<OfTransaction>,
+    pub transaction: Option<TransactionRef>,
     /// What happened.
     pub data: EventData,
 }
 
 /// The transaction that an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OfTransaction {
+pub struct TransactionRef {
     /// Transaction ID. Before protocol version 3, the same bytes could be executed twice.
     pub id: TransactionId,
     /// Index among the transactions that the block executed.

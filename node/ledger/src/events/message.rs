@@ -4,7 +4,7 @@ use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 
 use super::event::{Event, EventData, Request};
-use crate::validator::{Conduct, Member};
+use crate::validator::{LeaderRecord, Member};
 
 impl From<Event> for v1::Event {
     fn from(event: Event) -> Self {
@@ -121,7 +121,7 @@ fn with_request(event: v1::Event, request: Request) -> v1::Event {
 
 impl From<Member> for v1::ValidatorSetMember {
     fn from(member: Member) -> Self {
-        let Conduct { reputation, turns } = member.conduct;
+        let LeaderRecord { reputation, turns } = member.conduct;
         Self {
             owner: member.owner.0.to_vec(),
             node_name: member.name,

@@ -20,7 +20,7 @@ mod synthesis;
 mod whole;
 
 pub use event::{
-    Event, EventData, EventFilter, EventKind, OfTransaction, Position, PositionError, ProposalInfo, Request,
+    Event, EventData, EventFilter, EventKind, Position, PositionError, ProposalInfo, Request, TransactionRef,
 };
 pub use message::parameters_message;
 pub use record::{BlockRecord, Verdict};

@@ -6,7 +6,7 @@ use bizra_simplex::types::Digest;
 use bizra_transaction::{Action, Address, Operation, Transaction, TransactionId};
 use bytes::Bytes;
 
-use super::event::{Event, EventData, OfTransaction, Position, ProposalInfo, Request};
+use super::event::{Event, EventData, Position, ProposalInfo, Request, TransactionRef};
 use super::record::{BlockRecord, Verdict};
 use crate::effect::{Effect, Moment};
 use crate::payload::Payload;
@@ -120,7 +120,7 @@ impl BlockEvents {
         Ok(Some(events))
     }
 
-    fn push(&mut self, events: &mut Vec<Event>, transaction: Option<OfTransaction>, data: EventData) {
+    fn push(&mut self, events: &mut Vec<Event>, transaction: Option<TransactionRef>, data: EventData) {
         let position = Position { height: self.block.height.0, index: self.index };
         self.index += 1;
         let (block, time_milliseconds) = (self.hash, self.block.time_milliseconds);
@@ -136,7 +136,7 @@ impl BlockEvents {
         &mut self,
         batch: usize,
         body: impl FnOnce(&Digest) -> Result<Option<Bytes>, StorageError>,
-        mut each: impl FnMut(&mut Self, Verdict, OfTransaction, Transaction<'_>) -> Result<(), StorageError>,
+        mut each: impl FnMut(&mut Self, Verdict, TransactionRef, Transaction<'_>) -> Result<(), StorageError>,
     ) -> Result<(), SynthesisError> {
         let Some(&digest) = self.block.batches.get(batch) else { return Ok(()) };
         let payload = body(&digest)?.ok_or(SynthesisError::MissingBody(digest))?;
@@ -151,7 +151,7 @@ impl BlockEvents {
             if verdict != Verdict::Skipped {
                 let (id, index) = (TransactionId::of(entry.transaction), self.cursor.receipt);
                 self.cursor.receipt += 1;
-                each(self, verdict, OfTransaction { id, index, trace: entry.trace }, transaction)?;
+                each(self, verdict, TransactionRef { id, index, trace: entry.trace }, transaction)?;
             }
         }
         Ok(())
@@ -213,7 +213,7 @@ impl BlockEvents {
     fn operation(
         &mut self,
         events: &mut Vec<Event>,
-        of: OfTransaction,
+        of: TransactionRef,
         owner: Address,
         operation: Operation,
     ) -> Result<(), StorageError> {
@@ -252,7 +252,7 @@ impl BlockEvents {
         &mut self,
         events: &mut Vec<Event>,
         moment: Moment,
-        of: Option<(OfTransaction, Address)>,
+        of: Option<(TransactionRef, Address)>,
     ) -> Result<(), StorageError> {
         use Moment::{AfterTransactions, BeforeTransactions, With};
         while let Some(effect) = self.cursor.effect(&self.record, moment).cloned() {

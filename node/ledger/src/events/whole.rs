@@ -77,7 +77,7 @@ pub enum PartError {
     Record(u64),
     /// A different block or batch was expected.
     #[error("the node sent an unexpected message instead of the next part of block {0}")]
-    OutOfTurn(u64),
+    UnexpectedPart(u64),
     /// The block has an unexpected parent: the validators' owners restarted the chain, or this is a different chain.
     #[error("block {height} has parent {found}, but the previously read block is {wanted}")]
     OtherChain {
@@ -113,12 +113,12 @@ impl Assembler {
             (Some(Part::Batch(bytes)), Some(open)) => {
                 let batch = decode(height, bytes, Reader::batch)?;
                 if open.block.batches.get(open.batches.len()) != Some(&batch.digest(self.genesis_hash)) {
-                    return Err(PartError::OutOfTurn(height));
+                    return Err(PartError::UnexpectedPart(height));
                 }
                 open.batches.push(batch);
             }
             (Some(Part::IdleAt(_)), None) => {}
-            _ => return Err(PartError::OutOfTurn(height)),
+            _ => return Err(PartError::UnexpectedPart(height)),
         }
         let complete = self.open.take_if(|open| open.batches.len() == open.block.batches.len());
         if let Some(whole) = &complete {
@@ -131,7 +131,7 @@ impl Assembler {
         let v1::BlockHead { header, view, record, finalized_height } = head;
         let block = decode(height, header, Reader::block)?;
         if block.height != Height(height) {
-            return Err(PartError::OutOfTurn(height));
+            return Err(PartError::UnexpectedPart(height));
         }
         if let Some(wanted) = self.last.1.filter(|wanted| *wanted != block.parent) {
             return Err(PartError::OtherChain { height, found: block.parent, wanted });

@@ -14,8 +14,8 @@ mod versions;
 
 pub use entry::{Domain, Entries, EntryKey};
 pub use record::{Member, Stake, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus};
-pub use registry::{Money, Notes, OperationError, RECENT_BLOCKS, Registry, Turn};
+pub use registry::{OperationContext, OperationError, RECENT_BLOCKS, Registry, SideEffects, StakeTotals};
 pub use reports::Report;
 pub use reports::is_reported;
-pub use reputation::Conduct;
+pub use reputation::LeaderRecord;
 pub use reputation::decode_turns;

@@ -107,11 +107,11 @@ pub(super) fn next_members(
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::reputation::Conduct;
+    use super::super::reputation::LeaderRecord;
     use super::*;
 
     fn member(owner: u8, key: u8, power: u64) -> Member {
-        let (name, conduct) = (format!("v{owner}"), Conduct::default());
+        let (name, conduct) = (format!("v{owner}"), LeaderRecord::default());
         Member { owner: Address([owner; 32]), name, consensus_key: [key; 32], power, conduct }
     }
 

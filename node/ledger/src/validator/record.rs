@@ -5,7 +5,7 @@ use bizra_driver::{PublicKey, validators_hash};
 use bizra_simplex::types::{Digest, Epoch, Power};
 use bizra_simplex::{Reputation, Turns, ValidatorSet};
 
-use super::reputation::Conduct;
+use super::reputation::LeaderRecord;
 use crate::stored::{Fields, StorageError};
 use bizra_transaction::Address;
 
@@ -86,7 +86,7 @@ pub struct Member {
     /// Voting power, above 0.
     pub power: u64,
     /// The validator's reputation and leader turns.
-    pub conduct: Conduct,
+    pub conduct: LeaderRecord,
 }
 
 /// The validators of an epoch, in the order that gives each its index.
@@ -194,7 +194,7 @@ impl Member {
         bytes.extend_from_slice(&self.owner.0);
         bytes.extend_from_slice(&self.consensus_key);
         bytes.extend_from_slice(&self.power.to_be_bytes());
-        let Conduct { reputation, turns } = self.conduct;
+        let LeaderRecord { reputation, turns } = self.conduct;
         bytes.extend_from_slice(&reputation.get().to_be_bytes());
         bytes.extend_from_slice(&turns.led.to_be_bytes());
         bytes.extend_from_slice(&turns.missed.to_be_bytes());
@@ -207,7 +207,7 @@ impl Member {
         let power = fields.u64()?;
         let reputation = Reputation::new(fields.u16()?)?;
         let turns = Turns { led: fields.u64()?, missed: fields.u64()? };
-        let (conduct, name) = (Conduct { reputation, turns }, read_name(fields)?);
+        let (conduct, name) = (LeaderRecord { reputation, turns }, read_name(fields)?);
         Some(Self { owner, name, consensus_key, power, conduct })
     }
 }

@@ -59,7 +59,7 @@ impl From<Failure> for OperationError {
 
 /// Funds outside balances and the fee pool, in base units.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Money {
+pub struct StakeTotals {
     /// Reserved and unbonding stakes.
     pub staked: u64,
     /// Slashed from equivocating validators. No account owns these funds.
@@ -67,7 +67,7 @@ pub struct Money {
 }
 
 /// The context that an operation may read and change, apart from the registry.
-pub struct Turn<'a, E> {
+pub struct OperationContext<'a, E> {
     /// The rules of the block's epoch.
     pub rules: Rules,
     /// State entries.
@@ -83,12 +83,12 @@ pub struct Turn<'a, E> {
     /// Signature checks made in this block.
     pub signature_checks: &'a mut u32,
     /// Collects side effects for the event log.
-    pub notes: &'a mut Notes,
+    pub notes: &'a mut SideEffects,
 }
 
 /// Side effects of an operation or report that cannot be derived from its contents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Notes {
+pub struct SideEffects {
     /// The owner whose registration the operation displaced.
     pub displaced: Option<Address>,
     /// The part of a slashed amount that was reserved stake, in base units. The rest was unbonding.
@@ -236,8 +236,8 @@ impl Registry {
         operation: &Operation,
         owner: Address,
         balance: &mut u64,
-        money: &mut Money,
-        turn: &mut Turn<'_, E>,
+        money: &mut StakeTotals,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         match operation {
             Operation::ReserveStake { amount } => self.reserve(owner, *amount, balance, money, turn),
@@ -309,8 +309,8 @@ impl Registry {
         owner: Address,
         amount: u64,
         balance: &mut u64,
-        money: &mut Money,
-        turn: &mut Turn<'_, E>,
+        money: &mut StakeTotals,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         let mut stake = read_stake(turn.entries, owner)?;
         let mature = take_mature(&mut stake, self.latest()?.epoch, self.bound_stake(owner, turn.rules)?);
@@ -327,8 +327,8 @@ impl Registry {
         owner: Address,
         amount: u64,
         balance: &mut u64,
-        money: &mut Money,
-        turn: &mut Turn<'_, E>,
+        money: &mut StakeTotals,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         let mut stake = read_stake(turn.entries, owner)?;
         let latest = self.latest()?;
@@ -379,7 +379,7 @@ impl Registry {
         &mut self,
         owner: Address,
         name: &str,
-        turn: &mut Turn<'_, E>,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         if self.validators.contains_key(&owner) {
             return Err(Failure::AlreadyRegistered.into());
@@ -414,7 +414,7 @@ impl Registry {
         &self,
         name: &str,
         stake: &Stake,
-        turn: &mut Turn<'_, E>,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<Option<Address>, OperationError> {
         let is_named = |validator: &Validator| validator.name == name;
         let failure = match self.validators.values().any(is_named) {
@@ -449,7 +449,11 @@ impl Registry {
         Ok(before.into_iter().chain([latest]).flat_map(|set| &set.members))
     }
 
-    fn deregister<E: Entries>(&mut self, owner: Address, turn: &mut Turn<'_, E>) -> Result<(), OperationError> {
+    fn deregister<E: Entries>(
+        &mut self,
+        owner: Address,
+        turn: &mut OperationContext<'_, E>,
+    ) -> Result<(), OperationError> {
         let validator = self.validator(owner)?;
         let votes = self.running_members()?.any(|member| member.owner == owner);
         if validator.status == ValidatorStatus::Active || votes {
@@ -465,7 +469,7 @@ impl Registry {
         &mut self,
         owner: Address,
         proof: &KeyProof,
-        turn: &mut Turn<'_, E>,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         let validator = self.validator(owner)?.clone();
         let key = proof.public_key;
@@ -507,8 +511,8 @@ impl Registry {
     pub(super) fn report<E: Entries>(
         &mut self,
         evidence: &Equivocation,
-        money: &mut Money,
-        turn: &mut Turn<'_, E>,
+        money: &mut StakeTotals,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
         let epoch = evidence.first.0.epoch.0;
         let set = self.sets.get(&epoch).ok_or(Failure::EvidenceOutOfRange)?;

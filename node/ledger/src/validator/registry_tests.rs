@@ -2,7 +2,7 @@
 
 use bizra_simplex::Protocol;
 
-use super::super::Conduct;
+use super::super::LeaderRecord;
 use super::*;
 
 type MemoryEntries = BTreeMap<EntryKey, Vec<u8>>;
@@ -20,20 +20,20 @@ struct World {
     registry: Registry,
     entries: MemoryEntries,
     rules: Rules,
-    notes: Notes,
+    notes: SideEffects,
 }
 
 impl World {
     fn new(parameters: Parameters) -> Self {
         let mut entries = MemoryEntries::default();
-        let (name, conduct) = ("first".to_owned(), Conduct::default());
+        let (name, conduct) = ("first".to_owned(), LeaderRecord::default());
         let first = Member { owner: address(FIRST), name, consensus_key: [1; 32], power: 1_000, conduct };
         let registry = Registry::genesis(vec![(first, 0)], parameters, &mut entries).unwrap();
-        Self { registry, entries, rules: Protocol::LATEST.rules(), notes: Notes::default() }
+        Self { registry, entries, rules: Protocol::LATEST.rules(), notes: SideEffects::default() }
     }
 
     fn execute(&mut self, owner: u64, operation: &Operation) -> Option<Failure> {
-        let mut turn = Turn {
+        let mut turn = OperationContext {
             rules: self.rules,
             entries: &mut self.entries,
             height: 1,
@@ -43,7 +43,7 @@ impl World {
             signature_checks: &mut 0,
             notes: &mut self.notes,
         };
-        let mut money = Money { staked: u64::from(u32::MAX), slashed: 0 };
+        let mut money = StakeTotals { staked: u64::from(u32::MAX), slashed: 0 };
         match self.registry.execute(operation, address(owner), &mut 1_000, &mut money, &mut turn) {
             Ok(()) => None,
             Err(OperationError::Failed(failure)) => Some(failure),

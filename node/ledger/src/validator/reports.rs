@@ -4,7 +4,7 @@
 use bizra_simplex::Contradiction;
 
 use super::entry::{Domain, Entries, EntryKey};
-use super::registry::{Money, OperationError, Registry, Turn};
+use super::registry::{OperationContext, OperationError, Registry, StakeTotals};
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation};
@@ -32,8 +32,8 @@ impl Registry {
         &mut self,
         epoch: u64,
         equivocation: &Contradiction,
-        money: &mut Money,
-        turn: &mut Turn<'_, E>,
+        money: &mut StakeTotals,
+        turn: &mut OperationContext<'_, E>,
     ) -> Result<Option<Report>, StorageError> {
         let (of_epoch, signer) = equivocation.of();
         let Some(public_key) = self.key_of(of_epoch.0, signer.0) else { return Ok(None) };

@@ -19,7 +19,7 @@ use bizra_transaction::Address;
 
 /// A validator's record as a leader, as of the cut-off that chose its set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Conduct {
+pub struct LeaderRecord {
     /// The share of its power that counts for leader selection in the epoch.
     pub reputation: Reputation,
     /// The turns between the previous cut-off and this one, which determined the reputation.
@@ -119,7 +119,7 @@ impl Registry {
         let counted = std::mem::take(&mut self.turn_counts.turns);
         for member in members {
             let turns = counted.get(&member.owner).copied().unwrap_or_default();
-            member.conduct = Conduct { reputation: member.conduct.reputation.after(turns), turns };
+            member.conduct = LeaderRecord { reputation: member.conduct.reputation.after(turns), turns };
         }
         counted.into_keys().try_for_each(|owner| entries.set(EntryKey::of(Domain::Turns, owner), None))
     }

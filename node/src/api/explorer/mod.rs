@@ -24,7 +24,7 @@ use serde::Deserialize;
 use super::Gateway;
 use super::queries::{Chain, FinalizedBlock, FinalizedTransaction, QueryError};
 use crate::block_store::BlockView;
-use crate::event_store::{EventData, OfTransaction};
+use crate::event_store::{EventData, TransactionRef};
 use crate::hexadecimal;
 use crate::state::{Account, Receipt};
 use crate::storage::StorageError;
@@ -173,7 +173,7 @@ async fn overview(State(gateway): State<Gateway>, Query(Before { before }): Quer
 
 /// A transaction in a block, with its request and receipt.
 struct Listed {
-    of: OfTransaction,
+    of: TransactionRef,
     asked: EventData,
     receipt: Option<Receipt>,
 }
@@ -290,7 +290,7 @@ impl Gateway {
         let block = self.blocks.block(height)?;
         let (epoch, view) = block.map_or((Epoch(0), 0), |block| (block.header.epoch, block.view));
         let set = self.ledger.validator_set(Some(epoch.0))?;
-        let certificate = self.blocks.finalised_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
+        let certificate = self.blocks.finalized_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
         let voters = set.into_iter().flat_map(|set| set.members).zip(0..).map(|(member, index)| {
             let turns = match self.ledger.validator(&member.owner, None)? {
                 crate::state::AtHeight::Found((_, _, turns), _) => turns,

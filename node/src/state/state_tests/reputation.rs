@@ -1,6 +1,6 @@
 //! How the ledger accounts for leader turns (T2).
 
-use bizra_ledger::{Conduct, ValidatorSetRecord};
+use bizra_ledger::{LeaderRecord, ValidatorSetRecord};
 use bizra_simplex::{Reputation, Turns};
 
 use super::*;
@@ -41,7 +41,7 @@ impl World {
         }
     }
 
-    fn conduct(&self, epoch: u64, index: usize) -> Conduct {
+    fn conduct(&self, epoch: u64, index: usize) -> LeaderRecord {
         self.set(epoch).members[index].conduct
     }
 }
@@ -56,7 +56,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     let begun = world.run_without(Some(3), 0, begun, 32);
     let absent = world.conduct(1, 3);
     let missed = Turns { led: 0, missed: 10 };
-    assert_eq!(absent, Conduct { reputation: Reputation::FULL.after(missed), turns: missed });
+    assert_eq!(absent, LeaderRecord { reputation: Reputation::FULL.after(missed), turns: missed });
     for index in 0..3 {
         assert_eq!(world.conduct(1, index).reputation, Reputation::FULL);
     }
@@ -65,7 +65,7 @@ fn missed_turns_shrink_the_share_of_turns_and_never_the_power() {
     assert_eq!(world.turns(4), Turns::default(), "a cut-off resets the count");
     // E1: the boundary commits to the leader schedule, and so does the set that is reloaded after a restart.
     let mut whole = set.clone();
-    whole.members[3].conduct = Conduct::default();
+    whole.members[3].conduct = LeaderRecord::default();
     assert_ne!(set.hash(), whole.hash());
     world.ledger = open_ledger(&world.database);
     assert_eq!(world.set(1), set);
@@ -104,5 +104,5 @@ fn a_new_validator_has_full_reputation() {
     world.join(5, 30_000);
     world.run_to(32);
     let joined = world.set(1).members.into_iter().find(|member| member.owner == address(5)).unwrap();
-    assert_eq!(joined.conduct, Conduct::default());
+    assert_eq!(joined.conduct, LeaderRecord::default());
 }

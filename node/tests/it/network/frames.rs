@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bizra_monitoring::Registry;
-use bizra_node::api::admin::{AdminEndpoint, look_at};
+use bizra_node::api::admin::{AdminEndpoint, on_demand_fields};
 use bizra_node::identity::ConsensusKey;
 use bizra_node::monitoring::StatusHandle;
 use bizra_node::p2p::{FRAME_MAX_BYTES, Network, NetworkConfig, NetworkError, NetworkEvent, PeerId};
@@ -156,7 +156,7 @@ async fn the_admin_port_answers_operators_and_not_nodes() {
     let folder = world.folder.path().to_owned();
     let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let key = Arc::new(ConsensusKey::generate().unwrap());
-    status.look_with(look_at(world.tls("alpha"), folder));
+    status.set_on_demand_fields(on_demand_fields(world.tls("alpha"), folder));
     let endpoint = AdminEndpoint::start(listen, world.tls("alpha"), status.clone(), Arc::clone(&key)).await;
     let endpoint = endpoint.unwrap();
     let address = endpoint.local_address();

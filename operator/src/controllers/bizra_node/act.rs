@@ -16,7 +16,7 @@ use crate::{
         conditions::Reason,
         quorum::{Census, Freshness, QuorumLoss, Verdict},
     },
-    probe::Word,
+    probe::ReportedStatus,
     resources::{labels, names},
     runtime::{Announcement, Severity, WriteError, WriteOutcome},
 };
@@ -58,7 +58,7 @@ pub(super) async fn evict(
                     format!("evicted the pod because of {cause}; repair action: {}", action.to_lowercase())
                 }
             };
-            context.announcer.announce(node.object_ref(&()), Announcement::from(Reason::new("PodEvicted", message)));
+            context.recorder.announce(node.object_ref(&()), Announcement::from(Reason::new("PodEvicted", message)));
             Ok(None)
         }
         WriteOutcome::Refused(why) => {
@@ -67,7 +67,7 @@ pub(super) async fn evict(
                 reason: "EvictionRefused".to_owned(),
                 note: format!("the API server rejected the eviction of the pod; retrying: {why}"),
             };
-            context.announcer.announce(node.object_ref(&()), warning);
+            context.recorder.announce(node.object_ref(&()), warning);
             Ok(Some(REFUSED))
         }
         WriteOutcome::Superseded => Ok(None),
@@ -116,7 +116,7 @@ pub(in crate::controllers) fn judge(
     genesis: Option<&ConfigMap>,
     nodes: &[BizraNode],
     pods: &[Pod],
-    words: &BTreeMap<String, Word>,
+    words: &BTreeMap<String, ReportedStatus>,
 ) -> Result<(), Verdict> {
     let name = network.name_any();
     let nodes: Vec<&BizraNode> = nodes.iter().filter(|node| node.spec.network_ref.name == name).collect();
@@ -144,7 +144,7 @@ pub(super) async fn act(context: &Context, node: &BizraNode, steps: &[Step]) -> 
         match context.write(&step.write).await? {
             WriteOutcome::Written => {
                 if let Some(event) = step.event.clone() {
-                    context.announcer.announce(node.object_ref(&()), Announcement::from(event));
+                    context.recorder.announce(node.object_ref(&()), Announcement::from(event));
                 }
             }
             WriteOutcome::Superseded | WriteOutcome::Refused(_) => break,

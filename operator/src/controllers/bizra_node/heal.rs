@@ -28,7 +28,7 @@ use crate::{
         hosts,
         quorum::container_runs,
     },
-    probe::Word,
+    probe::ReportedStatus,
     resources::{labels, pod},
     runtime::shorten,
 };
@@ -112,7 +112,7 @@ pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
 /// Reports a node that does not respond and whose host Kubernetes considers unreachable. It is not repaired, because
 /// neither its volume nor its process, which may still be running, can be reached.
 fn unreachable_host(observed: &Observed) -> Option<Reason> {
-    let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, Word::Unknown(_)))?;
+    let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, ReportedStatus::Unknown(_)))?;
     let lost = hosts::loss(pod)?.what;
     let message = format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers");
     Some(Reason::new("HostUnreachable", message))
@@ -171,7 +171,7 @@ fn under_way(repair: &Repair) -> Reason {
 fn without_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing {
     let Some(kept) = kept else { return Healing::default() };
     let used = is_used(&kept, pod);
-    if matches!(&observed.word, Word::Status(said) if said.sync_state() == SyncState::InSync) {
+    if matches!(&observed.word, ReportedStatus::Status(said) if said.sync_state() == SyncState::InSync) {
         // Clear the repair once the cool-down has passed, or if the node recovered without it.
         let over = !used || since(observed.now, &kept.ordered_at) >= observed.limits.cool_down;
         return Healing { repair: (!over).then_some(kept), ..Healing::default() };
@@ -342,16 +342,16 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     }
     let seconds = stuck_after.as_secs();
     match &observed.word {
-        Word::Status(said) => stands_still(said).map(|state| {
+        ReportedStatus::Status(said) => stands_still(said).map(|state| {
             format!(
                 "the node reports that it is {state} at height {} and has made no progress for {seconds} s",
                 said.finalized_height
             )
         }),
-        Word::Unknown(_) => {
+        ReportedStatus::Unknown(_) => {
             Some(format!("the node does not respond, and its kubelet has reported it as not ready for {seconds} s"))
         }
-        Word::Unasked => None,
+        ReportedStatus::Unasked => None,
     }
 }
 

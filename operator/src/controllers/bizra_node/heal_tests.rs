@@ -66,7 +66,7 @@ fn a_corrupt_database_is_repaired_only_in_the_reconcile_after_the_decision() {
     let between = decide(&node, &running);
     assert_eq!((word(&between), between.next, &between.repair), ("DatabaseCorrupt", Next::Wait, &Some(repair)));
     let said = NodeStatus { sync_state: SyncState::InSync.into(), ..NodeStatus::default() };
-    running.word = Word::Status(Box::new(said));
+    running.word = ReportedStatus::Status(Box::new(said));
     assert_eq!(decide(&node, &running), Healing::default());
 }
 
@@ -122,7 +122,7 @@ fn standing_still(idle: SignedDuration, unready_for: i64) -> Observed {
         signing_state: SigningState::Allowed.into(),
         ..NodeStatus::default()
     };
-    observed.word = Word::Status(Box::new(said));
+    observed.word = ReportedStatus::Status(Box::new(said));
     let safe = json!({"observedGeneration": 1, "conditions": [{
         "type": "QuorumSafe", "status": "True", "reason": "QuorumInSync", "message": "", "lastTransitionTime": now().to_string(),
     }]});
@@ -137,7 +137,7 @@ fn a_node_is_stuck_only_if_its_kubelet_agrees_and_the_network_has_a_quorum() {
     let stuck = standing_still(patience, long);
     assert_eq!(word(&decide(&node(0), &stuck)), "Stuck");
     let mut silent = stuck.clone();
-    silent.word = Word::Unknown("no answer".to_owned());
+    silent.word = ReportedStatus::Unknown("no answer".to_owned());
     assert_eq!(word(&decide(&node(0), &silent)), "Stuck");
     let well = |observed: &Observed| assert_eq!(decide(&node(0), observed), Healing::default());
     // The operator cannot reach it, but its kubelet finds it ready.
@@ -151,7 +151,7 @@ fn a_node_is_stuck_only_if_its_kubelet_agrees_and_the_network_has_a_quorum() {
     all_stand.network.as_mut().unwrap().status.as_mut().unwrap().conditions[0].status = "False".to_owned();
     well(&all_stand);
     let mut locked = stuck;
-    if let Word::Status(said) = &mut locked.word {
+    if let ReportedStatus::Status(said) = &mut locked.word {
         said.set_sync_state(SyncState::InSync);
     }
     well(&locked);
@@ -161,14 +161,14 @@ fn a_node_is_stuck_only_if_its_kubelet_agrees_and_the_network_has_a_quorum() {
 fn an_unreachable_host_is_reported_and_its_node_is_not_repaired() {
     let patience = HealingLimits::default().stuck_after;
     let mut lost = standing_still(patience, patience.as_secs() + 1);
-    lost.word = Word::Unknown("no answer".to_owned());
+    lost.word = ReportedStatus::Unknown("no answer".to_owned());
     let conditions = lost.pod.as_mut().unwrap().status.as_mut().unwrap().conditions.as_mut().unwrap();
     let containers_ready = json!({"type": "ContainersReady", "status": "True"});
     conditions.push(serde_json::from_value(containers_ready).unwrap());
     let told = decide(&node(0), &lost);
     assert_eq!((word(&told), told.next, &told.repair), ("HostUnreachable", Next::Wait, &None));
     // Only its kubelet is unreachable.
-    lost.word = Word::Status(Box::default());
+    lost.word = ReportedStatus::Status(Box::default());
     assert_eq!(decide(&node(0), &lost), Healing::default());
 }
 

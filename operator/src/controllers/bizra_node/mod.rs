@@ -14,7 +14,7 @@ use kube::{Resource as _, ResourceExt as _};
 use super::{Action, Context, ReconcileError, Source, network::canary};
 use crate::{
     api::{BizraNode, Signing},
-    probe::{Pace, Word},
+    probe::{Pace, ReportedStatus},
     runtime::key_of,
 };
 
@@ -45,7 +45,9 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     }
     let outcome = act::act(&context, &node, &plan.steps).await;
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
-    if observed.word == Word::Unasked && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty()) {
+    if observed.word == ReportedStatus::Unasked
+        && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
+    {
         // Keep the status until the first poll. Otherwise every operator restart would change every status.
         outcome?;
         return Ok(Action::requeue(REQUEUE_NOT_POLLED));

@@ -21,7 +21,7 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum,
     },
-    probe::{ProbeTarget, Word},
+    probe::{ProbeTarget, ReportedStatus},
     resources::{names, platform::Platform},
 };
 
@@ -54,7 +54,7 @@ pub struct Observed {
     /// True if the pod is a canary running an image that no validator has yet.
     pub is_on_trial: bool,
     /// The status reported by the node in that pod.
-    pub word: Word,
+    pub word: ReportedStatus,
     /// How long this operator has observed the node without progress.
     pub idle: SignedDuration,
     /// The last known height, if the node has since stopped responding.
@@ -102,7 +102,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let genesis = names::genesis(network_name);
     let genesis = reading::if_watched(context, source, &namespace, &genesis, "the genesis").await?;
     // Use the cache: no irreversible step depends on the certificates, and those of 100 nodes take 100 kB.
-    let certificates = context.caches.config_maps.last_told(&(namespace.clone(), names::certificates(network_name)));
+    let certificates = context.caches.config_maps.last_watched(&(namespace.clone(), names::certificates(network_name)));
     let pod: Option<Pod> = reading::one(context, of_pod, &namespace, &name, "the pod").await?;
     // A slightly stale list is harmless: when a missing node reaches the cache, it triggers another reconcile of this
     // one.
@@ -131,7 +131,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         }
     } else {
         context.probes.forget(&key);
-        Word::Unknown("its container is not running".to_owned())
+        ReportedStatus::Unknown("its container is not running".to_owned())
     };
     let (now, limits, platform) = (Timestamp::now(), context.settings.healing, context.settings.platform);
     Ok(Observed {

@@ -28,7 +28,7 @@ use crate::{
     },
     planted::{self, Bug},
     resources::{
-        config_map::{self, Neighbours, Wishes},
+        config_map::{self, Neighbors, NodeSettings},
         genesis,
         labels::{self, Component},
         names, node as node_builder, pod, projection, revision, short_hash,
@@ -369,13 +369,13 @@ impl Planner<'_> {
         } else {
             &[]
         };
-        let neighbours = Neighbours { validators: &validators, followers };
+        let neighbours = Neighbors { validators: &validators, followers };
         let said = self.observed.word.status();
         let signing = match jailings::fence(self.node, Some(network), said) {
             Some(_) => Signing::Fenced,
             None => Signing::Allowed,
         };
-        let wishes = Wishes {
+        let wishes = NodeSettings {
             signing,
             allowed_origins: &network.spec.service.allowed_origins,
             retention: self.node.spec.template.retention.as_ref(),

@@ -7,7 +7,7 @@ use crate::{
         claim_of, container, default_image, deleting, genesis_map, network, node, node_observed, pod_of, report,
         written,
     },
-    probe::Word,
+    probe::ReportedStatus,
 };
 
 fn plan_of(observed: &Observed) -> Plan {
@@ -561,7 +561,7 @@ fn a_node_that_gained_power_since_its_last_status_is_not_repaired_as_a_full_node
     network_says(&mut observed, true, false);
     let mut planned = |power| {
         let said = bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
-        observed.word = Word::Status(Box::new(said));
+        observed.word = ReportedStatus::Status(Box::new(said));
         let mut node = node(0);
         node.status = Some(BizraNodeStatus { power: Some("0".to_owned()), ..BizraNodeStatus::default() });
         plan_and_keep(&mut node, &observed);
@@ -652,9 +652,9 @@ fn a_rotated_key_is_as_valid_as_a_genesis_key() {
     observed.genesis = Some(genesis_map(&reports));
     observed.pod = Some(pod_of(0, Some(&report(9, "demo-1", None))));
     let with_power = |power| bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
-    observed.word = Word::Status(Box::new(with_power(0)));
+    observed.word = ReportedStatus::Status(Box::new(with_power(0)));
     assert!(plan_of(&observed).key_not_in_genesis);
-    observed.word = Word::Status(Box::new(with_power(1)));
+    observed.word = ReportedStatus::Status(Box::new(with_power(1)));
     assert!(!plan_of(&observed).key_not_in_genesis);
 }
 

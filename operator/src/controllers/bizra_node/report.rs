@@ -19,13 +19,15 @@ use crate::{
     api::{BizraNode, BizraNodeStatus, Network, VolumeStatus, condition},
     controllers::{Context, ReconcileError, jailings, signed},
     domain::{
-        conditions::{Conditions, Headway, Reason, Truth, announcements, find, is_step, is_true, refused},
+        conditions::{
+            ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_step, is_true, refused,
+        },
         hosts,
         key_report::KeyReading,
         quorum,
     },
     planted::{self, Bug},
-    probe::Word,
+    probe::ReportedStatus,
     resources::{config_map, pod},
     runtime::WriteError,
 };
@@ -74,7 +76,7 @@ pub async fn report(
                 context.metrics.troubles.with_label_values(&[reason.as_str()]).inc();
             }
             for announcement in news {
-                context.announcer.announce(node.object_ref(&()), announcement);
+                context.recorder.announce(node.object_ref(&()), announcement);
             }
             Ok(ready)
         }
@@ -106,7 +108,9 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     let obeyed = match (&plan.standstill, &fence) {
         (Some(Standstill::Paused(order)), _) => Some(order),
         (Some(Standstill::Hibernated(order) | Standstill::Replaced(order)), _) if observed.pod.is_none() => Some(order),
-        (None, Some((Truth::True, order))) if reason.word == order.word && plan.steps.is_empty() => Some(order),
+        (None, Some((ConditionStatus::True, order))) if reason.word == order.word && plan.steps.is_empty() => {
+            Some(order)
+        }
         _ => None,
     };
     let stalled = match &plan.obstacle {
@@ -114,48 +118,48 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         _ => None,
     };
     let (up_to_date, why) = match plan.up_to_date {
-        Some(true) => (Truth::True, Reason::new("RevisionCurrent", "the pod matches the current spec")),
+        Some(true) => (ConditionStatus::True, Reason::new("RevisionCurrent", "the pod matches the current spec")),
         Some(false) => (
-            Truth::False,
+            ConditionStatus::False,
             Reason::new(
                 "RevisionPending",
                 "the spec has changed since the pod was created; the pod is recreated when the Network grants a permit",
             ),
         ),
-        None => (Truth::Unknown, Reason::new("PodMissing", "there is no pod")),
+        None => (ConditionStatus::Unknown, Reason::new("PodMissing", "there is no pod")),
     };
-    conditions.set_progress(&Headway {
-        ready: ready == Truth::True,
+    conditions.set_progress(&ReconcileProgress {
+        ready: ready == ConditionStatus::True,
         reason: &reason,
         is_done: plan.steps.is_empty(),
-        behind: (up_to_date == Truth::False).then_some(&why),
+        behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
         stalled: stalled.or(refused.as_ref()),
         order: obeyed,
     });
     if let Some(Standstill::Paused(paused)) = &plan.standstill {
-        conditions.set(condition::PAUSED, Truth::True, paused);
+        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
     }
     if let Some(successor) = &observed.replaced_by {
         let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
-        conditions.set(condition::REPLACED, Truth::True, &Reason::new("HostLost", message));
+        conditions.set(condition::REPLACED, ConditionStatus::True, &Reason::new("HostLost", message));
     }
     let withheld = jailings::withheld(node, observed.network.as_ref(), observed.word.status());
     let jailed = order.as_ref().filter(|order| order.word == "Jailed").or(withheld.as_ref());
     if let Some(trouble) = plan.healing.trouble.as_ref().or(jailed) {
-        conditions.set(condition::DEGRADED, Truth::True, trouble);
+        conditions.set(condition::DEGRADED, ConditionStatus::True, trouble);
     }
     if let Some((truth, reason)) = &fence {
         conditions.set(condition::FENCED, *truth, reason);
     } else if let Some(withheld) = &withheld {
-        conditions.set(condition::FENCED, Truth::False, withheld);
+        conditions.set(condition::FENCED, ConditionStatus::False, withheld);
     }
     set_synced(&mut conditions, &observed.word);
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
     if plan.key_not_in_genesis {
         conditions.set(
             condition::KEY_NOT_IN_GENESIS,
-            Truth::True,
+            ConditionStatus::True,
             &Reason::new(
                 "KeyNotInGenesis",
                 "the key on the volume does not belong to a genesis validator (a new volume has a new key); the node runs as a full node and does not vote",
@@ -164,8 +168,8 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     }
 
     let said = match &observed.word {
-        Word::Status(status) => Some(status.as_ref()),
-        Word::Unasked | Word::Unknown(_) => None,
+        ReportedStatus::Status(status) => Some(status.as_ref()),
+        ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
     };
     let report = match &plan.key {
         KeyReading::Reported(report) => Some(report),
@@ -209,14 +213,20 @@ fn connected_peers(said: &NodeStatus) -> i32 {
     i32::try_from(said.peers.iter().filter(|peer| peer.connected).count()).unwrap_or(i32::MAX)
 }
 
-fn set_synced(conditions: &mut Conditions<'_>, word: &Word) {
+fn set_synced(conditions: &mut Conditions<'_>, word: &ReportedStatus) {
     let (truth, reason) = match word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
-        Word::Unknown(why) => (Truth::Unknown, Reason::new("Unreachable", why.clone())),
-        Word::Status(said) => match said.sync_state() {
-            SyncState::InSync => (Truth::True, Reason::new("InSync", "at the head of the chain")),
-            SyncState::CatchingUp => (Truth::False, Reason::new("CatchingUp", "fetching finalized blocks from peers")),
-            SyncState::Starting | SyncState::Unspecified => (Truth::False, Reason::new("Starting", "opening storage")),
+        ReportedStatus::Unasked => {
+            (ConditionStatus::Unknown, Reason::new("Unasked", "the node has not been polled yet"))
+        }
+        ReportedStatus::Unknown(why) => (ConditionStatus::Unknown, Reason::new("Unreachable", why.clone())),
+        ReportedStatus::Status(said) => match said.sync_state() {
+            SyncState::InSync => (ConditionStatus::True, Reason::new("InSync", "at the head of the chain")),
+            SyncState::CatchingUp => {
+                (ConditionStatus::False, Reason::new("CatchingUp", "fetching finalized blocks from peers"))
+            }
+            SyncState::Starting | SyncState::Unspecified => {
+                (ConditionStatus::False, Reason::new("Starting", "opening storage"))
+            }
         },
     };
     conditions.set(condition::SYNCED, truth, &reason);
@@ -229,32 +239,34 @@ fn order_to_fence(node: &BizraNode, observed: &Observed) -> Option<Reason> {
 }
 
 /// Whether the node has confirmed the fence.
-fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Truth, Reason) {
+fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (ConditionStatus, Reason) {
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
     let is_written = file.is_some_and(|file| config_map::is_fenced(file));
-    let fenced = |message: &str| (Truth::True, Reason::new(&order.word, message));
+    let fenced = |message: &str| (ConditionStatus::True, Reason::new(&order.word, message));
     match &observed.word {
-        Word::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
+        ReportedStatus::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
         // No process is running, and the next one reads its configuration before it does anything else.
         _ if is_written && observed.pod.is_none() => fenced("there is no pod; the next pod starts fenced"),
         // The node confirmed the fence earlier, and only a configuration change lifts it.
-        Word::Unasked | Word::Unknown(_) if is_written && is_true(&old.conditions, condition::FENCED) => {
+        ReportedStatus::Unasked | ReportedStatus::Unknown(_)
+            if is_written && is_true(&old.conditions, condition::FENCED) =>
+        {
             let kept = find(&old.conditions, condition::FENCED).map_or("", |told| told.message.as_str());
             fenced(kept)
         }
         _ => {
             let message = format!("the node has not confirmed the fence and may still sign: {}", order.message);
-            (Truth::False, Reason::new("FencePending", message))
+            (ConditionStatus::False, Reason::new("FencePending", message))
         }
     }
 }
 
 /// Whether the node is ready. If it is not, the reason is the first blocker.
-fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reason) {
+fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionStatus, Reason) {
     match (&plan.obstacle, &plan.standstill) {
         (Some(Obstacle::Stalled(reason) | Obstacle::Waiting(reason)), _)
         | (None, Some(Standstill::Hibernated(reason) | Standstill::Replaced(reason))) => {
-            return (Truth::False, reason.clone());
+            return (ConditionStatus::False, reason.clone());
         }
         (None, Some(Standstill::Paused(_)) | None) => {}
     }
@@ -263,23 +275,25 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (Truth, Reas
             None => "the pod is being created",
             Some(_) => "there is no pod, and none is created while reconciliation is paused",
         };
-        return (Truth::False, Reason::new("PodMissing", what));
+        return (ConditionStatus::False, Reason::new("PodMissing", what));
     };
     if pod.metadata.deletion_timestamp.is_some() {
-        return (Truth::False, Reason::new("PodTerminating", terminating(pod, observed.now)));
+        return (ConditionStatus::False, Reason::new("PodTerminating", terminating(pod, observed.now)));
     }
     if let KeyReading::Invalid(why) = &plan.key {
-        return (Truth::False, Reason::new("InvalidKeyReport", why.clone()));
+        return (ConditionStatus::False, Reason::new("InvalidKeyReport", why.clone()));
     }
     if let Some(reason) = pod_trouble(pod) {
-        return (Truth::False, reason);
+        return (ConditionStatus::False, reason);
     }
     match &observed.word {
-        Word::Unasked => (Truth::Unknown, Reason::new("Unasked", "the node has not been polled yet")),
-        Word::Unknown(why) => {
-            (Truth::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
+        ReportedStatus::Unasked => {
+            (ConditionStatus::Unknown, Reason::new("Unasked", "the node has not been polled yet"))
         }
-        Word::Status(said) => reported_readiness(node, observed.network.as_ref(), said, pod, plan),
+        ReportedStatus::Unknown(why) => {
+            (ConditionStatus::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
+        }
+        ReportedStatus::Status(said) => reported_readiness(node, observed.network.as_ref(), said, pod, plan),
     }
 }
 
@@ -303,8 +317,8 @@ fn reported_readiness(
     said: &NodeStatus,
     pod: &Pod,
     plan: &Plan,
-) -> (Truth, Reason) {
-    let no = |word: &str, message: &str| (Truth::False, Reason::new(word, message));
+) -> (ConditionStatus, Reason) {
+    let no = |word: &str, message: &str| (ConditionStatus::False, Reason::new(word, message));
     if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != said.genesis_hash) {
         return no("WrongGenesis", "the node's genesis differs from the network's genesis");
     }
@@ -324,7 +338,7 @@ fn reported_readiness(
             let order = jailings::fence(node, network, Some(said));
             let lifting =
                 || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
-            return (Truth::False, order.unwrap_or_else(lifting));
+            return (ConditionStatus::False, order.unwrap_or_else(lifting));
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
@@ -338,7 +352,7 @@ fn reported_readiness(
         SyncState::InSync if !pod_is_ready(pod) => {
             no("NotReady", "the node is in sync, but its readiness probe has not succeeded yet")
         }
-        SyncState::InSync => (Truth::True, Reason::new("InSync", "the node is in sync and ready")),
+        SyncState::InSync => (ConditionStatus::True, Reason::new("InSync", "the node is in sync and ready")),
     }
 }
 

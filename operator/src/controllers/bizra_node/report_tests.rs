@@ -10,7 +10,7 @@ use crate::{
     domain::conditions::find,
 };
 
-fn observed_with(main: Option<serde_json::Value>, word: Word) -> Observed {
+fn observed_with(main: Option<serde_json::Value>, word: ReportedStatus) -> Observed {
     let mut observed = node_observed();
     observed.claim = Some(claim_of(0));
     let mut pod = pod_of(0, Some(&key_report(1, "demo-1", None)));
@@ -37,8 +37,8 @@ fn running() -> serde_json::Value {
     container("node", &json!({"running": {}}))
 }
 
-fn says(sync: SyncState, signing: SigningState) -> Word {
-    Word::Status(Box::new(NodeStatus {
+fn says(sync: SyncState, signing: SigningState) -> ReportedStatus {
+    ReportedStatus::Status(Box::new(NodeStatus {
         sync_state: sync.into(),
         signing_state: signing.into(),
         total_power: 4,
@@ -48,7 +48,7 @@ fn says(sync: SyncState, signing: SigningState) -> Word {
 
 #[test]
 fn readiness_requires_the_nodes_own_report() {
-    let silent = Word::Unknown("no answer".to_owned());
+    let silent = ReportedStatus::Unknown("no answer".to_owned());
     assert!(ready_of(&observed_with(None, silent.clone())).starts_with("False/WaitingForGenesis"));
     assert!(ready_of(&observed_with(Some(running()), silent)).starts_with("Unknown/Unreachable"));
     for (sync, signing, expected) in [
@@ -69,7 +69,7 @@ fn a_node_with_an_unproven_key_keeps_its_last_known_power() {
     let unproven = |signing: SigningState| {
         let said =
             NodeStatus { sync_state: SyncState::InSync.into(), signing_state: signing.into(), ..NodeStatus::default() };
-        observed_with(Some(running()), Word::Status(Box::new(said)))
+        observed_with(Some(running()), ReportedStatus::Status(Box::new(said)))
     };
     assert!(ready_of(&unproven(SigningState::Allowed)).starts_with("False/KeyUnproven"));
     let mut node = node(0);
@@ -86,7 +86,7 @@ fn a_node_with_an_unproven_key_keeps_its_last_known_power() {
 
 #[test]
 fn the_termination_message_of_a_stopped_node_is_reported() {
-    let silent = || Word::Unknown("no answer".to_owned());
+    let silent = || ReportedStatus::Unknown("no answer".to_owned());
     let message = r#"{"reason":"WrongGenesis","message":"this volume has pinned another genesis"}"#;
     let mut crashed = container("node", &json!({"waiting": {"reason": "CrashLoopBackOff"}}));
     crashed["lastState"] = json!({"terminated": {"exitCode": 11, "message": message}});
@@ -110,7 +110,7 @@ fn told(node: &BizraNode, observed: &Observed, type_: &str) -> String {
 fn a_fence_is_confirmed_only_by_the_node_and_persists_while_it_is_unreachable() {
     let mut fenced = node(0);
     let mut word = says(SyncState::InSync, SigningState::Fenced);
-    if let Word::Status(said) = &mut word {
+    if let ReportedStatus::Status(said) = &mut word {
         said.power = 1;
     }
     let mut observed = observed_with(Some(running()), word.clone());
@@ -122,14 +122,14 @@ fn a_fence_is_confirmed_only_by_the_node_and_persists_while_it_is_unreachable() 
     ));
     observed.word = says(SyncState::InSync, SigningState::Allowed);
     assert_eq!(told(&fenced, &observed, condition::FENCED), "False/FencePending");
-    observed.word = Word::Unknown("no answer".to_owned());
+    observed.word = ReportedStatus::Unknown("no answer".to_owned());
     assert_eq!(told(&fenced, &observed, condition::FENCED), "False/FencePending");
     observed.word = word;
     assert_eq!(told(&fenced, &observed, condition::FENCED), "True/Fenced");
     assert_eq!(told(&fenced, &observed, condition::READY), "False/Fenced");
     let settled = plan(&fenced, &observed, &default_image()).unwrap();
     fenced.status = Some(status(&fenced, &observed, &settled, None));
-    observed.word = Word::Unknown("no answer".to_owned());
+    observed.word = ReportedStatus::Unknown("no answer".to_owned());
     assert_eq!(told(&fenced, &observed, condition::FENCED), "True/Fenced");
     observed.pod = None;
     fenced.status = None;
@@ -156,7 +156,7 @@ fn heights_alone_do_not_change_the_part_that_is_written_at_once() {
     let node = node(0);
     let status_at = |height: u64| {
         let mut word = says(SyncState::InSync, SigningState::Allowed);
-        if let Word::Status(said) = &mut word {
+        if let ReportedStatus::Status(said) = &mut word {
             said.finalized_height = height;
         }
         let observed = observed_with(Some(running()), word);
@@ -183,7 +183,7 @@ fn failed(code: u16, cause: &str) -> WriteError {
 
 #[test]
 fn a_pod_rejected_by_the_api_server_stalls_the_node() {
-    let mut observed = observed_with(None, Word::Unasked);
+    let mut observed = observed_with(None, ReportedStatus::Unasked);
     observed.pod = None;
     let told = |failure: &WriteError, type_: &str| {
         let node = node(0);
@@ -222,7 +222,7 @@ fn a_node_with_a_jailed_key_is_fenced_whatever_its_spec_says() {
     observed.config = Some(config);
     assert_eq!(told(&jailed, &observed, condition::FENCED), "False/FencePending");
     let mut word = says(SyncState::InSync, SigningState::Fenced);
-    if let Word::Status(said) = &mut word {
+    if let ReportedStatus::Status(said) = &mut word {
         said.power = 1;
     }
     observed.word = word;

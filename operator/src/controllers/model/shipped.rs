@@ -31,8 +31,8 @@ use crate::{
         fixtures,
         network::{self, plan::Step},
     },
-    domain::conditions::{Conditions, Reason, Truth, find, is_true},
-    probe::Word,
+    domain::conditions::{ConditionStatus, Conditions, Reason, find, is_true},
+    probe::ReportedStatus,
     resources::{labels, names, pod, revision},
     runtime::{Manifest, Write},
 };
@@ -411,7 +411,7 @@ impl Shipped {
             Told::Current { revision, ready } => (revision, ready),
         };
         let mut conditions = Conditions::new(&[], generation, fixtures::now());
-        conditions.set(condition::READY, Truth::from(ready), &Reason::new("Modelled", "in the model"));
+        conditions.set(condition::READY, ConditionStatus::from(ready), &Reason::new("Modelled", "in the model"));
         let made = self.pods[&(node, object.image)].annotations().get(labels::REVISION);
         live.status = Some(BizraNodeStatus {
             observed_generation: 1,
@@ -456,11 +456,11 @@ impl Shipped {
         live
     }
 
-    fn word(&self, node: usize, life: Life) -> Word {
+    fn word(&self, node: usize, life: Life) -> ReportedStatus {
         if life == Life::Down || (life == Life::Behind && self.has(Guard::SilenceIsUnknown)) {
-            return Word::Unknown("no answer".to_owned());
+            return ReportedStatus::Unknown("no answer".to_owned());
         }
-        Word::Status(Box::new(NodeStatus {
+        ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: SigningState::Allowed.into(),
             power: self.powers[node],

@@ -63,7 +63,7 @@ fn is_for_clients(write: &Write) -> bool {
 fn announce(context: &Context, network: &Network, event: Option<Reason>) {
     if let Some(event) = event {
         let announcement = Announcement { severity: Severity::Normal, reason: event.word, note: event.message };
-        context.announcer.announce(network.object_ref(&()), announcement);
+        context.recorder.announce(network.object_ref(&()), announcement);
     }
 }
 

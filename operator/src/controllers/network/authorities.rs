@@ -24,8 +24,8 @@ use super::observe::Observed;
 use crate::{
     api::Network,
     certificates::{Authority, CertificateError, CertificateFacts, Trust, inspect, is_due},
-    domain::quorum::Sighting,
-    probe::Word,
+    domain::quorum::PodSummary,
+    probe::ReportedStatus,
     resources::{config_map, labels, pod},
 };
 
@@ -148,7 +148,7 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
 
     let running = running(observed);
     let lacking = |has: &dyn Fn(&NodeStatus) -> bool| -> Vec<String> {
-        let has = |word: &Word| matches!(word, Word::Status(said) if has(said));
+        let has = |word: &ReportedStatus| matches!(word, ReportedStatus::Status(said) if has(said));
         running.iter().filter(|(_, word)| !has(word)).map(|(name, _)| name.clone()).collect()
     };
     let operators = inspect(&newest.authority.operator_certificate).map(|facts| facts.fingerprint);
@@ -213,12 +213,12 @@ impl Published {
 
 /// The nodes that their kubelets report as running, with their latest statuses. The other nodes load the current
 /// certificates when they start.
-fn running(observed: &Observed) -> Vec<(String, Word)> {
-    let runs = |seen: &Sighting| seen.runs && !seen.is_ending;
-    let read = observed.pods.iter().filter(|pod| runs(&Sighting::of(pod))).map(kube::ResourceExt::name_any);
+fn running(observed: &Observed) -> Vec<(String, ReportedStatus)> {
+    let runs = |seen: &PodSummary| seen.runs && !seen.is_ending;
+    let read = observed.pods.iter().filter(|pod| runs(&PodSummary::of(pod))).map(kube::ResourceExt::name_any);
     let unread = observed.bystanders.iter().filter(|(_, seen)| runs(seen)).map(|(name, _)| name.clone());
     let with_word = |name: String| {
-        let word = observed.words.get(&name).cloned().unwrap_or(Word::Unasked);
+        let word = observed.words.get(&name).cloned().unwrap_or(ReportedStatus::Unasked);
         (name, word)
     };
     read.chain(unread).map(with_word).collect()

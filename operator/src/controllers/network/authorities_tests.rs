@@ -140,7 +140,7 @@ impl World {
                 .collect(),
             ..NodeStatus::default()
         };
-        self.observed.words.insert(name, Word::Status(Box::new(said)));
+        self.observed.words.insert(name, ReportedStatus::Status(Box::new(said)));
         self.nodes_trust_each_other();
     }
 
@@ -155,7 +155,7 @@ impl World {
             .words
             .values()
             .filter_map(|word| match word {
-                Word::Status(said) => Some(said.as_ref()),
+                ReportedStatus::Status(said) => Some(said.as_ref()),
                 _ => None,
             })
             .collect();
@@ -237,7 +237,11 @@ fn rotation_waits_for_an_unresponsive_node_until_a_sixth_of_the_lifetime_remains
     world.step();
     world.all_read();
     // It may be unreachable only from the operator.
-    for word in [Word::Unknown("no answer".to_owned()), Word::Unasked, Word::Status(Box::default())] {
+    for word in [
+        ReportedStatus::Unknown("no answer".to_owned()),
+        ReportedStatus::Unasked,
+        ReportedStatus::Status(Box::default()),
+    ] {
         world.observed.words.insert("demo-v3".to_owned(), word);
         assert_eq!(world.stage(), Stage::Introducing(names(&[3])));
     }
@@ -264,7 +268,7 @@ fn renewals_and_new_nodes_do_not_start_the_handover_early() {
     // Once the handover has begun, an unresponsive node does not reverse it.
     world.all_read();
     world.step();
-    world.observed.words.insert("demo-v1".to_owned(), Word::Unasked);
+    world.observed.words.insert("demo-v1".to_owned(), ReportedStatus::Unasked);
     assert!(matches!(world.stage(), Stage::HandingOver(_)));
     assert_eq!(world.plan().authorities.issuer.unwrap().generation, 2);
 }

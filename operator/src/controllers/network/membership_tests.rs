@@ -12,7 +12,7 @@ use crate::{
         },
         network::plan::plan,
     },
-    probe::Word,
+    probe::ReportedStatus,
     resources::names,
 };
 
@@ -69,7 +69,7 @@ fn come_in_sync(observed: &mut Observed, ordinal: i32, power: u64, total: i32) {
     let mut said = NodeStatus { power, total_power: u64::try_from(total).unwrap(), ..NodeStatus::default() };
     said.set_sync_state(SyncState::InSync);
     said.set_signing_state(if power > 0 { SigningState::Allowed } else { SigningState::NotAValidator });
-    observed.words.insert(name(ordinal), Word::Status(Box::new(said)));
+    observed.words.insert(name(ordinal), ReportedStatus::Status(Box::new(said)));
 }
 
 fn of(validators: i32, observed: &Observed) -> Membership {
@@ -144,14 +144,14 @@ fn the_highest_ordinal_leaves_first_and_its_node_is_deleted_last() {
 fn a_validator_needed_for_the_quorum_does_not_leave() {
     let mut observed = world(7, 7);
     for ordinal in [0, 1] {
-        observed.words.insert(name(ordinal), Word::Unknown("silent".to_owned()));
+        observed.words.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
     }
     let membership = of(6, &observed);
     assert_eq!((membership.leaves.as_ref(), word(&membership)), (None, Some("WaitingForQuorum")));
     // The departing validator is itself one of those that are down.
     let mut observed = world(7, 7);
     for ordinal in [0, 6] {
-        observed.words.insert(name(ordinal), Word::Unknown("silent".to_owned()));
+        observed.words.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
     }
     assert_eq!(of(6, &observed).leaves.as_deref(), Some("demo-v6"));
 }

@@ -56,7 +56,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     };
     // An operator that has the network's CA Secrets has been handed the network.
     if !context.manages(Some(&network)) && observed.authorities.is_empty() && observed.unreadable_authority.is_none() {
-        context.announcer.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
+        context.recorder.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
         return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
     // This must precede the first poll of any node.

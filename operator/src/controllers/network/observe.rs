@@ -24,9 +24,9 @@ use crate::{
     },
     domain::{
         ownership::{Ownership, ownership},
-        quorum::{self, Sighting},
+        quorum::{self, PodSummary},
     },
-    probe::Word,
+    probe::ReportedStatus,
     resources::{
         config_map,
         gateway::{self, Role},
@@ -54,9 +54,9 @@ pub struct Observed {
     pub pods: Vec<Pod>,
     /// Summaries of the other pods, by name: [bystanders](quorum::is_bystander) that have a certificate. A network may
     /// have a hundred, and is reconciled whenever one changes.
-    pub bystanders: BTreeMap<String, Sighting>,
+    pub bystanders: BTreeMap<String, PodSummary>,
     /// The latest statuses of the nodes in these pods, by node name.
-    pub words: BTreeMap<String, Word>,
+    pub words: BTreeMap<String, ReportedStatus>,
     /// The validator set by which the nodes' reports are weighted, if known.
     pub validator_set: Option<Mark>,
     /// The network's PVCs.
@@ -133,7 +133,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
     let (mut bystanders, mut words) = (BTreeMap::new(), BTreeMap::new());
     if source == Source::Cache {
         // These two only determine which pods can be skipped. The copies that the plan uses are read after the pods.
-        let told = |name: String| context.caches.config_maps.last_told(&(namespace.clone(), name));
+        let told = |name: String| context.caches.config_maps.last_watched(&(namespace.clone(), name));
         let (genesis, certificates) = (told(names::genesis(&name)), told(names::certificates(&name)));
         let central = central(network, genesis.as_deref(), &validators);
         let has_certificate = |node: &str| {

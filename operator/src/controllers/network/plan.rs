@@ -294,8 +294,8 @@ impl Planner<'_> {
                 self.plan.stalled = Some(reason.clone());
             }
             if self.plan.stalled.is_none() && self.is_closed_off() {
-                let unsound = network_policy::unsound(self.network);
-                self.plan.stalled = unsound.map(|message| Reason::new("InvalidNetworkPolicyPeer", message));
+                let invalid_peer = network_policy::invalid_peer(self.network);
+                self.plan.stalled = invalid_peer.map(|message| Reason::new("InvalidNetworkPolicyPeer", message));
             }
             if self.plan.stalled.is_none() {
                 self.plan.stalled = jailings::standstill(self.network, &self.plan.jailings);
@@ -469,7 +469,7 @@ impl Planner<'_> {
         // A network keeps the default image that it was created with, so an operator upgrade restarts no pods.
         let ours = observed.nodes.iter().filter(|node| ownership(&node.metadata, self.network) == Ownership::Ours);
         let default_image = node_builder::settled_image(ours.clone()).unwrap_or_else(|| default_image.clone());
-        let template = node_builder::in_known_words(node_builder::template(self.network, &default_image), ours);
+        let template = node_builder::in_existing_notation(node_builder::template(self.network, &default_image), ours);
         let standstill = jailings::standstill(self.network, &self.plan.jailings);
         let nodes = self.plan.membership.nodes.clone();
         let roll = roll::decide(self.network, observed, census, &nodes, standstill.as_ref(), template)?;

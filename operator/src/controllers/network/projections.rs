@@ -6,19 +6,22 @@ use kube::ResourceExt as _;
 use super::observe::{Observed, available};
 use crate::{
     api::{Activity, Network, condition},
-    domain::conditions::{Reason, Truth, is_true},
+    domain::conditions::{ConditionStatus, Reason, is_true},
     resources::{labels, names, pod},
     runtime::named,
 };
 
 /// Computes the `ProjectionsReady` condition. The chain does not depend on projections, so it does not affect `Ready`.
-pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
+pub(super) fn judge(network: &Network, observed: &Observed) -> (ConditionStatus, Reason) {
     let parts = match &observed.projections {
         Ok(parts) => parts,
-        Err(error) => return (Truth::Unknown, Reason::new("ProjectionsUnreadable", error.clone())),
+        Err(error) => return (ConditionStatus::Unknown, Reason::new("ProjectionsUnreadable", error.clone())),
     };
     if network.spec.activity == Activity::Hibernated {
-        return (Truth::False, Reason::new("Hibernated", "projections have no source while the network is hibernated"));
+        return (
+            ConditionStatus::False,
+            Reason::new("Hibernated", "projections have no source while the network is hibernated"),
+        );
     }
     let name = network.name_any();
     let is_late = |projection: &&str| {
@@ -27,13 +30,13 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     let all = network.spec.projections.iter().map(|projection| projection.name.as_str());
     let late: Vec<&str> = all.filter(is_late).collect();
     if late.is_empty() {
-        return (Truth::True, Reason::new("InSync", "all projections are at the head of the chain"));
+        return (ConditionStatus::True, Reason::new("InSync", "all projections are at the head of the chain"));
     }
     let troubles =
         late.iter().filter_map(|projection| Some(format!("{projection}: {}", trouble(observed, projection)?)));
     let troubles: Vec<String> = troubles.collect();
     if !troubles.is_empty() {
-        return (Truth::False, Reason::new("Failing", troubles.join("; ")));
+        return (ConditionStatus::False, Reason::new("Failing", troubles.join("; ")));
     }
     let has_source = observed.nodes.iter().any(|node| {
         let is_full_node = pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
@@ -42,19 +45,19 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (Truth, Reason) {
     });
     if !has_source {
         let message = "projections read from full nodes, and none is in sync; create a NodePool, or check the conditions of its nodes";
-        return (Truth::False, Reason::new("NoFullNode", message));
+        return (ConditionStatus::False, Reason::new("NoFullNode", message));
     }
     let first = names::projection(&name, late[0]);
     let message = format!(
         "these projections are more than a minute behind the chain: {}; see kubectl logs deployment/{first}",
         late.join(", ")
     );
-    (Truth::False, Reason::new("Behind", message))
+    (ConditionStatus::False, Reason::new("Behind", message))
 }
 
 /// True if the condition may change soon. No watch covers the projections' pods.
 pub(super) fn are_late(network: &Network, observed: &Observed) -> bool {
-    !network.spec.projections.is_empty() && judge(network, observed).0 != Truth::True
+    !network.spec.projections.is_empty() && judge(network, observed).0 != ConditionStatus::True
 }
 
 /// A projection pod that still mounts a deleted genesis. While it exists, its kubelet serves that immutable `ConfigMap`

@@ -23,7 +23,7 @@ use crate::{
     chain::{Mark, reached},
     controllers::{Context, ReconcileError, jailings, signed},
     domain::{
-        conditions::{Conditions, Headway, Reason, Truth, announcements, find, is_true, refused},
+        conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_true, refused},
         quorum,
     },
     resources::{labels, names, pod},
@@ -63,7 +63,7 @@ pub async fn report(
             context.reported(&uid);
             let steps = roll::news(&old, written.status.as_ref().unwrap_or(&old)).into_iter().map(Announcement::from);
             for announcement in news.into_iter().chain(steps) {
-                context.announcer.announce(network.object_ref(&()), announcement);
+                context.recorder.announce(network.object_ref(&()), announcement);
             }
             Ok(ready)
         }
@@ -134,9 +134,9 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
 
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     let (is_ready, reason) = readiness(plan, &validators, ready.len());
-    conditions.set(condition::READY, Truth::from(is_ready), &reason);
+    conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
     let refused = failure.and_then(ReconcileError::refusal).map(refused);
-    conditions.set_progress(&Headway {
+    conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
         is_done: plan.steps.is_empty(),
@@ -149,16 +149,16 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         order: order_obeyed(plan),
     });
     if let Some(paused) = &plan.paused {
-        conditions.set(condition::PAUSED, Truth::True, paused);
+        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
     }
     if let Some(hibernated) = &plan.hibernated {
-        conditions.set(condition::HIBERNATED, Truth::from(observed.pods_left() == 0), hibernated);
+        conditions.set(condition::HIBERNATED, ConditionStatus::from(observed.pods_left() == 0), hibernated);
     }
     if let Some(concentration) = &plan.concentration {
-        conditions.set(condition::POWER_CONCENTRATED, Truth::True, concentration);
+        conditions.set(condition::POWER_CONCENTRATED, ConditionStatus::True, concentration);
     }
     if let Some(standstill) = jailings::standstill(network, &plan.jailings) {
-        conditions.set(condition::JAILED_VALIDATOR, Truth::True, &standstill);
+        conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &standstill);
     }
     if network.spec.gateway.is_some() {
         let (truth, reason) = gateway(observed, &network.name_any());
@@ -291,9 +291,9 @@ fn first_blocker(validators: &[Validator<'_>]) -> String {
 }
 
 /// Computes the `GatewayReady` condition. The chain does not depend on the gateway, so it does not affect `Ready`.
-fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
+fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
     if let Err(error) = &observed.gateway {
-        return (Truth::Unknown, Reason::new("GatewayUnreadable", error.clone()));
+        return (ConditionStatus::Unknown, Reason::new("GatewayUnreadable", error.clone()));
     }
     match serving(observed, network) {
         Some((serving, wanted)) if serving > 0 => {
@@ -303,15 +303,16 @@ fn gateway(observed: &Observed, network: &str) -> (Truth, Reason) {
             } else {
                 "all gateway replicas are available"
             };
-            (Truth::True, Reason::new("Serving", some))
+            (ConditionStatus::True, Reason::new("Serving", some))
         }
-        Some((_, 0)) => {
-            (Truth::False, Reason::new("Hibernated", "gateways are scaled to zero while the network is hibernated"))
-        }
+        Some((_, 0)) => (
+            ConditionStatus::False,
+            Reason::new("Hibernated", "gateways are scaled to zero while the network is hibernated"),
+        ),
         _ => {
             let name = names::gateway(network);
             let message = format!("no gateway replica is available yet; see kubectl describe deployment/{name}");
-            (Truth::False, Reason::new("Starting", message))
+            (ConditionStatus::False, Reason::new("Starting", message))
         }
     }
 }
@@ -324,19 +325,19 @@ fn order_obeyed(plan: &Plan) -> Option<&Reason> {
 
 fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: u128) {
     let (truth, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
-        (Truth::Unknown, Reason::new("NoGenesis", "the genesis has not been created yet"))
+        (ConditionStatus::Unknown, Reason::new("NoGenesis", "the genesis has not been created yet"))
     } else if let Some(reason) = &plan.hibernated {
-        (Truth::Unknown, reason.clone())
+        (ConditionStatus::Unknown, reason.clone())
     } else if ready * 3 > total * 2 {
         (
-            Truth::True,
+            ConditionStatus::True,
             Reason::new("QuorumInSync", format!("voting power {ready} of {total} is in sync and able to vote")),
         )
     } else {
         let message = format!(
             "only voting power {ready} of {total} is in sync and able to vote; finalizing blocks requires more than two thirds; see status.offenders"
         );
-        (Truth::False, Reason::new("NoQuorum", message))
+        (ConditionStatus::False, Reason::new("NoQuorum", message))
     };
     conditions.set(condition::QUORUM_SAFE, truth, &reason);
 }
@@ -344,11 +345,11 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
 /// The message omits the lag, which has its own status field. Including it would cause a write for every block.
 fn set_synced(conditions: &mut Conditions<'_>, lag: Option<i64>) {
     let (truth, reason) = match lag {
-        None => (Truth::Unknown, Reason::new("Unreachable", "no validator has reported its height")),
+        None => (ConditionStatus::Unknown, Reason::new("Unreachable", "no validator has reported its height")),
         Some(lag) if lag <= SYNCED_LAG_BLOCKS => {
-            (Truth::True, Reason::new("InSync", "every reporting validator is at the head of the chain"))
+            (ConditionStatus::True, Reason::new("InSync", "every reporting validator is at the head of the chain"))
         }
-        Some(_) => (Truth::False, Reason::new("CatchingUp", "a validator is behind; see status.lag")),
+        Some(_) => (ConditionStatus::False, Reason::new("CatchingUp", "a validator is behind; see status.lag")),
     };
     conditions.set(condition::SYNCED, truth, &reason);
 }
@@ -356,12 +357,14 @@ fn set_synced(conditions: &mut Conditions<'_>, lag: Option<i64>) {
 fn set_up_to_date(conditions: &mut Conditions<'_>, plan: &Plan) {
     let (truth, reason) = match plan.roll.as_ref().map(|roll| &roll.progress) {
         None => match &plan.paused {
-            Some(paused) => (Truth::Unknown, paused.clone()),
-            None => (Truth::Unknown, Reason::new("NotDecided", "see the Ready condition")),
+            Some(paused) => (ConditionStatus::Unknown, paused.clone()),
+            None => (ConditionStatus::Unknown, Reason::new("NotDecided", "see the Ready condition")),
         },
-        Some(Progress::Current) => (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec")),
+        Some(Progress::Current) => {
+            (ConditionStatus::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
+        }
         Some(Progress::Rolling(reason) | Progress::Waiting(reason) | Progress::Stalled(reason)) => {
-            (Truth::False, reason.clone())
+            (ConditionStatus::False, reason.clone())
         }
     };
     conditions.set(condition::UP_TO_DATE, truth, &reason);
@@ -376,23 +379,25 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
     };
     let (truth, reason) = match &plan.authorities.stage {
         _ if observed.unreadable_authority.is_some() => {
-            (Truth::Unknown, Reason::new("AuthorityUnreadable", "see the Stalled condition"))
+            (ConditionStatus::Unknown, Reason::new("AuthorityUnreadable", "see the Stalled condition"))
         }
         _ if observed.certificates.is_none() => {
-            (Truth::Unknown, Reason::new("NotIssued", "no certificates have been issued yet"))
+            (ConditionStatus::Unknown, Reason::new("NotIssued", "no certificates have been issued yet"))
         }
         Stage::Introducing(names) => {
-            (Truth::False, Reason::new("AuthorityIntroduced", waiting("trust the new CA", names)))
+            (ConditionStatus::False, Reason::new("AuthorityIntroduced", waiting("trust the new CA", names)))
         }
-        Stage::HandingOver(names) => {
-            (Truth::False, Reason::new("AuthorityHandsOver", waiting("have a certificate from the new CA", names)))
-        }
+        Stage::HandingOver(names) => (
+            ConditionStatus::False,
+            Reason::new("AuthorityHandsOver", waiting("have a certificate from the new CA", names)),
+        ),
         Stage::Alone if plan.authorities.create.is_some() => {
-            (Truth::False, Reason::new("AuthorityDue", "the CA is about to be rotated"))
+            (ConditionStatus::False, Reason::new("AuthorityDue", "the CA is about to be rotated"))
         }
-        Stage::Alone => {
-            (Truth::True, Reason::new("OneAuthority", "one CA is trusted, and it issues the certificates of all nodes"))
-        }
+        Stage::Alone => (
+            ConditionStatus::True,
+            Reason::new("OneAuthority", "one CA is trusted, and it issues the certificates of all nodes"),
+        ),
     };
     conditions.set(condition::CERTIFICATES_CURRENT, truth, &reason);
 }

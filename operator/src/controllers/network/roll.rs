@@ -217,7 +217,7 @@ pub fn decide(
     }
     // After hibernation no node votes while all start on the last good revision. Wait for them.
     let starts = roll.good.is_some()
-        && !census.anybody_votes()
+        && !census.any_node_votes()
         && members.iter().filter(|member| member.is_ours).all(|member| member.is_starting(observed.now));
     if roll.permit.is_none() {
         let waits = starts.then(|| {
@@ -229,7 +229,7 @@ pub fn decide(
     // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
     // If no node votes, there is no quorum to protect: a mistyped first image is corrected on all nodes at once.
-    if (census.anybody_votes() || starts || roll.failed.is_some()) && !planted::is(Bug::PermitIgnored) {
+    if (census.any_node_votes() || starts || roll.failed.is_some()) && !planted::is(Bug::PermitIgnored) {
         hold_back(&mut roll, names, &members, &known, permit.as_ref());
     }
     if let Some(failed) = &roll.failed {

@@ -9,7 +9,7 @@ use crate::{
         jailings,
     },
     domain::quorum::Freshness,
-    probe::Word,
+    probe::ReportedStatus,
     resources::node as node_builder,
 };
 
@@ -43,7 +43,7 @@ impl World {
     fn settle(&mut self, ordinal: usize) {
         let revision = pod::annotation(&self.observed.pods[ordinal].metadata, labels::REVISION).unwrap().to_owned();
         self.report(ordinal, &revision);
-        let word = Word::Status(Box::new(NodeStatus {
+        let word = ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: SigningState::Allowed.into(),
             power: 1,
@@ -60,7 +60,7 @@ impl World {
     }
 
     fn silence(&mut self, ordinal: usize) {
-        self.observed.words.insert(format!("demo-v{ordinal}"), Word::Unknown("no answer".to_owned()));
+        self.observed.words.insert(format!("demo-v{ordinal}"), ReportedStatus::Unknown("no answer".to_owned()));
     }
 
     fn image(&mut self, tag: &str) {
@@ -279,7 +279,9 @@ fn quorum_loss_is_allowed_only_for_the_named_revision() {
     let mut world = World::new();
     // Without the first, no quorum ever remains; without another one it does.
     for ordinal in 0..4 {
-        let Some(Word::Status(said)) = world.observed.words.get_mut(&format!("demo-v{ordinal}")) else { panic!() };
+        let Some(ReportedStatus::Status(said)) = world.observed.words.get_mut(&format!("demo-v{ordinal}")) else {
+            panic!()
+        };
         (said.power, said.total_power) = (if ordinal == 0 { 2 } else { 1 }, 5);
     }
     world.image("next");
@@ -398,7 +400,7 @@ fn await_repair(world: &mut World, ordinal: usize, action: &str) {
 
 fn heights(world: &mut World, height: u64) {
     for word in world.observed.words.values_mut() {
-        if let Word::Status(said) = word {
+        if let ReportedStatus::Status(said) = word {
             said.finalized_height = height;
         }
     }
@@ -494,7 +496,7 @@ fn a_fenced_node_that_is_changed_is_back_when_it_is_in_sync_and_fenced_again() {
     let mut world = World::new();
     world.observed.nodes[3].spec.signing = crate::api::Signing::Fenced;
     let fence = |world: &mut World, reason: &str| {
-        let Some(Word::Status(said)) = world.observed.words.get_mut("demo-v3") else { panic!() };
+        let Some(ReportedStatus::Status(said)) = world.observed.words.get_mut("demo-v3") else { panic!() };
         said.set_signing_state(SigningState::Fenced);
         let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "", "lastTransitionTime": now().to_string()});
         world.observed.nodes[3].status.as_mut().unwrap().conditions = vec![serde_json::from_value(ready).unwrap()];
@@ -596,7 +598,7 @@ fn an_update_in_progress_completes_after_a_jailing_and_no_other_starts() {
 
 /// Adds a user-created fifth node with an outdated pod. Returns whether it is a bystander, and whether the decision is
 /// the same with and without its pod.
-fn with_and_without_its_pod(said: &Word, power: Option<&str>, runs: bool, is_repaired: bool) -> (bool, bool) {
+fn with_and_without_its_pod(said: &ReportedStatus, power: Option<&str>, runs: bool, is_repaired: bool) -> (bool, bool) {
     let decided = |reads_pod: bool| {
         let mut world = World::new();
         let mut fifth = node(4);
@@ -614,7 +616,7 @@ fn with_and_without_its_pod(said: &Word, power: Option<&str>, runs: bool, is_rep
         if runs {
             pod.status.clone_from(&world.observed.pods[0].status);
         }
-        let seen = quorum::Sighting::of(&pod);
+        let seen = quorum::PodSummary::of(&pod);
         let is_bystander = quorum::is_bystander(&fifth, &seen, said);
         if reads_pod {
             world.observed.pods.push(pod);
@@ -632,7 +634,7 @@ fn with_and_without_its_pod(said: &Word, power: Option<&str>, runs: bool, is_rep
 #[test]
 fn reading_a_bystanders_pod_does_not_affect_the_decision() {
     let says = |signing_state: SigningState, power, total_power| {
-        Word::Status(Box::new(NodeStatus {
+        ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: signing_state.into(),
             power,
@@ -641,8 +643,8 @@ fn reading_a_bystanders_pod_does_not_affect_the_decision() {
         }))
     };
     let words = [
-        Word::Unasked,
-        Word::Unknown("no answer".to_owned()),
+        ReportedStatus::Unasked,
+        ReportedStatus::Unknown("no answer".to_owned()),
         says(SigningState::NotAValidator, 0, 4),
         says(SigningState::NotAValidator, 0, 0),
         says(SigningState::Refused, 0, 4),

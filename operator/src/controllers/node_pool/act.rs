@@ -15,7 +15,7 @@ pub(super) async fn act(context: &Context, pool: &NodePool, steps: &[Step]) -> R
         match context.write(&step.write).await? {
             WriteOutcome::Written => {
                 if let Some(event) = step.event.clone() {
-                    context.announcer.announce(pool.object_ref(&()), Announcement::from(event));
+                    context.recorder.announce(pool.object_ref(&()), Announcement::from(event));
                 }
             }
             WriteOutcome::Superseded | WriteOutcome::Refused(_) => break,

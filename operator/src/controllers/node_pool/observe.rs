@@ -13,7 +13,7 @@ use crate::{
     api::{BizraNode, Network, NodePool},
     controllers::{Context, ReconcileError, Source, reading},
     domain::ownership::{Ownership, ownership},
-    probe::Word,
+    probe::ReportedStatus,
     resources::{labels, names, pod},
 };
 
@@ -32,7 +32,7 @@ pub struct Observed {
     /// Its disruption budget.
     pub budget: Option<PodDisruptionBudget>,
     /// The latest statuses of the nodes in these pods, by node name.
-    pub words: BTreeMap<String, Word>,
+    pub words: BTreeMap<String, ReportedStatus>,
 }
 
 /// Rereads the pool. Returns `None` if it was deleted or recreated.

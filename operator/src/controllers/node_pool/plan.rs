@@ -173,7 +173,7 @@ impl<'a> Planner<'a> {
         }
         let default_image = self.default_image(network, default_image);
         let ours = self.observed.nodes.iter().filter(|node| ownership(&node.metadata, self.pool) == Ownership::Ours);
-        let wanted = node_builder::in_known_words(self.template(network, &default_image), ours);
+        let wanted = node_builder::in_existing_notation(self.template(network, &default_image), ours);
         let target = revision::of_template(&wanted)?;
         self.plan.revision = Some(target.clone());
         let members = self.members()?;

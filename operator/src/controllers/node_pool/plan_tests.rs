@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     api::NetworkReference,
     controllers::fixtures::{come_in_sync, default_image, deleting, node, pool, pool_observed, written},
-    probe::Word,
+    probe::ReportedStatus,
 };
 
 /// The planned writes to nodes. The disruption budget is tested separately.
@@ -67,9 +67,9 @@ fn word(reason: Option<&Reason>) -> &str {
     reason.map_or("", |reason| reason.word.as_str())
 }
 
-fn said(power: u64) -> Word {
+fn said(power: u64) -> ReportedStatus {
     let said = bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
-    Word::Status(Box::new(said))
+    ReportedStatus::Status(Box::new(said))
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::{
     api::{BizraNode, NodePool, NodePoolStatus, condition},
     controllers::{Context, ReconcileError},
     domain::{
-        conditions::{Conditions, Headway, Reason, Truth, announcements, find, is_true, refused},
+        conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_true, refused},
         ownership::{Ownership, ownership},
     },
     resources::{labels, pod},
@@ -35,7 +35,7 @@ pub async fn report(
     match context.write_status(&written).await {
         Ok(()) => {
             for announcement in news {
-                context.announcer.announce(pool.object_ref(&()), announcement);
+                context.recorder.announce(pool.object_ref(&()), announcement);
             }
             Ok(ready)
         }
@@ -95,24 +95,24 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
         Tally { nodes: ours.collect(), wanted: roster::names(pool, observed), revision: plan.revision.as_deref() };
     let (is_ready, reason) = readiness(plan, &tally);
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
-    conditions.set(condition::READY, Truth::from(is_ready), &reason);
+    conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
     let asleep = plan.hibernated.as_ref().filter(|reason| reason.word == "Hibernated" && plan.steps.is_empty());
     let (up_to_date, why) = up_to_date(plan, &tally);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
-    conditions.set_progress(&Headway {
+    conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
         is_done: plan.steps.is_empty(),
-        behind: (up_to_date == Truth::False).then_some(&why),
+        behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
         stalled: plan.stalled.as_ref().or(refused.as_ref()),
         order: plan.paused.as_ref().or(asleep),
     });
     if let Some(paused) = &plan.paused {
-        conditions.set(condition::PAUSED, Truth::True, paused);
+        conditions.set(condition::PAUSED, ConditionStatus::True, paused);
     }
     if let Some(hibernated) = &plan.hibernated {
-        conditions.set(condition::HIBERNATED, Truth::from(observed.pods.is_empty()), hibernated);
+        conditions.set(condition::HIBERNATED, ConditionStatus::from(observed.pods.is_empty()), hibernated);
     }
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
 
@@ -145,15 +145,15 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
     }
 }
 
-fn up_to_date(plan: &Plan, tally: &Tally<'_>) -> (Truth, Reason) {
+fn up_to_date(plan: &Plan, tally: &Tally<'_>) -> (ConditionStatus, Reason) {
     let (there, updated) = (tally.nodes.len(), tally.updated());
     if plan.revision.is_none() {
-        (Truth::Unknown, Reason::new("NotDecided", "see the Ready condition"))
+        (ConditionStatus::Unknown, Reason::new("NotDecided", "see the Ready condition"))
     } else if updated == there {
-        (Truth::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
+        (ConditionStatus::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
     } else {
         let message = format!("{updated} of {there} nodes match the current spec");
-        (Truth::False, Reason::new("RevisionPending", message))
+        (ConditionStatus::False, Reason::new("RevisionPending", message))
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum,
     },
-    probe::Word,
+    probe::ReportedStatus,
     resources::names,
     runtime::named,
 };
@@ -38,7 +38,7 @@ pub enum Leaving {
 pub fn leaving(node: &BizraNode, observed: &Observed) -> Leaving {
     let kept = || node.status.as_ref().and_then(|status| status.power.clone());
     let power = match observed.words.get(&node.name_any()) {
-        Some(Word::Status(said)) if said.total_power > 0 => Some(said.power.to_string()),
+        Some(ReportedStatus::Status(said)) if said.total_power > 0 => Some(said.power.to_string()),
         _ => kept(),
     };
     match power.as_deref() {
@@ -59,7 +59,7 @@ pub fn pod_of<'a>(observed: &'a Observed, name: &str) -> Option<&'a Pod> {
 pub fn lost(pool: &NodePool, node: &BizraNode, observed: &Observed) -> Option<Loss> {
     let grace = SignedDuration::from_secs(i64::from(pool.spec.host_grace_seconds));
     let loss = hosts::loss(pod_of(observed, &node.name_any())?)?;
-    let is_silent = loss.is_certain || matches!(observed.words.get(&node.name_any()), Some(Word::Unknown(_)));
+    let is_silent = loss.is_certain || matches!(observed.words.get(&node.name_any()), Some(ReportedStatus::Unknown(_)));
     let is_lost =
         is_silent && observed.now.duration_since(loss.since) >= grace && leaving(node, observed) == Leaving::Free;
     is_lost.then_some(loss)

@@ -14,7 +14,7 @@ fn lose_host(observed: &mut Observed, name: &str) {
     let status = pod.status.as_mut().unwrap();
     let conditions = json!([condition("ContainersReady", "True"), condition("Ready", "False")]);
     status.conditions = Some(serde_json::from_value(conditions).unwrap());
-    observed.words.insert(name.to_owned(), Word::Unknown("timed out".to_owned()));
+    observed.words.insert(name.to_owned(), ReportedStatus::Unknown("timed out".to_owned()));
 }
 
 fn after(observed: &Observed, seconds: i64) -> Observed {
@@ -35,18 +35,18 @@ fn a_node_on_a_lost_host_is_replaced_when_both_sources_agree_after_the_grace_per
     assert_eq!(steps(&pool, &after(&observed, 299)), Vec::<String>::new());
     assert_eq!(steps(&pool, &after(&observed, 300)), ["apply readers-2", "delete readers-0"]);
 
-    let with_word = |word: Word| {
+    let with_word = |word: ReportedStatus| {
         let mut observed = after(&observed, 300);
         observed.words.insert("readers-0".to_owned(), word);
         steps(&pool, &observed)
     };
     let said = |power| bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
     assert_eq!(
-        with_word(Word::Status(Box::new(said(0)))),
+        with_word(ReportedStatus::Status(Box::new(said(0)))),
         Vec::<String>::new(),
         "it answers: only its kubelet is away"
     );
-    assert_eq!(with_word(Word::Unasked), Vec::<String>::new(), "the operator has not asked yet");
+    assert_eq!(with_word(ReportedStatus::Unasked), Vec::<String>::new(), "the operator has not asked yet");
     let mut unready = after(&observed, 300);
     unready.pods[0].status.as_mut().unwrap().conditions.as_mut().unwrap()[0].status = "False".to_owned();
     assert_eq!(steps(&pool, &unready), Vec::<String>::new(), "the kubelet itself reports the pod as not ready");

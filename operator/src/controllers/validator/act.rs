@@ -46,7 +46,7 @@ pub(super) async fn act(
             if context.write(write).await? == WriteOutcome::Written
                 && let Some(event) = event.clone()
             {
-                context.announcer.announce(validator.object_ref(&()), Announcement::from(event));
+                context.recorder.announce(validator.object_ref(&()), Announcement::from(event));
             }
             Ok(Outcome::Done)
         }

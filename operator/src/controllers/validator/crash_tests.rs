@@ -41,7 +41,7 @@ use crate::{
     controllers::fixtures::{network, now},
     domain::conditions::{Reason, find, is_true},
     ledger::{Ledger, OwnerKey, OwnerView},
-    probe::Word,
+    probe::ReportedStatus,
 };
 
 const BALANCE: u64 = 1_000;
@@ -297,7 +297,7 @@ impl Check {
         let mut observed = Observed {
             now: now(),
             network: Some(network("demo-1")),
-            word: Word::Status(Box::new(said)),
+            word: ReportedStatus::Status(Box::new(said)),
             channel: None,
             owner: Some(key),
             elder: None,

@@ -19,8 +19,8 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum,
     },
-    ledger::{Asked, Ledger, LedgerError, OwnerKey, OwnerView},
-    probe::Word,
+    ledger::{Ledger, LedgerError, LedgerNode, OwnerKey, OwnerView},
+    probe::ReportedStatus,
     resources::names,
     runtime::{find, named},
 };
@@ -32,7 +32,7 @@ pub struct Observed {
     /// The validator's Network, if it exists.
     pub network: Option<Network>,
     /// The status reported by the node whose key is to vote.
-    pub word: Word,
+    pub word: ReportedStatus,
     /// A connection to that node.
     pub channel: Option<Channel>,
     /// The owner's key, or why it is unavailable. Not read if only the address is needed and already known.
@@ -117,8 +117,8 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         Some((context.probes.latest(&key, &uid), context.probes.channel(&key, &uid)))
     };
     let voters = nodes.iter().filter_map(|node| {
-        let (Word::Status(said), Some(channel)) = reach(node)? else { return None };
-        Some(Asked {
+        let (ReportedStatus::Status(said), Some(channel)) = reach(node)? else { return None };
+        Some(LedgerNode {
             name: node.name_any(),
             power: said.power,
             total_power: said.total_power,
@@ -127,10 +127,11 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         })
     });
     let ledger = Ledger::new(voters.collect());
-    let is_early = nodes.iter().filter_map(reach).any(|(word, _)| matches!(word, Word::Unasked));
+    let is_early = nodes.iter().filter_map(reach).any(|(word, _)| matches!(word, ReportedStatus::Unasked));
     let node = named(&nodes, replacement::meant(validator));
-    let (word, channel) =
-        node.and_then(reach).unwrap_or_else(|| (Word::Unknown("its container is not running".to_owned()), None));
+    let (word, channel) = node
+        .and_then(reach)
+        .unwrap_or_else(|| (ReportedStatus::Unknown("its container is not running".to_owned()), None));
 
     let address = address_of(validator, owner.as_ref());
     let elder = address.and_then(|address| elder(context, &namespace, validator, address));

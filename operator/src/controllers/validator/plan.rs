@@ -16,7 +16,7 @@ use crate::{
         ownership::{Ownership, ownership},
     },
     ledger::OwnerView,
-    probe::Word,
+    probe::ReportedStatus,
     runtime::{Write, named, needs_apply},
 };
 
@@ -240,8 +240,8 @@ fn wish<'a>(
         return DesiredState::Out;
     }
     let key = match &observed.word {
-        Word::Status(said) => bizra_proto::ceremony::decode_hex(&said.public_key),
-        Word::Unasked | Word::Unknown(_) => None,
+        ReportedStatus::Status(said) => bizra_proto::ceremony::decode_hex(&said.public_key),
+        ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
     };
     DesiredState::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
 }

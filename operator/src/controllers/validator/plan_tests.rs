@@ -46,7 +46,7 @@ pub(in crate::controllers::validator) fn observed(balance: u64) -> Observed {
     Observed {
         now: now(),
         network: Some(network("demo-1")),
-        word: Word::Status(Box::new(said)),
+        word: ReportedStatus::Status(Box::new(said)),
         channel: None,
         owner: Some(Ok(owner(7))),
         elder: None,

@@ -24,7 +24,7 @@ use crate::{
         ownership::{Ownership, ownership},
     },
     ledger::OwnerView,
-    probe::Word,
+    probe::ReportedStatus,
     resources::{controlled_by, labels, names, pod},
     runtime::named,
 };
@@ -186,7 +186,7 @@ pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
         ..NodeAssignment::default()
     };
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
-    if let (Some(replacement), Some(owner), Some(view), Word::Status(said)) =
+    if let (Some(replacement), Some(owner), Some(view), ReportedStatus::Status(said)) =
         (&places.replacement, &owner, view, &observed.word)
         && decode_hex(&said.public_key).is_some_and(|key: [u8; 32]| is_effective(view, owner, &key))
     {
@@ -231,7 +231,8 @@ fn can_finalize_rotation(observed: &Observed) -> bool {
 /// Why a node counts as lost: its host has been lost for the grace period, and the node does not respond.
 fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason> {
     let pod = named(&observed.around.pods, node)?;
-    let loss = hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.word, Word::Unknown(_)))?;
+    let loss =
+        hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.word, ReportedStatus::Unknown(_)))?;
     let grace = SignedDuration::from_secs(i64::from(validator.spec.host_grace_seconds));
     if observed.now.duration_since(loss.since) < grace {
         return None;

@@ -51,7 +51,7 @@ fn observed() -> Observed {
     let status = json!({"conditions": [told("ContainersReady", "True"), told("Ready", "False")]});
     pod.status = Some(serde_json::from_value(status).unwrap());
     observed.around = Nodes { nodes: vec![node(0)], pods: vec![pod], claims: vec![claim_of(0)] };
-    observed.word = Word::Unknown("timed out".to_owned());
+    observed.word = ReportedStatus::Unknown("timed out".to_owned());
     observed
 }
 
@@ -60,8 +60,8 @@ fn later(mut observed: Observed, seconds: i64) -> Observed {
     observed
 }
 
-fn says(key: [u8; 32]) -> Word {
-    Word::Status(Box::new(v1::NodeStatus { public_key: hex::encode(key), ..Default::default() }))
+fn says(key: [u8; 32]) -> ReportedStatus {
+    ReportedStatus::Status(Box::new(v1::NodeStatus { public_key: hex::encode(key), ..Default::default() }))
 }
 
 fn step(plan: &Plan) -> String {
@@ -100,7 +100,7 @@ fn replacement_needs_two_sources_the_grace_period_and_a_possible_key_rotation() 
         plan(&fresh, &observed).places.replacement
     };
     assert_eq!(replaced(&|observed| observed.word = says(OLD)), None, "only its kubelet is unreachable");
-    assert_eq!(replaced(&|observed| observed.word = Word::Unasked), None);
+    assert_eq!(replaced(&|observed| observed.word = ReportedStatus::Unasked), None);
     assert_eq!(
         replaced(&|observed| observed.owner = Some(Err(Reason::new("SecretMissing", "")))),
         None,

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::{UnbondingStake, Validator, ValidatorStatus, condition},
     controllers::{Context, ReconcileError, signed},
-    domain::conditions::{Conditions, Headway, Reason, Truth, announcements, is_true},
+    domain::conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, is_true},
     ledger::OwnerView,
     runtime::Announcement,
 };
@@ -65,7 +65,7 @@ pub async fn report(
                 Announcement::from(Reason::new(&format!("{:?}{word}", settled.step), note))
             });
             for announcement in settled.into_iter().chain(news) {
-                context.announcer.announce(validator.object_ref(&()), announcement);
+                context.recorder.announce(validator.object_ref(&()), announcement);
             }
             Ok(reported)
         }
@@ -100,8 +100,8 @@ pub fn status(
 
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     let is_ready = plan.is_done && in_the_way.is_none();
-    conditions.set(condition::READY, Truth::from(is_ready), reason);
-    conditions.set_progress(&Headway {
+    conditions.set(condition::READY, ConditionStatus::from(is_ready), reason);
+    conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason,
         is_done: plan.step.is_none(),
@@ -114,10 +114,10 @@ pub fn status(
     match replacement::obstacle(validator, observed) {
         None => {
             let message = "a lost key can be replaced by key rotation";
-            conditions.set(condition::KEY_REPLACEABLE, Truth::True, &Reason::new("OwnerCanRotate", message));
+            conditions.set(condition::KEY_REPLACEABLE, ConditionStatus::True, &Reason::new("OwnerCanRotate", message));
         }
         Some(reason) => {
-            let truth = if reason.word == "ChainSilent" { Truth::Unknown } else { Truth::False };
+            let truth = if reason.word == "ChainSilent" { ConditionStatus::Unknown } else { ConditionStatus::False };
             conditions.set(condition::KEY_REPLACEABLE, truth, &reason);
         }
     }
@@ -178,13 +178,17 @@ fn set_of_chain(
             condition::KEY_HEALTHY,
             condition::JAILED,
         ] {
-            conditions.set(type_, Truth::Unknown, &unknown);
+            conditions.set(type_, ConditionStatus::Unknown, &unknown);
         }
         return;
     };
     let chain = &view.validator;
     let mut set = |type_: &str, holds: bool, word: &str, otherwise: &str, message: String| {
-        conditions.set(type_, Truth::from(holds), &Reason::new(if holds { word } else { otherwise }, message));
+        conditions.set(
+            type_,
+            ConditionStatus::from(holds),
+            &Reason::new(if holds { word } else { otherwise }, message),
+        );
     };
     let wanted = validator.spec.stake.parse().unwrap_or(u64::MAX);
     let stake = format!("{} of {wanted} base units are reserved", chain.reserved_stake);
@@ -206,21 +210,24 @@ fn set_of_chain(
     set(condition::JAILED, is_jailed, "Equivocated", "NotJailed", jailed.to_owned());
     let node = replacement::meant(validator);
     let (truth, reason) = match said {
-        None => (Truth::Unknown, Reason::new("NodeSilent", format!("BizraNode {node} has not reported its key"))),
+        None => {
+            (ConditionStatus::Unknown, Reason::new("NodeSilent", format!("BizraNode {node} has not reported its key")))
+        }
         Some(said) if said.signing_state() == SigningState::Refused => {
             let message = format!(
                 "peers have seen a signature by this key that is newer than the signing record of BizraNode {node}; the node has stopped signing"
             );
-            (Truth::False, Reason::new("SignedElsewhere", message))
+            (ConditionStatus::False, Reason::new("SignedElsewhere", message))
         }
-        Some(said) if said.public_key == hex::encode(&chain.consensus_key) => {
-            (Truth::True, Reason::new("KeyOfNode", format!("the registered key matches the key of BizraNode {node}")))
-        }
+        Some(said) if said.public_key == hex::encode(&chain.consensus_key) => (
+            ConditionStatus::True,
+            Reason::new("KeyOfNode", format!("the registered key matches the key of BizraNode {node}")),
+        ),
         Some(_) if chain.consensus_key.is_empty() => {
-            (Truth::Unknown, Reason::new("NoKey", "no key is registered".to_owned()))
+            (ConditionStatus::Unknown, Reason::new("NoKey", "no key is registered".to_owned()))
         }
         Some(_) => (
-            Truth::False,
+            ConditionStatus::False,
             Reason::new("AnotherKey", format!("the registered key differs from the key of BizraNode {node}")),
         ),
     };

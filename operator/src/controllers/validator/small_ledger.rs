@@ -188,7 +188,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use bizra_ledger::{
-        Conduct, Domain, EntryKey, Member, Money, Notes, OperationError, Registry, Stake, Turn, Validator,
+        Domain, EntryKey, LeaderRecord, Member, OperationContext, OperationError, Registry, SideEffects, Stake,
+        StakeTotals, Validator,
     };
     use bizra_proto::parameters::Parameters;
     use bizra_simplex::Protocol;
@@ -210,7 +211,7 @@ mod tests {
         registry: Registry,
         book: Book,
         balance: u64,
-        money: Money,
+        money: StakeTotals,
         height: u64,
     }
 
@@ -218,13 +219,13 @@ mod tests {
         fn new() -> Self {
             let mut book = Book::default();
             let other = |seed: u8| {
-                let (owner, name, conduct) = (Address([seed; 32]), format!("other{seed}"), Conduct::default());
+                let (owner, name, conduct) = (Address([seed; 32]), format!("other{seed}"), LeaderRecord::default());
                 (Member { owner, name, consensus_key: [seed; 32], power: 1_000_000, conduct }, 0)
             };
             let unbonding_epochs = UNBONDING as u32;
             let parameters = Parameters { stake_per_power: 1, unbonding_epochs, ..Parameters::default() };
             let registry = Registry::genesis(OTHERS.map(other).collect(), parameters, &mut book).unwrap();
-            let mut real = Self { registry, book, balance: BALANCE, money: Money::default(), height: 0 };
+            let mut real = Self { registry, book, balance: BALANCE, money: StakeTotals::default(), height: 0 };
             real.cut_off();
             real
         }
@@ -237,7 +238,7 @@ mod tests {
         }
 
         fn execute(&mut self, operation: &Operation) -> Result<(), &'static str> {
-            let mut turn = Turn {
+            let mut turn = OperationContext {
                 rules: Protocol::LATEST.rules(),
                 entries: &mut self.book,
                 height: self.height,
@@ -245,7 +246,7 @@ mod tests {
                 domain: &|_| Digest::default(),
                 verify: &|_, _, _| true,
                 signature_checks: &mut 0,
-                notes: &mut Notes::default(),
+                notes: &mut SideEffects::default(),
             };
             match self.registry.execute(operation, OWNER, &mut self.balance, &mut self.money, &mut turn) {
                 Ok(()) => Ok(()),

@@ -82,7 +82,7 @@ async fn status_reports_each_state() -> Outcome {
         let line = format!("kubectl --namespace {} create {what}", scene.namespace);
         run(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()).await?;
     }
-    guest.reads("without the right to ask nodes", 2, &["no node could be asked", "no right"]).await;
+    guest.reads("without the right to ask nodes", 2, &["no node could be queried", "no permission"]).await;
 
     let margin = "one more validator down stops the chain";
     admin.orders("fence demo-v3").await;
@@ -91,20 +91,20 @@ async fn status_reports_each_state() -> Outcome {
     admin.waits_until_all_is_well().await?;
 
     let cut = Hosts::embedded()?.cut_link(&scene.host_of("demo-v2").await?).await?;
-    admin.reads("one cut off", 1, &[margin, "demo-v2 cannot be asked"]).await;
+    admin.reads("one cut off", 1, &[margin, "demo-v2 cannot be queried"]).await;
     cut.heal().await?;
     admin.waits_until_all_is_well().await?;
 
     let first = lose(&scene, &["demo-v0"]).await?;
-    admin.reads("one down", 1, &[margin, "demo-v0 cannot be asked"]).await;
+    admin.reads("one down", 1, &[margin, "demo-v0 cannot be queried"]).await;
     let second = lose(&scene, &["demo-v1"]).await?;
     // A pause counts from its fourth second on.
     let is_halted = || async {
         let (_, said) = admin.types("status").await;
-        Ok(if said.contains("THE CHAIN STANDS STILL") { Ok(()) } else { Err(said) })
+        Ok(if said.contains("THE CHAIN IS HALTED") { Ok(()) } else { Err(said) })
     };
     scene.wait("the status reports the halt", 30, is_halted).await?;
-    admin.reads("halted", 1, &["THE CHAIN STANDS STILL", "demo-v0 ", "demo-v1 "]).await;
+    admin.reads("halted", 1, &["THE CHAIN IS HALTED", "demo-v0 ", "demo-v1 "]).await;
     drop((first, second));
     scene.remove().await
 }

@@ -15,7 +15,7 @@ use crate::{
         quorum,
     },
     planted::{self, Bug},
-    probe::Word,
+    probe::ReportedStatus,
     resources::{
         claim, controlled_by,
         growth::{self, Fill, Growth},
@@ -246,8 +246,8 @@ impl Planner<'_> {
             return Fill::Full;
         }
         match &self.observed.word {
-            Word::Status(said) => Fill::of(said.volume_total_bytes, said.volume_free_bytes),
-            Word::Unasked | Word::Unknown(_) => Fill::Unknown,
+            ReportedStatus::Status(said) => Fill::of(said.volume_total_bytes, said.volume_free_bytes),
+            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => Fill::Unknown,
         }
     }
 }
