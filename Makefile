@@ -12,6 +12,8 @@ DIST := $(CARGO_TARGET_DIR)/dist
 SEEDS ?= 1000
 PROGRAMS := --bin bizra-operator --bin bizra-node --bin bizra-projection
 ALL_STORES := --features bizra-projection/all-stores
+# Benchmarks and what they measure are fully optimized, including the C code that .cargo/native.toml leaves unoptimized.
+BUILD_DIST := env CFLAGS=-O2 HOST_CFLAGS= cargo build --profile dist --locked --workspace $(ALL_STORES)
 
 # CLUSTER selects the Kubernetes for the demo and the end-to-end tests: embedded, kind, k3d or minikube. The shell's KUBECONFIG may point
 # to production, so it is used only if it is passed to make: make demo KUBECONFIG=path
@@ -46,7 +48,7 @@ binaries: setup
 
 .PHONY: build-dist
 build-dist: setup ## Build fully optimized binaries in target/dist, as benchmarks use them
-	@CFLAGS=-O2 HOST_CFLAGS= scripts/step.sh build-dist cargo build --profile dist --locked --workspace $(ALL_STORES) $(PROGRAMS)
+	@scripts/step.sh build-dist $(BUILD_DIST) $(PROGRAMS)
 
 .PHONY: devnet
 devnet: ## Run four validators without Kubernetes and send payments, until Ctrl-C
@@ -182,13 +184,13 @@ bench-scale: setup ## Simulate finality and traffic for 4 to 100 validators in f
 
 .PHONY: bench
 bench: build-dist ## Benchmark four local validators at RATE=10000 per second and up to saturation (ten minutes; MODE=signed|opaque); JSON in target/bench/
-	@scripts/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
-	@$(BIN)/bizra-bench --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
 
 .PHONY: bench-against
 bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each (five minutes)
-	@scripts/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
-	@$(BIN)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) --duration 10 --runs 6 against $(OTHER)
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node --rate $(or $(RATE),5000) --duration 10 --runs 6 against $(OTHER)
 
 .PHONY: faults-node
 faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 power cuts and FLIPS=240 flipped bytes at RATE=400 (half an hour); JSON in target/faults/
@@ -198,8 +200,8 @@ faults-node: binaries ## Test real validators with KILLS=300 kills, CUTS=100 pow
 
 .PHONY: soak
 soak: build-dist ## Run a devnet for MINUTES=30 at RATE=n and check for losses and slowdowns; JSON in target/soak/
-	@scripts/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
-	@$(BIN)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(RATE),--rate $(RATE))
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(RATE),--rate $(RATE))
 
 .PHONY: upgrade
 upgrade: binaries ## Upgrade four validators from a release (ea1cc75, or OLD=path/to/bizra-node) one at a time under load; JSON in target/upgrade/
@@ -223,37 +225,37 @@ e2e-flux: binaries ## Package the chart with a real Flux, then install and upgra
 
 .PHONY: flood
 flood: build-dist ## Flood validators with hostile clients and peers at RATE=3000, and measure P99 and memory; JSON in target/flood/
-	@scripts/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
-	@$(BIN)/bizra-faults flood --node $(DIST)/bizra-node --rate $(or $(RATE),3000)
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+	@$(DIST)/bizra-faults flood --node $(DIST)/bizra-node --rate $(or $(RATE),3000)
 
 .PHONY: bench-edge
 bench-edge: build-dist ## Measure the latency that full nodes and gateways add at RATE=10000; JSON in target/bench/edge.json
-	@scripts/step.sh build-bench-edge cargo build --release --locked --workspace --bin bizra-bench-edge
-	@BIZRA_EDGE_BIN=$$(tests/edge/build.sh) $(BIN)/bizra-bench-edge --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE))
+	@scripts/step.sh build-bench-edge $(BUILD_DIST) --bin bizra-bench-edge
+	@BIZRA_EDGE_BIN=$$(tests/edge/build.sh) $(DIST)/bizra-bench-edge --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE))
 
 .PHONY: bench-projections
 bench-projections: build-dist ## Measure how fast TRANSACTIONS=200000 reach PostgreSQL and Kafka, against plain COPY and a plain producer; JSON in target/bench/
-	@scripts/step.sh build-bench-projections cargo build --release --locked --workspace --bin bizra-bench-projections
+	@scripts/step.sh build-bench-projections $(BUILD_DIST) --bin bizra-bench-projections
 	@BIZRA_POSTGRES=$$(tests/projections/build.sh) BIZRA_KAFKA=$$(tests/projections/java.sh kafka) BIZRA_NODE_BINARY=$(DIST)/bizra-node \
-		$(BIN)/bizra-bench-projections $(if $(TRANSACTIONS),--transactions $(TRANSACTIONS)) $(if $(RATE),--rate $(RATE))
+		$(DIST)/bizra-bench-projections $(if $(TRANSACTIONS),--transactions $(TRANSACTIONS)) $(if $(RATE),--rate $(RATE))
 
 .PHONY: bench-traces
 bench-traces: build-dist ## Measure throughput with and without tracing to a real Jaeger (STARTS=10, RATE=40000)
 	@scripts/step.sh build-jaeger tests/monitoring/go.sh jaeger
-	@scripts/step.sh build-bench-traces cargo build --release --locked --workspace --bin bizra-bench-traces
-	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(BIN)/bizra-bench-traces
+	@scripts/step.sh build-bench-traces $(BUILD_DIST) --bin bizra-bench-traces
+	@BIZRA_JAEGER=$$(tests/monitoring/go.sh jaeger) BIZRA_NODE_BINARY=$(DIST)/bizra-node $(DIST)/bizra-bench-traces
 
 .PHONY: bench-peer
 bench-peer: build-dist ## Compare BIZRA with stock and tuned CometBFT (20 minutes, or 4 with QUICK=1); JSON in target/bench/peer.json
-	@scripts/step.sh build-bench cargo build --release --locked --workspace --bin bizra-bench
+	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@scripts/step.sh build-peer bench/cometbft/build.sh
-	@$(BIN)/bizra-bench --node $(DIST)/bizra-node peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
+	@$(DIST)/bizra-bench --node $(DIST)/bizra-node peer --programs "$$(bench/cometbft/build.sh)" $(if $(QUICK),--quick)
 
 .PHONY: bench-operator
 bench-operator: build-dist ## Compare the operator with a minimal Go operator at 1,000 and 5,000 nodes (half an hour, or 4 minutes with QUICK=1); JSON in target/bench/
-	@scripts/step.sh build-bench-operator cargo build --release --locked --workspace --bin bizra-bench-operator
+	@scripts/step.sh build-bench-operator $(BUILD_DIST) --bin bizra-bench-operator
 	@scripts/step.sh build-bench-peer bench/operator/peer/build.sh
-	@BIZRA_CLUSTER_BIN=$$(BIZRA_CLUSTER_SOURCE=1 tools/cluster/build.sh) $(BIN)/bizra-bench-operator --operator $(DIST)/bizra-operator \
+	@BIZRA_CLUSTER_BIN=$$(BIZRA_CLUSTER_SOURCE=1 tools/cluster/build.sh) $(DIST)/bizra-bench-operator --operator $(DIST)/bizra-operator \
 		--peer "$$(bench/operator/peer/build.sh)" $(if $(QUICK),--quick)
 
 .PHONY: mutate-crs

@@ -40,7 +40,7 @@ suite_all() {
     step site make docs
     common_steps --include-ignored
     step doc-tests $cargo_test --doc
-    step benchmark-unit cargo test --release --locked --workspace --lib --bins -- --skip no_order_of_steps
+    step benchmark-unit cargo test --release --locked --workspace --lib --bins
     step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
 
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bizra_driver::{Batch, Member, PublicKey};
 use bizra_ledger::{
-    Account, BlockAccounts, Conduct, Domain, Entries, EntryKey, Ordered, RECEIPT_BLOCKS, RECENT_BLOCKS, Registry,
-    Stake, State, StorageError, Surroundings, Validator, ValidatorSetRecord, is_reported,
+    Account, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, LeaderRecord, Ordered, RECEIPT_BLOCKS,
+    RECENT_BLOCKS, Registry, Stake, State, StorageError, Validator, ValidatorSetRecord, is_reported,
 };
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::{Digest, Epoch, Signature};
@@ -96,7 +96,7 @@ impl Ledger {
         let member = |(owner, (node, power)): (usize, &(usize, u64))| {
             let (owner, name) = (address(owner), name_of(owner));
             let consensus_key = key_of(*node).0;
-            (bizra_ledger::Member { owner, name, consensus_key, power: *power, conduct: Conduct::default() }, 0)
+            (bizra_ledger::Member { owner, name, consensus_key, power: *power, conduct: LeaderRecord::default() }, 0)
         };
         let members = schedule.of(Epoch(0)).iter().enumerate().map(member).collect();
         let blocks = schedule.blocks().unwrap_or(u64::MAX);
@@ -158,7 +158,7 @@ impl Ledger {
             key_of(node).0 == key && keys.verify(node, message, signature)
         };
         let mut state = BlockState { book, accounts, receipts };
-        let surroundings = Surroundings { recent, domain: &|_| *genesis_hash, verify: &verify };
+        let surroundings = BlockEnvironment { recent, domain: &|_| *genesis_hash, verify: &verify };
         let executed = bizra_ledger::execute(block, &transactions, sums, registry, &mut state, &surroundings)?;
         if !executed.charges_failures {
             receipts.extend(executed.receipts.iter().map(|(receipt, _)| (receipt.id, height)));

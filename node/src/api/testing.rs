@@ -10,19 +10,24 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bizra_driver::batch::Batch;
+use bizra_driver::light::Headers;
 use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::block::Block;
+use bizra_simplex::types::Height;
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
+use bytes::Bytes;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
+use crate::block_store::BlockView;
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::event_store;
 use crate::mempool::{Outlets, PackedBatch, Role, TransactionMetrics};
 use crate::state::{BlockOutcome, Ledger, LedgerMetrics};
 use crate::storage::Database;
+use crate::storage::StorageError;
 
 /// Name of the chain of the node.
 pub(crate) const CHAIN: &str = "demo-1";

@@ -5,6 +5,7 @@ use bizra_proto::v1;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::submit_event::Event;
 use bizra_transaction::{Address, TransactionId, Transfer};
+use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

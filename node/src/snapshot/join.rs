@@ -357,7 +357,7 @@ impl Joiner {
                 }
                 Ok(_) => {}
                 Err(StorageError::Corrupt(what)) => {
-                    tracing::warn!("a partially downloaded snapshot is corrupt: {what}")
+                    tracing::warn!("a partially downloaded snapshot is corrupt: {what}");
                 }
                 Err(error) => return Err(error),
             }

@@ -10,7 +10,7 @@ use bizra_node::identity::SignerFolder;
 use bizra_operator::certificates::{Authority, NodeNames, Trust};
 use bizra_operator::chain::Mark;
 use bizra_operator::metrics::Metrics;
-use bizra_operator::probe::{PollSettings, ProbeTarget, Probes, Word, poll_forever};
+use bizra_operator::probe::{PollSettings, ProbeTarget, Probes, ReportedStatus, poll_forever};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
@@ -93,8 +93,8 @@ impl Operator {
     /// Power and total power of each node, as far as it is proven.
     pub(crate) fn powers(&self) -> BTreeMap<usize, (u64, u64)> {
         let said = |&node: &usize| match self.probes.latest(&Self::key(node), &node.to_string()) {
-            Word::Status(said) => Some((node, (said.power, said.total_power))),
-            Word::Unasked | Word::Unknown(_) => None,
+            ReportedStatus::Status(said) => Some((node, (said.power, said.total_power))),
+            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
         };
         self.nodes.iter().filter_map(said).collect()
     }
