@@ -14,10 +14,10 @@ pub(crate) async fn request_until_keys_are_fetched(stack: &Stack, client: &mut C
             let response = client.get("/v1/chain").await;
             assert_eq!(response.status, 200, "{}", response.body);
         }
-        let fetched = fetches();
-        if fetched >= target {
+        let count = fetches();
+        if count >= target {
             return;
         }
-        progress.observe(fetched);
+        progress.observe(count);
     }
 }
