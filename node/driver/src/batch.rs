@@ -1,5 +1,5 @@
-//! Batches: the unit of dissemination. A validator packs admitted transactions into a batch, sends it once to every
-//! other validator, and the chain orders its digest.
+//! Batches, the unit of dissemination. A validator packs admitted transactions into a batch and sends it once to every
+//! other validator. The chain then orders the batch's digest.
 
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
 use bytes::Bytes;
@@ -10,14 +10,14 @@ pub const BATCH_PAYLOAD_MAX_BYTES: usize = 512 * 1024;
 
 const BATCH_DOMAIN: &[u8] = b"bizra/v1/batch\0";
 
-/// Transactions on their way into the chain. The payload is opaque here; the application knows its layout.
+/// A signed list of transactions. The payload is opaque to the driver; the application defines its layout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     /// The epoch in which `origin` is a validator. A block orders batches of its own epoch and the one before.
     pub epoch: Epoch,
     /// The validator that admitted the transactions.
     pub origin: ValidatorIndex,
-    /// Grows by one for each batch of an origin; gaps are allowed after a restart.
+    /// The origin's sequence number. It increases by one for each batch, and may have gaps after a restart.
     pub sequence: u64,
     /// Encoded transactions.
     pub payload: Bytes,
@@ -26,8 +26,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// What the chain orders: SHA-256 over genesis hash, epoch, origin, sequence and payload. The genesis hash keeps a
-    /// batch of one chain out of another.
+    /// Returns the digest that the chain orders: SHA-256 over genesis hash, epoch, origin, sequence and payload. The
+    /// genesis hash prevents replay on another chain.
     pub fn digest(&self, genesis_hash: Digest) -> Digest {
         let mut hash = Context::new(&SHA256);
         hash.update(BATCH_DOMAIN);
@@ -41,7 +41,7 @@ impl Batch {
         digest
     }
 
-    /// True if a block of this epoch may order the batch.
+    /// Returns true if a block of this epoch may order the batch.
     pub fn fits(&self, epoch: Epoch) -> bool {
         self.epoch == epoch || self.epoch.next() == epoch
     }

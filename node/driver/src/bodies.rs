@@ -1,37 +1,37 @@
-//! From a block's digests to bodies to its execution (D1–D4, H1): which batches a leader names, whether a block may be voted for,
-//! and what is done with it once it is final.
+//! The life cycle of batches (D1–D4, H1): which ones a leader lists, whether a block's bodies allow a vote, and how a
+//! finalized block is executed.
 
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
+use crate::availability::{HELD_MAX, Unconfirmed};
 use crate::batch::Batch;
 use crate::data::Bodies;
 use crate::driver::{Destination, Driver, Fence, Halt};
-use crate::holding::{HELD_MAX, Unsure};
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::wire::PeerMessage;
 
-/// How far a block may be ahead of this node's clock: clocks that are further off are not worth a view of their leader.
+/// How far a block's time may be ahead of this node's clock. A leader whose clock is further ahead loses its view.
 const AHEAD_MAX_MILLISECONDS: u64 = 3_600_000;
 
 /// A block that waits for its bodies.
-pub(crate) struct Awaited {
+pub(crate) struct PendingBlock {
     block: Block,
     leader: ValidatorIndex,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// Batches for a new block. Others are asked which of those they hold that may not be named yet (D4).
+    /// Selects the batches for a new block, and asks peers whether they hold those that may not be listed yet (D4).
     pub(crate) fn select(&mut self, ancestors: &[Block]) -> Vec<Digest> {
         let Config { me: Some(me), validators, .. } = self.core.config() else { return Vec::new() };
-        let (holding, mut unsure) = (&self.holding, Unsure::default());
-        let may_name = |digest, batch: &Batch| holding.may_name(digest, batch, validators, &mut unsure);
+        let (availability, mut unconfirmed) = (&self.availability, Unconfirmed::default());
+        let may_name = |digest, batch: &Batch| availability.may_name(digest, batch, validators, &mut unconfirmed);
         let chosen = self.data.select(self.now, ancestors, may_name);
-        let question = self.holding.question(&unsure, *me);
-        if !question.is_empty() {
-            self.turn.send(Destination::All, PeerMessage::FetchHeld(question));
+        let request = self.availability.next_request(&unconfirmed, *me);
+        if !request.is_empty() {
+            self.turn.send(Destination::All, PeerMessage::FetchHeld(request));
         }
         chosen
     }
@@ -39,21 +39,22 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn commit(&mut self, blocks: Vec<Block>, certificate: Certificate) {
         self.data.order(&blocks);
         let data = &self.data;
-        self.holding.ordered(&blocks, |digest| data.get(*digest));
+        self.availability.ordered(&blocks, |digest| data.get(*digest));
         let height = self.core.anchor().height();
         self.undecided.retain(|_, awaited| awaited.block.height > height);
         self.execution.enqueue(&blocks);
         self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue()));
         self.turn.finalize(blocks, certificate);
-        // Nothing of the next epoch helps who lacks the end of this one.
+        // A peer cannot use anything from the next epoch until it has the end of this one.
         if self.core.is_over() {
             self.forward();
         }
-        // More may be waiting where this came from.
+        // More finalized blocks may be available.
         self.catch_up.expedite_range(self.now);
     }
 
-    /// D3 and V7 for ancestors at or below the last finalised block; those above are the core's to compare.
+    /// Checks D3 and V7 against the finalized ancestors, then waits for the block's bodies. The core checks the
+    /// unfinalized ancestors.
     pub(crate) fn await_bodies(&mut self, block: Block, leader: ValidatorIndex) -> Result<(), Halt> {
         for batch in &block.batches {
             if !planted(Bug::BatchOrderedTwice) && self.is_ordered(*batch)? {
@@ -61,28 +62,28 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 return Ok(());
             }
         }
-        if self.is_ahead(&block) || !self.contradictions_hold(&block)? {
+        if self.is_ahead(&block) || !self.verify_reports(&block)? {
             self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
             return Ok(());
         }
-        self.undecided.insert(block.digest(), Awaited { block, leader });
+        self.undecided.insert(block.digest(), PendingBlock { block, leader });
         self.decided_with = None;
         Ok(())
     }
 
-    /// H4: one leader with a wrong clock would set the time of all blocks to come.
+    /// H4: without this limit, one leader with a wrong clock would set the time of all later blocks.
     fn is_ahead(&self, block: &Block) -> bool {
         let parent = self.core.block(block.parent).map_or(0, |parent| parent.time_milliseconds);
         let latest = self.wall_milliseconds.saturating_add(AHEAD_MAX_MILLISECONDS).max(parent);
         block.time_milliseconds > latest && !planted(Bug::TimeUnbounded)
     }
 
-    /// True if a finalised block orders the batch, also one of this very turn.
+    /// Returns true if a finalized block orders the batch, including a block finalized in this turn.
     pub(crate) fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError> {
         Ok(self.turn.orders(batch) || self.disk.is_ordered(batch)?)
     }
 
-    /// D2, H1: which of the awaited blocks have all their bodies and name a state that is executed here.
+    /// D2, H1: returns a verdict to the core for each pending block whose bodies and checkpoint can now be checked.
     pub(crate) fn decide(&mut self) -> Result<(), Halt> {
         if self.undecided.is_empty() {
             return Ok(());
@@ -95,7 +96,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut decided = Vec::new();
         for (digest, awaited) in &self.undecided {
             let verdict = match self.data.examine(self.now, &awaited.block, awaited.leader) {
-                Bodies::Held => match self.judge_header(&awaited.block)? {
+                Bodies::Held => match self.check_header(&awaited.block)? {
                     Some(true) => Verdict::Held,
                     Some(false) => Verdict::Invalid,
                     None => continue,
@@ -112,7 +113,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Executes finalised blocks whose bodies are held, in order.
+    /// Executes finalized blocks whose bodies are held, in order.
     pub(crate) fn execute(&mut self) {
         while let Some(change) = self.execution.take_ready(&mut self.data) {
             self.turn.push_change(change);
@@ -120,7 +121,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.fetch_ahead();
     }
 
-    /// Asks for bodies of the next finalised blocks together, not one block after the other.
+    /// Requests the bodies of several queued blocks together instead of one block at a time.
     pub(crate) fn fetch_ahead(&mut self) {
         let missing: Vec<Digest> = self
             .execution
@@ -151,12 +152,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         batch.digest(self.settings.genesis_hash)
     }
 
-    /// Who signed a batch, if its epoch's validators are still kept.
+    /// Returns the key of a batch's origin, if the validators of its epoch are still kept.
     pub(crate) fn author(&self, batch: &Batch) -> Option<PublicKey> {
         self.rosters.get(&batch.epoch)?.key(batch.origin)
     }
 
-    /// Packs admitted transactions into a batch of this node and pushes it once to everybody.
+    /// Packs admitted transactions into a batch and broadcasts it once.
     pub(crate) fn add_payload(&mut self, payload: Bytes) {
         let Config { me, epoch, .. } = *self.core.config();
         let Some(origin) = me.filter(|_| self.settings.fence == Fence::Open) else {
@@ -172,8 +173,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.keep(digest, batch);
     }
 
-    /// Forgets the unordered batches that no block of this epoch may order. What was admitted here is sent anew.
-    pub(crate) fn leave_behind(&mut self, epoch: Epoch) {
+    /// Drops the unordered batches that no block of this epoch may order, and resubmits the payloads of this node's
+    /// own.
+    pub(crate) fn drop_expired_batches(&mut self, epoch: Epoch) {
         let mut forgotten = self.data.enter(epoch);
         if forgotten.is_empty() {
             return;
@@ -188,18 +190,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Asks the others for what this node has sent and nobody orders: who lacks it fetches it then.
+    /// Announces this node's batches that remain unordered, so that peers that lack them fetch them.
     pub(crate) fn remind(&mut self) {
         let Some(own) = self.keys.public_key() else { return };
-        let late = self.reminder.take(self.now, self.data.lines(), own);
+        let late = self.reminder.take(self.now, self.data.queues(), own);
         if !late.is_empty() {
             self.turn.send(Destination::All, PeerMessage::FetchHeld(late));
         }
     }
 
-    /// A leader that has wasted its last view may not know that there is work: whoever made a batch may have kept it from this leader alone,
-    /// whose time runs with everybody else. It asks for what it lacks.
-    pub(crate) fn tell_leader(&mut self) {
+    /// Announces pending batches to a leader whose last view was nullified, so that it can fetch those it lacks. An
+    /// origin may have withheld a batch from this leader alone, while the timers of all other validators are running.
+    pub(crate) fn notify_leader(&mut self) {
         let view = (self.core.config().epoch, self.core.view());
         if !self.pacing.should_notify(view) || planted(Bug::LeaderNotTold) {
             return;
@@ -212,7 +214,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Pushes this node's unordered batches once more: if it does not vote any more, nobody asks it for what others miss.
+    /// Broadcasts this node's unordered batches again. If the node no longer votes, peers will not request them from
+    /// it.
     pub(crate) fn push_own_batches(&mut self) {
         let Some(own) = self.keys.public_key() else { return };
         let is_own = |batch: &&Batch| self.author(batch) == Some(own);
@@ -225,7 +228,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     pub(crate) fn keep(&mut self, digest: Digest, batch: Batch) {
         let author = self.author(&batch);
         if self.data.hold(self.now, digest, batch.clone(), author) {
-            self.holding.arrived(digest, &batch);
+            self.availability.arrived(digest, &batch);
             self.turn.push_change(Change::Batch(digest, batch));
             if let Some(block) = self.execution.block_ordering(digest) {
                 self.data.order(std::slice::from_ref(block));
@@ -242,7 +245,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         } else if self.awaits_execution(digest) || (batch.fits(self.core.config().epoch) && !self.is_ordered(digest)?) {
             self.keep(digest, batch);
         } else {
-            // Ordered and executed, or out of date, while it was being checked.
+            // The batch was ordered and executed, or expired, while it was being verified.
             self.data.check_passed(digest);
         }
         Ok(())

@@ -1,5 +1,5 @@
-//! Fixed-layout encoding of everything that is sent or stored: big-endian numbers, length-prefixed lists, one canonical
-//! form. Decoding never panics and never allocates more than the input could fill.
+//! The fixed-layout encoding of everything that is sent or stored. Numbers are big-endian, lists are length-prefixed,
+//! and each value has one canonical form. Decoding never panics and never allocates more than the input could fill.
 
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{
@@ -10,20 +10,20 @@ use bytes::Bytes;
 
 use crate::batch::{BATCH_PAYLOAD_MAX_BYTES, Batch};
 
-/// Why bytes do not decode.
+/// The reason why decoding failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input ends too early.
-    #[error("the message is cut short")]
+    #[error("the message is truncated")]
     Short,
-    /// The input goes on after its end.
+    /// The input has trailing bytes.
     #[error("{0} bytes follow the end of the message")]
     Trailing(usize),
     /// A length or number outside its bounds.
     #[error("a field is out of bounds: {0}")]
     Bounds(&'static str),
     /// A format version this build does not know.
-    #[error("format version {0} is not one that this build reads: the older side needs an upgrade")]
+    #[error("format version {0} is not supported by this build: upgrade the older side")]
     Version(u8),
 }
 
@@ -34,7 +34,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Starts at the front.
+    /// Creates a reader at the start of the buffer.
     pub fn new(bytes: Bytes) -> Self {
         Self { bytes, position: 0 }
     }
@@ -46,7 +46,7 @@ impl Reader {
         Ok(slice)
     }
 
-    /// A payload, which shares the buffer. Fixed fields are read in place: sharing costs more than they do.
+    /// Reads a payload that shares the buffer. Fixed-size fields are read in place, because sharing would cost more.
     fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
         let from = self.position;
         self.slice(length)?;
@@ -82,7 +82,7 @@ impl Reader {
         Ok(Digest(self.array()?))
     }
 
-    /// Checks the version byte every stored value and frame starts with.
+    /// Checks the version byte that starts every stored value and frame.
     pub fn version(&mut self, known: u8) -> Result<(), DecodeError> {
         match self.u8()? {
             version if version == known => Ok(()),
@@ -90,7 +90,7 @@ impl Reader {
         }
     }
 
-    /// Nothing may follow.
+    /// Checks that the input is fully consumed.
     pub fn end(self) -> Result<(), DecodeError> {
         match self.bytes.len() - self.position {
             0 => Ok(()),
@@ -98,7 +98,7 @@ impl Reader {
         }
     }
 
-    /// This many bytes, without copying them.
+    /// Reads `length` bytes without copying them.
     pub fn bytes(&mut self, length: usize) -> Result<Bytes, DecodeError> {
         self.take(length)
     }
@@ -172,7 +172,7 @@ impl Reader {
         })
     }
 
-    /// A contradiction.
+    /// An equivocation report.
     pub fn contradiction(&mut self) -> Result<Contradiction, DecodeError> {
         Ok(Contradiction { first: self.signed_vote()?, second: self.signed_vote()? })
     }
@@ -274,9 +274,9 @@ impl Write for Vec<u8> {
             self.extend_from_slice(&batch.0);
         }
         self.push(block.contradictions.len() as u8);
-        for told in &block.contradictions {
-            self.put_signed_vote(&told.first);
-            self.put_signed_vote(&told.second);
+        for report in &block.contradictions {
+            self.put_signed_vote(&report.first);
+            self.put_signed_vote(&report.second);
         }
     }
 

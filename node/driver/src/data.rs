@@ -1,4 +1,4 @@
-//! Bodies of batches: what is held, what is being checked, what blocks wait for (D1–D3).
+//! The store of batch bodies: which are held, which are being verified, and which are being fetched (D1–D3).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,29 +8,29 @@ use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Millis, ValidatorIndex};
 
 use crate::batch::Batch;
-use crate::lines::Lines;
+use crate::origin_queues::OriginQueues;
 use crate::ports::PublicKey;
 
-/// Unordered bytes held or being checked for one origin (D4). A validator that floods fills its own share only; an honest
-/// one stops admitting long before.
+/// The maximum unordered bytes that are held or being verified for one origin (D4). A flooding validator fills only its
+/// own quota. An honest one stops admitting transactions long before it reaches the limit.
 pub const UNORDERED_BYTES_PER_ORIGIN_MAX: usize = 64 << 20;
 
-/// Bytes one block orders at most: bounds what a vote makes everybody fetch and execute.
+/// The maximum bytes that one block may order. It limits what every validator must fetch and execute for a vote.
 pub const BLOCK_BYTES_MAX: usize = 8 << 20;
 
-/// Digests of invalid batches remembered.
+/// The number of invalid batch digests that are remembered.
 const INVALID_MAX: usize = 4_096;
 
-/// A body that is on its way by push is not asked for this soon, in milliseconds.
-const FETCH_PATIENCE: u64 = 30;
+/// The delay before a missing body is first requested, in milliseconds, because the origin's push may be in flight.
+const FETCH_DELAY: u64 = 30;
 
 /// Time between two requests for the same body, in milliseconds.
 const FETCH_INTERVAL: u64 = 250;
 
-/// Requests for bodies on their way at one time.
+/// The maximum number of body requests sent at one time.
 const FETCHES_MAX: usize = 64;
 
-/// What became of a block's bodies.
+/// The availability of a block's bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bodies {
     Held,
@@ -45,18 +45,18 @@ struct Fetch {
     hint: Option<ValidatorIndex>,
 }
 
-/// The pool of bodies above the executed chain.
+/// The bodies that have not been executed yet.
 #[derive(Debug, Default)]
-pub(crate) struct Data {
+pub(crate) struct BatchStore {
     held: BTreeMap<Digest, Batch>,
     /// Unordered batches in order of arrival.
     unordered: BTreeMap<u64, Digest>,
-    /// Each origin's own order.
-    lines: Lines,
+    /// The unordered batches of each origin, in sequence order.
+    queues: OriginQueues,
     arrivals: u64,
-    /// Grows whenever bodies come, go, are ordered or found invalid.
+    /// Increases whenever a body is added, removed, ordered or found invalid.
     version: u64,
-    /// Of what is held and of what is being checked.
+    /// The bytes that are held or being verified.
     bytes_by_origin: BTreeMap<(Epoch, ValidatorIndex), usize>,
     checking: BTreeMap<Digest, (Epoch, ValidatorIndex, usize)>,
     invalid: BTreeSet<Digest>,
@@ -64,13 +64,14 @@ pub(crate) struct Data {
     fetches: BTreeMap<Digest, Fetch>,
 }
 
-impl Data {
-    /// Answers about blocks stay as they are while this does.
+impl BatchStore {
+    /// Returns the store's version. Results about blocks do not change while the version is the same.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
-    /// True if this batch should be checked: new, within its origin's share, or waited for.
+    /// Returns true if this batch should be verified: it is new, and either fits its origin's quota or is being
+    /// fetched.
     pub(crate) fn wants(&self, digest: Digest, batch: &Batch) -> bool {
         let used = self.bytes_by_origin.get(&(batch.epoch, batch.origin)).copied().unwrap_or_default();
         let fits = used + batch.payload.len() <= UNORDERED_BYTES_PER_ORIGIN_MAX || self.fetches.contains_key(&digest);
@@ -88,11 +89,11 @@ impl Data {
 
     pub(crate) fn check_passed(&mut self, digest: Digest) {
         if let Some((epoch, origin, bytes)) = self.checking.remove(&digest) {
-            self.give_back((epoch, origin), bytes);
+            self.release_quota((epoch, origin), bytes);
         }
     }
 
-    fn give_back(&mut self, origin: (Epoch, ValidatorIndex), bytes: usize) {
+    fn release_quota(&mut self, origin: (Epoch, ValidatorIndex), bytes: usize) {
         if let Some(used) = self.bytes_by_origin.get_mut(&origin) {
             *used = used.saturating_sub(bytes);
         }
@@ -111,7 +112,7 @@ impl Data {
         }
     }
 
-    /// Takes a verified batch, which this key has signed; false if it was held already.
+    /// Stores a verified batch signed by `author`. Returns false if it was already held.
     pub(crate) fn hold(&mut self, now: Millis, digest: Digest, batch: Batch, author: Option<PublicKey>) -> bool {
         self.check_passed(digest);
         self.fetches.remove(&digest);
@@ -122,7 +123,7 @@ impl Data {
         self.arrivals += 1;
         self.version += 1;
         self.unordered.insert(self.arrivals, digest);
-        self.lines.add(now, digest, batch.sequence, author);
+        self.queues.add(now, digest, batch.sequence, author);
         self.held.insert(digest, batch);
         true
     }
@@ -131,7 +132,8 @@ impl Data {
         self.held.get(&digest)
     }
 
-    /// Whether all bodies are held and within [`BLOCK_BYTES_MAX`]; the missing ones are fetched from now on.
+    /// Checks that all of a block's bodies are held and within [`BLOCK_BYTES_MAX`], and starts fetching the missing
+    /// ones.
     pub(crate) fn examine(&mut self, now: Millis, block: &Block, leader: ValidatorIndex) -> Bodies {
         let mut bodies = Bodies::Held;
         let mut bytes = 0;
@@ -146,10 +148,10 @@ impl Data {
                 bytes += batch.payload.len();
             } else {
                 bodies = if planted(Bug::BatchNotHeld) { bodies } else { Bodies::Missing };
-                self.fetch(*digest, Some(leader), now.plus(FETCH_PATIENCE));
+                self.fetch(*digest, Some(leader), now.plus(FETCH_DELAY));
             }
         }
-        // The leader's own limit is nobody's protection from a leader that ignores it.
+        // A Byzantine leader can ignore the limit, so followers enforce it too.
         if bytes > BLOCK_BYTES_MAX { Bodies::Invalid } else { bodies }
     }
 
@@ -157,7 +159,7 @@ impl Data {
         self.fetches.entry(digest).or_insert(Fetch { due, attempts: 0, hint });
     }
 
-    /// Bodies to ask for now, with the number of earlier attempts and the peer to ask first.
+    /// Returns the bodies to request now, each with the number of earlier attempts and the peer to try first.
     pub(crate) fn due_fetches(&mut self, now: Millis) -> Vec<(Digest, usize, Option<ValidatorIndex>)> {
         let checking = &self.checking;
         let due = self.fetches.iter_mut().filter(|(digest, fetch)| fetch.due <= now && !checking.contains_key(*digest));
@@ -171,20 +173,20 @@ impl Data {
             .collect()
     }
 
-    /// Forgets requests for bodies that none of these blocks order.
+    /// Cancels the requests for bodies that none of these blocks orders.
     pub(crate) fn retain_fetches<'a>(&mut self, blocks: impl IntoIterator<Item = &'a Block>) {
         let needed: BTreeSet<&Digest> = blocks.into_iter().flat_map(|block| &block.batches).collect();
         self.fetches.retain(|digest, _| needed.contains(digest));
     }
 
-    /// When the next body is to be asked for.
+    /// Returns the time of the next body request.
     pub(crate) fn next_fetch(&self) -> Option<Millis> {
         let open = self.fetches.iter().filter(|(digest, _)| !self.checking.contains_key(*digest));
         open.map(|(_, fetch)| fetch.due).min()
     }
 
-    /// Batches for a new block, oldest first and each origin's in its own order, none that an unfinalised ancestor orders (D3), all
-    /// of which `may_name`.
+    /// Selects the batches for a new block, oldest first and in sequence order for each origin. It skips those that an
+    /// unfinalized ancestor orders (D3) and those that `may_name` rejects.
     pub(crate) fn select(
         &self,
         now: Millis,
@@ -192,12 +194,12 @@ impl Data {
         mut may_name: impl FnMut(Digest, &Batch) -> bool,
     ) -> Vec<Digest> {
         let taken = ordered_by(ancestors);
-        let mut queue = self.lines.queue(now, &taken);
+        let mut queue = self.queues.queue(now, &taken);
         let mut bytes = 0;
         self.unordered
             .values()
             .filter(|digest| !taken.contains(digest))
-            // Whoever's batch came first, its origin's next one is named.
+            // Arrival order decides which origin is next, and that origin's sequence decides which batch.
             .filter_map(|digest| {
                 queue.next(*digest, |digest| self.held.get(&digest).is_some_and(|batch| may_name(digest, batch)))
             })
@@ -209,7 +211,7 @@ impl Data {
             .collect()
     }
 
-    /// The bytes of what is held and not ordered by these blocks; none if there is nothing.
+    /// Returns the size in bytes of the held batches that these blocks do not order, or `None` if there are none.
     pub(crate) fn work(&self, best_chain: &[Block]) -> Option<usize> {
         if self.unordered.is_empty() {
             return None;
@@ -222,23 +224,23 @@ impl Data {
             .reduce(usize::saturating_add)
     }
 
-    /// These blocks are final: their batches are no work any more. Bodies stay until executed.
+    /// Marks the batches of finalized blocks as ordered. Their bodies are kept until execution.
     pub(crate) fn order(&mut self, blocks: &[Block]) {
         self.version += 1;
         let ordered = ordered_by(blocks);
         for digest in &ordered {
-            self.lines.order(digest);
+            self.queues.order(digest);
         }
         self.unordered.retain(|_, digest| !ordered.contains(digest));
     }
 
-    /// The bodies of a finalised block, if all are held.
+    /// The bodies of a finalized block, if all are held.
     pub(crate) fn bodies(&self, block: &Block) -> Option<Vec<Batch>> {
         let held = |digest: &&Digest| self.held.contains_key(*digest) || !planted(Bug::ExecutedWithoutBodies);
         block.batches.iter().filter(held).map(|digest| self.held.get(digest).cloned()).collect()
     }
 
-    /// The block is executed: its bodies live on disk only.
+    /// Drops the bodies of an executed block from memory. They remain on disk.
     pub(crate) fn release(&mut self, block: &Block) {
         self.version += 1;
         block.batches.iter().for_each(|digest| drop(self.forget(*digest)));
@@ -246,7 +248,7 @@ impl Data {
 
     fn forget(&mut self, digest: Digest) -> Option<Batch> {
         let batch = self.held.remove(&digest)?;
-        self.give_back((batch.epoch, batch.origin), batch.payload.len());
+        self.release_quota((batch.epoch, batch.origin), batch.payload.len());
         Some(batch)
     }
 
@@ -260,12 +262,12 @@ impl Data {
         self.unordered.values().copied()
     }
 
-    /// Each origin's unordered batches in its own order.
-    pub(crate) fn lines(&mut self) -> &mut Lines {
-        &mut self.lines
+    /// Returns the unordered batches of each origin, in sequence order.
+    pub(crate) fn queues(&mut self) -> &mut OriginQueues {
+        &mut self.queues
     }
 
-    /// A new epoch begins: gives up the unordered batches that it may not order.
+    /// Enters an epoch. Removes and returns the unordered batches that its blocks may not order.
     pub(crate) fn enter(&mut self, epoch: Epoch) -> Vec<(Digest, Batch)> {
         self.version += 1;
         let held = &self.held;
@@ -273,7 +275,7 @@ impl Data {
         let forgotten: Vec<Digest> = self.unordered.values().filter(|digest| stale(digest)).copied().collect();
         self.unordered.retain(|_, digest| !forgotten.contains(digest));
         let forgotten = forgotten.into_iter().filter_map(|digest| {
-            self.lines.remove(&digest);
+            self.queues.remove(&digest);
             Some((digest, self.forget(digest)?))
         });
         let forgotten = forgotten.collect();
@@ -296,13 +298,13 @@ mod tests {
     use bizra_simplex::types::Signature;
     use bytes::Bytes;
 
-    /// D3: a batch expires with the epoch after its own, and nobody orders one of an epoch to come.
+    /// D3: a batch expires at the end of the epoch after its own, and a batch of a future epoch is never ordered.
     #[test]
-    fn blocks_order_batches_of_their_own_epoch_and_the_one_before() {
+    fn blocks_order_batches_of_their_own_and_the_previous_epoch() {
         let (epoch, origin, payload) = (Epoch(3), ValidatorIndex(1), Bytes::from_static(b"x"));
         let batch = Batch { epoch, origin, sequence: 1, payload, signature: Signature([0; 64]) };
         let digest = Digest([1; 32]);
-        let mut data = Data::default();
+        let mut data = BatchStore::default();
         data.hold(Millis(0), digest, batch, None);
         for (epoch, expected) in [(2, Bodies::Invalid), (3, Bodies::Held), (4, Bodies::Held), (5, Bodies::Invalid)] {
             let block = Block { epoch: Epoch(epoch), batches: vec![digest], ..Block::genesis(Digest::default(), 0) };

@@ -1,4 +1,4 @@
-//! The driver: feeds the core, makes what it orders durable, and only then lets anything out.
+//! The driver: feeds events to the core, makes the resulting changes durable, and only then releases any output.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +11,18 @@ use bizra_simplex::{
 };
 use bytes::Bytes;
 
+use crate::availability::Availability;
 use crate::batch::Batch;
-use crate::bodies::Awaited;
+use crate::bodies::PendingBlock;
 use crate::catch_up::CatchUp;
-use crate::data::Data;
-use crate::epochs::{self, Early, Rosters};
+use crate::data::BatchStore;
+use crate::epochs::{self, NextEpochBuffer, Rosters};
 use crate::execution::Execution;
 use crate::forwarding::Forwarding;
-use crate::holding::Holding;
 use crate::light::cutoff;
-use crate::lines::Reminder;
+use crate::origin_queues::Reminder;
 use crate::pacing::Pacing;
-use crate::peers::Whom;
+use crate::peers::Candidates;
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::restart::Restarts;
 use crate::roster::Roster;
@@ -31,23 +31,23 @@ use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
 use crate::turn::Turn;
 use crate::wire::PeerMessage;
 
-/// A node as the driver knows it: its number among this node's peers, whatever it may be in an epoch.
+/// A node's number among this node's peers. It is independent of the node's validator index in any epoch.
 pub type NodeIndex = u16;
 
-/// What holds for all epochs.
+/// Settings that apply to all epochs.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The chain.
+    /// The hash that identifies the chain.
     pub genesis_hash: Digest,
-    /// Durations.
+    /// The protocol durations.
     pub timing: Timing,
-    /// Blocks from one cut-off height to the next, divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if
-    /// the validators never change.
+    /// The number of blocks between cut-off heights, divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]. It is
+    /// `None` if the validator set never changes.
     pub epoch_blocks: Option<u64>,
-    /// The highest version of the rules this node goes by; what it signals (P1). Less than [`Protocol::LATEST`] makes it a
-    /// node that was not upgraded.
+    /// The highest protocol version that this node supports and signals (P1). A value below [`Protocol::LATEST`] makes
+    /// it behave like a node that was not upgraded.
     pub supported: Protocol,
-    /// The nodes that are known to hold these keys at the start; [`Input::Holder`] tells of others.
+    /// The nodes known to hold these keys at startup. [`Input::Holder`] reports later changes.
     pub nodes: BTreeMap<PublicKey, NodeIndex>,
     /// The restarts of the chain (E6).
     pub restarts: Restarts,
@@ -55,13 +55,13 @@ pub struct Settings {
     pub fence: Fence,
 }
 
-/// Whether a node may sign at all, by the word of who runs it. Holds for the life of a driver.
+/// Whether the node's administrator allows it to sign. The value is fixed for the lifetime of a driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Fence {
-    /// It may, if it is a validator and nothing else forbids it.
+    /// The node may sign if it is a validator and no other rule forbids it.
     #[default]
     Open,
-    /// It follows and serves the chain and signs neither votes nor batches.
+    /// The node follows and serves the chain, but signs neither votes nor batches.
     Closed,
 }
 
@@ -71,24 +71,26 @@ impl Settings {
         cutoff(self.epoch_blocks, epoch)
     }
 
-    /// The bytes that a vote's signature is over: its chain, or what the last restart put in the place of that (E6).
+    /// Returns the bytes that a vote's signature covers. The domain is the genesis hash, or that of the last restart
+    /// (E6).
     pub(crate) fn signed_bytes(&self, vote: &Vote) -> Vec<u8> {
         vote.signed_bytes(self.restarts.domain(self.genesis_hash, vote.epoch))
     }
 }
 
-/// Something that happened outside.
+/// An external event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// Time has passed.
     Tick,
-    /// A frame of a peer, decoded.
+    /// A decoded message from a peer.
     Message(NodeIndex, PeerMessage),
-    /// A peer has proven that it holds this key, and so holds no other any more; `None` for a peer that is gone.
+    /// A peer has proven that it holds this key, which replaces any key that it held before. `None` means that the peer
+    /// is gone.
     Holder(NodeIndex, Option<PublicKey>),
     /// Transactions admitted and verified here, packed for ordering.
     Payload(Bytes),
-    /// Answer to [`Output::verify`].
+    /// The response to [`Output::verify`].
     BatchVerified(Digest, Batch, bool),
 }
 
@@ -97,76 +99,76 @@ pub enum Input {
 pub enum Destination {
     /// To every connected node.
     All,
-    /// To one.
+    /// To one node.
     One(NodeIndex),
 }
 
-/// What a turn lets out. Everything it rests on is durable.
+/// The result of a turn. Everything that it depends on is durable.
 #[derive(Debug, Default)]
 pub struct Output {
     /// Messages, in order.
     pub sends: Vec<(Destination, PeerMessage)>,
-    /// Batches of other validators whose transactions are to be checked; the origin's signature is valid. Answer each
-    /// with [`Input::BatchVerified`] and the digest that it came with.
+    /// Batches from other validators whose transactions must be verified. The origin's signature is already verified.
+    /// Respond to each with [`Input::BatchVerified`] and the same digest.
     pub verify: Vec<(Digest, Batch)>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
-    /// Payloads that this node may not send into the chain any more: its key has left the validators, or it is fenced.
+    /// Payloads that this node may no longer submit, because its key has left the validator set or the node is fenced.
     pub returned: Vec<Bytes>,
-    /// Contradicting votes of one validator, once for each key and epoch.
+    /// Conflicting votes of one validator, reported once for each key and epoch.
     pub evidence: Vec<(SignedVote, SignedVote)>,
-    /// Nodes that signed a batch with an invalid transaction in it (D1), or sent a consensus message with an invalid
-    /// signature in it; once for each. No honest node does.
+    /// Nodes that signed a batch with an invalid transaction (D1) or sent a consensus message with an invalid
+    /// signature, with one entry for each offense. An honest node does neither.
     pub blamed: Vec<NodeIndex>,
 }
 
-/// Why a driver cannot go on. The node stops; nothing of the failed turn was let out.
+/// The reason why the driver cannot continue. The node must stop. No output of the failed turn has been released.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
     /// S2: no retry after a failed write or sync.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// S3: the record refuses.
+    /// S3: the signing record is unusable or rejects the votes.
     #[error(transparent)]
     Record(#[from] RecordError),
     /// S5: another copy of the key has signed.
     #[error(
-        "a peer holds a vote of this key in view {1} of epoch {0} that the signing record does not know: rotate the key"
+        "a peer holds a vote of this key in view {1} of epoch {0} that is not in the signing record: rotate the key"
     )]
     SignedElsewhere(Epoch, View),
-    /// P3: the rules of the epoch are not known here.
+    /// P3: this node does not support the epoch's protocol version.
     #[error(
-        "epoch {epoch} goes by version {needed} of the protocol and this node knows {supported} at most: upgrade the node"
+        "epoch {epoch} requires protocol version {needed}, but this node supports at most {supported}: upgrade the node"
     )]
     UpgradeRequired {
-        /// The epoch it would have to enter.
+        /// The epoch that the node would have to enter.
         epoch: Epoch,
-        /// The version of its rules.
+        /// The epoch's protocol version.
         needed: Version,
-        /// The highest version this node goes by.
+        /// The highest version that this node supports.
         supported: Version,
     },
-    /// H1: a quorum vouches for another state than the one executed here.
+    /// H1: a quorum finalized a state that differs from the one this node computed.
     #[error(
         "a quorum vouches for another state at height {0} than the one executed here: rebuild the database from peers"
     )]
     Diverged(Height),
 }
 
-/// Whether this node may sign, for its status.
+/// The signing state that the node reports in its status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signing {
     /// A full node.
     NotAValidator,
-    /// Asking peers which view this key signed last.
+    /// The node is querying its peers for the last view in which its key signed.
     Locked,
-    /// May sign.
+    /// The node may sign.
     Allowed,
-    /// Told not to sign ([`Fence::Closed`]).
+    /// The node is configured not to sign ([`Fence::Closed`]).
     Fenced,
 }
 
-/// One node without its I/O.
+/// The consensus logic of one node, without I/O.
 pub struct Driver<D, K> {
     pub(crate) core: State,
     pub(crate) disk: D,
@@ -178,29 +180,30 @@ pub struct Driver<D, K> {
     pub(crate) catch_up: CatchUp,
     pub(crate) execution: Execution,
     pub(crate) pacing: Pacing,
-    pub(crate) data: Data,
-    pub(crate) holding: Holding,
-    /// What came of the next epoch, by sender.
-    pub(crate) early: BTreeMap<NodeIndex, Early>,
-    /// When a peer was last asked for batches that it had named, and for how many.
+    pub(crate) data: BatchStore,
+    pub(crate) availability: Availability,
+    /// Messages and batches of the next epoch, by sender.
+    pub(crate) early: BTreeMap<NodeIndex, NextEpochBuffer>,
+    /// For each peer, the start of the current rate-limit window and the number of hinted batches requested in it.
     pub(crate) hinted: BTreeMap<NodeIndex, (Millis, usize)>,
-    /// Blocks whose bodies are awaited for a vote.
-    pub(crate) undecided: BTreeMap<Digest, Awaited>,
+    /// Blocks that need their bodies before this node can vote.
+    pub(crate) undecided: BTreeMap<Digest, PendingBlock>,
     pub(crate) forwarding: Forwarding,
-    /// Contradictions that a block may still report (V7), by the key that signed both votes and the epoch.
+    /// Equivocations that a block may still report (V7), by signing key and epoch.
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
     core_timer: Option<Millis>,
-    /// What the undecided blocks were last examined with: bodies, executed height and snapshot. `None` if a block is new.
+    /// The batch store version, applied height and snapshot root with which `undecided` was last examined. It is `None`
+    /// after a block is added.
     pub(crate) decided_with: Option<(u64, Height, Option<Digest>)>,
     pub(crate) now: Millis,
     pub(crate) wall_milliseconds: u64,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// Takes up where the disk left off. `record` is the signing record of a node with a key, already opened; `None` for
-    /// one that never votes. `wall_milliseconds` is the time of day, used to number this node's batches after earlier ones.
+    /// Resumes from the state on disk. `record` is the opened signing record, or `None` for a node that never votes.
+    /// `wall_milliseconds` is the wall-clock time, which is used to number this node's batches above earlier ones.
     pub fn start(
         settings: Settings,
         mut disk: D,
@@ -212,7 +215,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let recovered = disk.recover()?;
         let last = &recovered.anchor.block;
         let queue = Execution::read_queue(&disk, recovered.executed, last.height)?;
-        // An epoch whose last block is final and executed far enough is left behind at once.
+        // If the epoch's last block is final and the next validators are known, start directly in the next epoch.
         let next = match settings.restarts.after(last) {
             Some(next) => epochs::rosters(next, &disk, &keys, &settings)?.map(|rosters| (next, rosters)),
             None => None,
@@ -240,13 +243,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             catch_up: CatchUp::new(now),
             execution,
             pacing: Pacing::default(),
-            data: Data::default(),
-            holding: Holding::default(),
+            data: BatchStore::default(),
+            availability: Availability::default(),
             early: BTreeMap::new(),
             hinted: BTreeMap::new(),
             undecided: BTreeMap::new(),
             forwarding: Forwarding::default(),
-            evidence: recovered.evidence.into_iter().map(|(key, told)| ((key, told.of().0), told)).collect(),
+            evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
             next_sequence: wall_milliseconds << 20,
             reminder: Reminder::default(),
             core_timer: None,
@@ -261,14 +264,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         for block in driver.execution.queue().clone() {
             driver.load_bodies(&block)?;
         }
-        driver.leave_behind(epoch);
+        driver.drop_expired_batches(epoch);
         driver.forget_old_evidence();
         driver.begin();
         let output = driver.turn(now, wall_milliseconds, [])?;
         Ok((driver, output))
     }
 
-    /// The core is new: at the start, and in each epoch.
+    /// Starts a new core, at startup and in each epoch.
     pub(crate) fn begin(&mut self) {
         self.core_timer = None;
         self.pacing.reset();
@@ -276,12 +279,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.release_signing();
     }
 
-    /// The validators of the present epoch.
+    /// Returns the validators of the current epoch.
     pub(crate) fn roster(&self) -> Option<&Roster> {
         self.rosters.get(&self.core.config().epoch)
     }
 
-    /// Handles inputs, makes everything durable that follows from them, and returns what may leave the node.
+    /// Handles inputs, makes their consequences durable, and returns the output that may leave the node.
     pub fn turn(
         &mut self,
         now: Millis,
@@ -313,7 +316,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.turn.push_event(Event::Signed(vote));
             }
         }
-        self.tell_leader();
+        self.notify_leader();
         self.timers();
         let wake = [
             self.core_timer,
@@ -330,7 +333,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(self.turn.finish(wake))
     }
 
-    /// Runs core and data until nothing is left to do but to write.
+    /// Runs the core and processes batches until only the write remains.
     fn settle(&mut self) -> Result<(), Halt> {
         loop {
             while let Some(event) = self.turn.next_event() {
@@ -362,24 +365,25 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// S4: one database sync and one signer sync, in parallel but for finalize votes, then signatures and messages. Says what was signed and executed.
+    /// S4: syncs the database and the signing record once, then releases messages and signs votes. The two syncs run in
+    /// parallel, except for finalize votes. Returns the signed votes and the executed blocks.
     fn flush(&mut self) -> Result<(Vec<SignedVote>, Vec<Block>), Halt> {
         let votes = self.turn.take_votes();
         let signing = self.signer.reserve(&votes, &self.core)?;
-        let promises = self.turn.votes_need_sync(&votes);
+        let needs_durable_data = self.turn.votes_need_sync(&votes);
         let executed: Vec<Block> = self.turn.executed_blocks().cloned().collect();
         let mut changes = self.turn.take_changes();
-        // S5: votes of others are worth no write of their own while another is near.
+        // S5: other validators' votes wait for the next write, and force one only when the status is due.
         let votes_due = self.signer.has_unwritten_votes() && self.catch_up.next_status() <= self.now;
-        if !changes.is_empty() || !signing.is_empty() || promises || self.turn.must_sync() || votes_due {
+        if !changes.is_empty() || !signing.is_empty() || needs_durable_data || self.turn.must_sync() || votes_due {
             changes.extend(self.signer.take_unwritten_votes());
-            let sync = self.turn.must_sync() || !signing.is_empty() || promises;
+            let sync = self.turn.must_sync() || !signing.is_empty() || needs_durable_data;
             let sync = sync && !planted(Bug::VoteBeforeSync);
             let signing = if planted(Bug::RecordNotWritten) { Vec::new() } else { signing };
-            // A recorded finalize forbids to nullify its view for ever (V3). If a crash kept it and lost the notarization it
-            // rests on, and nobody else had that, the view might never end: the database goes first.
+            // A recorded finalize vote permanently forbids nullifying its view (V3). If a crash kept the vote but lost
+            // the only copy of its notarization, the view might never end. The database is therefore synced first.
             let finalizes = votes.iter().any(|vote| vote.kind == VoteKind::Finalize);
-            if finalizes && promises && !signing.is_empty() && !planted(Bug::FinalizeBeforeNotarization) {
+            if finalizes && needs_durable_data && !signing.is_empty() && !planted(Bug::FinalizeBeforeNotarization) {
                 self.write(changes, Vec::new(), sync)?;
                 self.write(Vec::new(), signing, sync)?;
             } else {
@@ -406,7 +410,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// R1: sends the certificates that wait.
+    /// R1: sends the deferred certificates.
     pub(crate) fn forward(&mut self) {
         for certificate in self.forwarding.take() {
             self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
@@ -441,7 +445,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let named = self.core.block(parent).map(|block| block.checkpoint.height).unwrap_or_default();
                 let next = Height(named.0.saturating_add(CHECKPOINT_INTERVAL));
                 let boundary = self.boundary()?;
-                // While the snapshot is being made, the chain goes on with the checkpoint that its parent names.
+                // Until the snapshot is complete, blocks repeat their parent's checkpoint.
                 let waits = boundary.is_none() && next >= self.core.config().cutoff;
                 let checkpoint =
                     if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
@@ -466,7 +470,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                     Want::Block(digest) => PeerMessage::FetchBlock(digest),
                     Want::View(view) => PeerMessage::FetchView(view),
                 };
-                if let Some(peer) = self.choose_peer(hint, Whom::Anyone) {
+                if let Some(peer) = self.choose_peer(hint, Candidates::Any) {
                     self.turn.send(Destination::One(peer), message);
                 }
             }
@@ -483,7 +487,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Checks votes of the present epoch.
+    /// Verifies votes of the current epoch.
     pub(crate) fn verify(&self, votes: &[SignedVote]) -> bool {
         let check =
             |vote: &SignedVote| Some((self.roster()?.key(vote.signer)?, self.signed_bytes(vote), vote.signature));
@@ -495,14 +499,14 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.settings.signed_bytes(&vote.vote)
     }
 
-    /// S5: everyone keeps the highest signed vote seen of each key.
+    /// S5: every node keeps the highest signed vote that it has seen from each key.
     fn note_highest(&mut self, vote: &SignedVote) {
         if let Some(key) = self.roster().and_then(|roster| roster.key(vote.signer)) {
             self.signer.note_vote(key, vote);
         }
     }
 
-    /// D4: batches of a nullified view make their origins suspect, unless its leader is to blame.
+    /// D4: the origins of the batches in a nullified view become suspects, unless the leader caused the failure.
     fn note_nullification(&mut self, record: &Record) {
         if let Record::Certificate(certificate) = record
             && certificate.vote.kind == VoteKind::Nullify
@@ -510,21 +514,21 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             && let Some(block) = self.core.proposed(certificate.view())
         {
             let data = &self.data;
-            self.holding.nullified(block, |digest| data.get(*digest));
+            self.availability.nullified(block, |digest| data.get(*digest));
         }
     }
 
-    /// The core, to look at.
+    /// Returns the core for inspection.
     pub fn core(&self) -> &State {
         &self.core
     }
 
-    /// The disk, to look at.
+    /// Returns the disk for inspection.
     pub fn disk(&self) -> &D {
         &self.disk
     }
 
-    /// Gives the disk back, for instance to start again from it.
+    /// Consumes the driver and returns its disk, for example to restart from it.
     pub fn into_disk(self) -> D {
         self.disk
     }
@@ -534,7 +538,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.execution.executed()
     }
 
-    /// Highest finalised height that at least one honest validator must have, by what they report; at least the own.
+    /// Returns the highest finalized height that, according to the validators' reports, at least one honest validator
+    /// has reached. It is never below this node's own height.
     pub fn network_height(&self) -> Height {
         let validators = &self.core.config().validators;
         let power_of = |node: NodeIndex| validators.power(self.roster()?.validator(node)?);
@@ -549,8 +554,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         believable.map_or(Height(0), |(height, _)| height).max(self.core.anchor().height())
     }
 
-    /// True if enough validators have reported their height for [`Self::network_height`] to mean something: more than a
-    /// third of the power, this node included.
+    /// Returns true if [`Self::network_height`] is meaningful: validators with more than a third of the power,
+    /// including this node, have reported their height.
     pub fn knows_network(&self) -> bool {
         let Config { validators, me, .. } = self.core.config();
         let heard = self.catch_up.heights().filter_map(|(node, _)| self.roster()?.validator(node)).chain(*me);
@@ -558,7 +563,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         3 * power > u128::from(validators.total().0)
     }
 
-    /// Last finalised height a peer has reported.
+    /// Last finalized height a peer has reported.
     pub fn reported_height(&self, node: NodeIndex) -> Height {
         self.catch_up.height(node)
     }
@@ -568,12 +573,13 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.signer.status()
     }
 
-    /// Height of the latest block this node notarized or finalized; 0 if none since the start.
+    /// Returns the height of the latest block that this node voted to notarize or finalize, or 0 if there is none since
+    /// startup.
     pub fn last_voted(&self) -> Height {
         self.signer.last_voted()
     }
 
-    /// Verified batches that no finalised block orders yet.
+    /// Returns the number of verified batches that no finalized block orders yet.
     pub fn unordered_batches(&self) -> usize {
         self.data.unordered_count()
     }

@@ -1,4 +1,4 @@
-//! What binds ordering to execution: checkpoints in headers (H1) and the change from one epoch to the next (E1, E2).
+//! The links between ordering and execution: checkpoints in headers (H1) and the transition between epochs (E1, E2).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,34 +7,34 @@ use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_simplex::{Anchor, Block, Boundary, Certificate, Config, Message, Protocol, Record, State};
 
+use crate::availability::Availability;
 use crate::batch::Batch;
 use crate::driver::{Driver, Halt, NodeIndex, Settings};
-use crate::holding::Holding;
 use crate::ports::{Disk, DiskError, Keys};
 use crate::roster::{Roster, validators_hash};
 use crate::signing_record::SigningRecord;
 
-/// Messages of the next epoch kept for one peer until this node is there (R4). More would let a peer fill memory with
-/// messages of an epoch that may never come; what is dropped is sent again.
+/// The maximum number of next-epoch messages buffered for one peer (R4). Without the limit, a peer could fill memory
+/// with messages for an epoch that may never start. Dropped messages are resent by the peer.
 const EARLY_MESSAGES_MAX: usize = 64;
 
-/// Epochs whose validators are kept before the present one: a block orders batches of the epoch before its own, may wait
-/// for its execution into the next, and reports contradictions of as many epochs (V7).
+/// The number of previous epochs whose validators are kept. A block can order batches of the preceding epoch and can
+/// await execution into the following one. It can also report equivocations from this many epochs (V7).
 const EPOCHS_KEPT: u64 = CONTRADICTION_EPOCHS;
 
-/// Bytes of batches of the next epoch kept for one peer: what its origin sends in a second under full load. Those that come then are
-/// dropped, and asked for later.
+/// The maximum size of the next-epoch batches buffered for one peer, which is what an origin sends in a second under
+/// full load. Further batches are dropped and fetched later.
 const EARLY_BYTES_MAX: usize = 4 << 20;
 
-/// What one peer sent of the next epoch.
+/// The next-epoch messages and batches from one peer.
 #[derive(Default)]
-pub(crate) struct Early {
+pub(crate) struct NextEpochBuffer {
     messages: VecDeque<Message>,
     batches: Vec<Batch>,
     bytes: usize,
 }
 
-/// The validators of the present epoch and the ones before, by epoch.
+/// The validators of the current and preceding epochs, by epoch.
 pub(crate) type Rosters = BTreeMap<Epoch, Roster>;
 
 fn epoch_of(message: &Message) -> Epoch {
@@ -45,7 +45,8 @@ fn epoch_of(message: &Message) -> Epoch {
     }
 }
 
-/// Reads the validators of an epoch and of those before that still matter; `None` if the epoch's own are not known yet.
+/// Reads the validators of an epoch and of the preceding epochs that are still needed. Returns `None` if they are not
+/// known yet.
 pub(crate) fn rosters<D: Disk, K: Keys>(
     epoch: Epoch,
     disk: &D,
@@ -54,8 +55,8 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
 ) -> Result<Option<Rosters>, DiskError> {
     let mut rosters = Rosters::new();
     for number in epoch.0.saturating_sub(EPOCHS_KEPT)..=epoch.0 {
-        // E6: one that was named and never began matters no more.
-        if number < epoch.0 && settings.restarts.passes_over(Epoch(number)) {
+        // E6: an epoch that a restart skipped is not needed, even if its validators were determined.
+        if number < epoch.0 && settings.restarts.skips(Epoch(number)) {
             continue;
         }
         let Some(members) = disk.validators(Epoch(number))? else {
@@ -66,8 +67,8 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
     Ok(Some(rosters))
 }
 
-/// P3: the version of an epoch, if this node can go by it. One that cannot stops here, before it signs or executes anything
-/// under rules that it does not know.
+/// P3: returns the epoch's protocol if this node supports it. Otherwise the node halts here, before it signs or
+/// executes anything under unknown rules.
 pub(crate) fn protocol<D: Disk>(epoch: Epoch, disk: &D, settings: &Settings) -> Result<Protocol, Halt> {
     let unknown = || DiskError::Corrupt(format!("the version of epoch {epoch} is missing"));
     let needed = disk.version(epoch)?.ok_or_else(unknown)?;
@@ -77,7 +78,7 @@ pub(crate) fn protocol<D: Disk>(epoch: Epoch, disk: &D, settings: &Settings) -> 
     known.or_else(|| planted(Bug::VersionIgnored).then_some(supported)).ok_or(halt)
 }
 
-/// The core of an epoch, from what a disk held.
+/// Creates the core of an epoch from recovered state.
 pub(crate) fn core(
     epoch: Epoch,
     roster: &Roster,
@@ -86,7 +87,7 @@ pub(crate) fn core(
     (anchor, certificate): (Anchor, Option<Certificate>),
     mut records: Vec<Record>,
 ) -> State {
-    // What was there when a restart ended the epoch before.
+    // Drop the blocks left over from an epoch that a restart ended.
     records.retain(|record| !matches!(record, Record::Block(block) if block.epoch != epoch));
     let (restarted_at, end) = settings.restarts.end(epoch);
     records.extend(end);
@@ -105,7 +106,8 @@ pub(crate) fn core(
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// Hands a consensus message to the core, keeps it for the next epoch, or takes it as a sign of being behind.
+    /// Passes a consensus message to the core. A message of a later epoch indicates that this node is behind, and is
+    /// buffered if it belongs to the next epoch.
     pub(crate) fn receive_consensus(&mut self, from: NodeIndex, message: Message) {
         let present = self.core.config().epoch;
         let epoch = epoch_of(&message);
@@ -125,8 +127,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// Keeps a batch of the next epoch until its validators are known. Whoever enters first sends at once, and what was lost then
-    /// would be missing in its origin's order.
+    /// Buffers a batch of the next epoch until its validators are known. The first node to enter an epoch sends batches
+    /// immediately, and a dropped batch would leave a gap in its origin's sequence.
     pub(crate) fn keep_early(&mut self, from: NodeIndex, batch: Batch) {
         if batch.epoch != self.core.config().epoch.next() {
             return;
@@ -139,8 +141,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// The root that this epoch's last block names: of the snapshot at the cut-off before (E1); `None` until it is made. An
-    /// epoch that began with a genesis or a restart has no cut-off before it.
+    /// Returns the snapshot root for this epoch's last block, which is that of the previous cut-off (E1), or `None`
+    /// until that snapshot is complete. An epoch that starts at the genesis or at a restart has no previous cut-off.
     pub(crate) fn snapshot_root(&self) -> Result<Option<Digest>, DiskError> {
         let epoch = self.core.config().epoch;
         match epoch.previous().filter(|_| self.settings.restarts.beginning(epoch).is_none()) {
@@ -149,7 +151,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// What to say of the next epoch, once its validators and the snapshot before are known (E1).
+    /// Returns this epoch's boundary, once the next validators and the previous snapshot are known (E1).
     pub(crate) fn boundary(&self) -> Result<Option<Boundary>, DiskError> {
         let next = self.core.config().epoch.next();
         if self.execution.applied() < self.core.config().cutoff {
@@ -163,8 +165,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }))
     }
 
-    /// True while nothing may be ordered, because the epoch waits for the snapshot that its last block names (H1, E1). Blocks come at the
-    /// pace of heartbeats then: as fast as they can they would pass one cut-off after the other.
+    /// Returns true while ordering is paused because the epoch waits for the snapshot that its last block needs (H1,
+    /// E1). Blocks are then proposed at the heartbeat interval. At full speed they would pass one cut-off after
+    /// another.
     pub(crate) fn is_paused(&self, best_chain: &[Block]) -> Result<bool, DiskError> {
         let tip = best_chain.last().unwrap_or(&self.core.anchor().block);
         let named = tip.checkpoint.height;
@@ -175,8 +178,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             && !planted(Bug::PauseForgotten))
     }
 
-    /// Whether a header claims what was executed here; `None` while that is not executed.
-    pub(crate) fn judge_header(&self, block: &Block) -> Result<Option<bool>, DiskError> {
+    /// Returns whether a header matches the local execution, or `None` until execution has progressed far enough.
+    pub(crate) fn check_header(&self, block: &Block) -> Result<Option<bool>, DiskError> {
         let Some(own) = self.execution.checkpoint_at(&self.disk, block.checkpoint.height)? else { return Ok(None) };
         if planted(Bug::StateNotCompared) {
             return Ok(Some(true));
@@ -187,8 +190,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(self.boundary()?.map(|own| Some(own) == block.boundary))
     }
 
-    /// E2: begins the next epoch once the last block of this one is final and its validators are known. False if
-    /// there is nothing to begin.
+    /// E2: enters the next epoch once this epoch's last block is final and the next validators are known. Returns false
+    /// if that is not yet the case.
     pub(crate) fn enter_next_epoch(&mut self) -> Result<bool, Halt> {
         if !self.core.is_over() {
             return Ok(false);
@@ -199,7 +202,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(false);
         };
         let Some(roster) = rosters.get(&next) else { return Ok(false) };
-        // A node that catches up need not wait for a snapshot that a quorum vouches for already.
+        // A node that is catching up need not wait for a snapshot whose root a quorum has already finalized.
         let own = self.disk.validators(next)?.map(|members| validators_hash(next, &members));
         let (version, snapshot) = (self.disk.version(next)?, self.snapshot_root()?);
         let differs = |boundary: &Boundary| {
@@ -219,16 +222,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.rosters = rosters;
         self.undecided.clear();
         self.forget_old_evidence();
-        self.holding = Holding::default();
-        self.leave_behind(next);
+        self.availability = Availability::default();
+        self.drop_expired_batches(next);
         let rosters = &self.rosters;
-        self.data.lines().retain(|author| rosters.values().any(|roster| roster.has(*author)));
+        self.data.queues().retain(|author| rosters.values().any(|roster| roster.has(*author)));
         self.push_own_batches();
-        // Now the blocks that follow prove themselves.
+        // The following blocks can be verified now.
         self.catch_up.expedite_range(self.now);
         self.begin();
         let early = std::mem::take(&mut self.early);
-        for (from, Early { messages, batches, .. }) in early {
+        for (from, NextEpochBuffer { messages, batches, .. }) in early {
             for message in messages {
                 self.turn.push_message(from, message);
             }

@@ -9,7 +9,7 @@ use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height};
 use bizra_simplex::{Block, Checkpoint};
 
-use crate::data::Data;
+use crate::data::BatchStore;
 use crate::driver::Halt;
 use crate::ports::{Change, Disk, DiskError};
 
@@ -36,7 +36,7 @@ impl Execution {
     ) -> Result<VecDeque<Block>, DiskError> {
         let read = |height| {
             let block = disk.finalized_block(Height(height))?;
-            block.ok_or_else(|| DiskError::Corrupt(format!("finalised block {height} is missing")))
+            block.ok_or_else(|| DiskError::Corrupt(format!("finalized block {height} is missing")))
         };
         (executed.0 + 1..=finalized.0).map(read).collect()
     }
@@ -72,7 +72,7 @@ impl Execution {
     }
 
     /// Dequeues the next block if all its bodies are held, releases them, and returns the change that executes it.
-    pub(crate) fn take_ready(&mut self, data: &mut Data) -> Option<Change> {
+    pub(crate) fn take_ready(&mut self, data: &mut BatchStore) -> Option<Change> {
         let bodies = data.bodies(self.queue.front()?)?;
         let block = self.queue.pop_front()?;
         data.release(&block);

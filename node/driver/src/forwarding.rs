@@ -1,15 +1,16 @@
 //! R1: which certificates are forwarded, and when.
 //!
-//! Votes go to everybody, so that nearly everybody makes each certificate by itself, and a proposal carries its parent's. Who lacks one
-//! all the same is helped as much by a later one. So certificates wait for a moment, and only the newest leave.
+//! Votes are broadcast, so almost every node forms each certificate itself, and a proposal carries its parent's
+//! certificate. A node that still lacks one is served equally well by a later one. Certificates are therefore deferred
+//! briefly, and only the newest are sent.
 
 use bizra_simplex::types::{Epoch, Millis, View};
 use bizra_simplex::{Certificate, VoteKind};
 
-/// Longest wait of a certificate, in milliseconds: a tenth of a view's first timeout.
+/// The longest time that a certificate is deferred, in milliseconds. It is a tenth of the base view timeout.
 const DELAY: u64 = 100;
 
-/// Certificates that wait.
+/// The deferred certificates.
 #[derive(Default)]
 pub(crate) struct Forwarding {
     due: Option<Millis>,
@@ -22,7 +23,8 @@ fn rank(certificate: &Certificate) -> (Epoch, View) {
 }
 
 impl Forwarding {
-    /// Lets a certificate wait, or gives it back: no later one stands for a nullification (V4).
+    /// Defers a certificate, or returns it if it must be sent now. No later certificate can replace a nullification
+    /// (V4).
     pub(crate) fn defer(&mut self, now: Millis, certificate: Certificate) -> Option<Certificate> {
         let place = match certificate.vote.kind {
             VoteKind::Notarize => &mut self.notarization,
@@ -32,12 +34,12 @@ impl Forwarding {
         if place.as_ref().is_none_or(|waiting| rank(waiting) < rank(&certificate)) {
             *place = Some(certificate);
         }
-        // Counted from the first: later ones do not put it off.
+        // The delay counts from the first deferred certificate. Later ones do not extend it.
         self.due.get_or_insert(now.plus(DELAY));
         None
     }
 
-    /// When what waits has to leave.
+    /// Returns the time at which the deferred certificates must be sent.
     pub(crate) fn due(&self) -> Option<Millis> {
         self.due
     }

@@ -1,5 +1,5 @@
-//! Golden files: every message between nodes and every stored form of consensus, as bytes that nodes of different builds
-//! must agree on. Each line is a name and what it encodes to, in hex; each must also decode to the value it came from.
+//! Golden files for every peer message and every stored consensus value, on whose bytes all builds must agree. Each
+//! line has a name and its encoding in hex, which must also decode to the original value.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -20,8 +20,9 @@ use crate::ports::{Member, PublicKey};
 use crate::signing_record::{BLOCK_BYTES, Binding, BlockWrite, FILE_BLOCKS, SigningRecord};
 use crate::wire::PeerMessage;
 
-/// Compares with a file beside this one; Cargo runs tests in the folder of their package. With `BIZRA_WRITE_GOLDEN` set it is
-/// written instead, which is right only for forms that were never released: a released one gets a new version and a new file.
+/// Compares `now` with a file in `src/golden`; Cargo runs tests in the package directory. If `BIZRA_WRITE_GOLDEN` is
+/// set, the file is written instead. Do that only for unreleased formats: a change to a released format needs a new
+/// version and a new file.
 fn assert_golden(name: &str, now: &str) {
     let path = Path::new("src/golden").join(name);
     if std::env::var_os("BIZRA_WRITE_GOLDEN").is_some() {
@@ -29,7 +30,7 @@ fn assert_golden(name: &str, now: &str) {
         std::fs::write(&path, now).unwrap();
     }
     let golden = std::fs::read_to_string(&path).unwrap();
-    assert!(now == golden, "the form in {} changed; now it is:\n{now}", path.display());
+    assert!(now == golden, "the encoding in {} changed; it is now:\n{now}", path.display());
 }
 
 fn line(text: &mut String, name: &str, bytes: &[u8]) {
@@ -63,7 +64,7 @@ fn member(key: PublicKey) -> Member {
     Member { key, power: Power(0x0708), reputation: Reputation::new(0x0123).unwrap() }
 }
 
-/// A block in which nothing optional is missing.
+/// Returns a block in which every optional field is set.
 fn boundary_block() -> Block {
     Block {
         epoch: Epoch(0x0102),
@@ -142,7 +143,7 @@ fn messages() -> Vec<(&'static str, PeerMessage)> {
     ]
 }
 
-/// A message without a line in the file does not compile here.
+/// Fails to compile when a message type is added, as a reminder to add it to the golden file.
 fn is_golden(message: &PeerMessage) {
     match message {
         PeerMessage::Consensus(Message::Proposal(_) | Message::Vote(_) | Message::Certificate(_))
@@ -169,7 +170,7 @@ fn is_golden(message: &PeerMessage) {
 }
 
 #[test]
-fn every_message_has_the_form_it_had() {
+fn message_encodings_are_unchanged() {
     let mut text = String::new();
     for (name, message) in messages() {
         is_golden(&message);
@@ -180,9 +181,9 @@ fn every_message_has_the_form_it_had() {
     assert_golden("wire.txt", &text);
 }
 
-/// What is signed and hashed: the same on every node for ever.
+/// Signed and hashed bytes must never change.
 #[test]
-fn everything_that_is_signed_or_hashed_has_the_form_it_had() {
+fn signed_and_hashed_bytes_are_unchanged() {
     let genesis = digest(0x99);
     let mut text = String::new();
     for kind in [VoteKind::Propose, VoteKind::Notarize, VoteKind::Nullify, VoteKind::Finalize] {
@@ -195,9 +196,9 @@ fn everything_that_is_signed_or_hashed_has_the_form_it_had() {
     assert_golden("digests.txt", &text);
 }
 
-/// The parts that stored values are made of; a byte of the format's version comes before each in the database.
+/// Covers the components of stored values. In the database, each is preceded by a format version byte.
 #[test]
-fn every_stored_part_has_the_form_it_had() {
+fn stored_encodings_are_unchanged() {
     let mut text = String::new();
     let mut check = |name: &str, put: &dyn Fn(&mut Vec<u8>), same: &dyn Fn(&mut Reader) -> bool| {
         let mut bytes = Vec::new();
@@ -207,7 +208,7 @@ fn every_stored_part_has_the_form_it_had() {
         assert!(same(&mut reader), "{name} does not decode to what it was");
         assert_eq!(reader.end(), Ok(()), "{name}");
     };
-    let (block, certificate, batch, told) =
+    let (block, certificate, batch, report) =
         (boundary_block(), certificate(VoteKind::Finalize), batch(), contradiction());
     let checkpoint = block.checkpoint;
     let vote = signed(VoteKind::Notarize, 0x11, 2);
@@ -222,10 +223,10 @@ fn every_stored_part_has_the_form_it_had() {
     check(
         "contradiction",
         &|bytes| {
-            bytes.put_signed_vote(&told.first);
-            bytes.put_signed_vote(&told.second);
+            bytes.put_signed_vote(&report.first);
+            bytes.put_signed_vote(&report.second);
         },
-        &|reader| reader.contradiction() == Ok(told),
+        &|reader| reader.contradiction() == Ok(report),
     );
     let next = vec![member(PublicKey([0x88; 32]))];
     let link = Link { block: boundary_block(), finalization: certificate.clone(), next };
@@ -238,13 +239,13 @@ fn every_stored_part_has_the_form_it_had() {
 }
 
 #[test]
-fn the_signing_record_has_the_form_it_had() {
+fn the_signing_record_format_is_unchanged() {
     let binding = Binding { genesis_hash: digest(0x99), volume: digest(0xaa), public_key: [0x88; 32] };
     let mut file: Vec<Box<[u8; BLOCK_BYTES]>> = (0..FILE_BLOCKS).map(|_| Box::new([0; BLOCK_BYTES])).collect();
     let mut text = String::new();
     let mut write = |text: &mut String, name: &str, blocks: Vec<BlockWrite>| {
         for (index, block) in blocks {
-            // What follows is zeros; a block of nothing else has no line.
+            // Trailing zeros are omitted, and an all-zero block has no line.
             if let Some(last) = block.iter().rposition(|byte| *byte != 0) {
                 line(text, &format!("{name}_{index}"), &block[..=last]);
             }

@@ -1,71 +1,88 @@
-//! Runs the consensus core. A *turn* takes what has happened, lets the core decide, makes everything durable that was
-//! decided, and only then hands out what may leave the node. The driver owns no thread, socket, file or clock: the node
-//! runs it on real ones, the simulator on models, and both run this very code.
+//! Runs the consensus core. In a *turn*, the [`Driver`] takes its inputs, lets the core decide, makes the decisions
+//! durable, and only then returns the output that may leave the node. The driver owns no thread, socket, file or clock.
+//! The node supplies real ones and the simulator supplies models, so both run the same code.
 //!
-//! The specification is the documentation of [`bizra_simplex`]; these are the rules that are implemented here.
+//! # Parts
+//!
+//! | Module | Owns |
+//! | --- | --- |
+//! | `turn` | The events, changes, votes and messages of the current turn |
+//! | `signer` | The signing record, the startup lock and the highest vote of each key |
+//! | `catch_up` | The heights of peers and the schedule of range requests |
+//! | `execution` | The queue of finalized blocks and the executed checkpoints |
+//! | `pacing` | The load that was last reported to the core |
+//! | `data` | The bodies of batches that are not executed yet |
+//!
+//! # Rules
+//!
+//! The specification is `docs/protocol.md` in the repository. The driver implements the following rules.
 //!
 //! ## Votes
-//! * **V6**, **V7** (`evidence`) Contradictions are kept on the disk, once for a key and epoch, told once to everybody, and
-//!   given to the core for every block that this node makes, until the chain has them. One reported in a block is checked
-//!   before the vote: the key is that of the signer in its epoch, both signatures are valid, no finalised block of the
-//!   epoch has reported it and the ledger has not punished it. A leader that cannot know yet whether a report of the epoch
-//!   before led to a punishment waits for the execution.
+//! * **V6**, **V7** (`evidence`) An equivocation is stored once for each key and epoch, broadcast once, and offered to
+//!   the core for every block that this node proposes until the chain contains it. A report in a block is checked
+//!   before the vote: the key belongs to the signer in its epoch, both signatures are valid, no finalized block of the
+//!   epoch has reported it, and the ledger has not punished it. If a leader cannot know yet whether a report from the
+//!   previous epoch led to a punishment, it waits for the execution.
 //!
 //! ## Certificates
-//! * **R1** (`forwarding`) A nullification, and the finalization that ends an epoch, are forwarded at once. Of the others the newest
-//!   finalization leaves 100 ms after the first that waits, and the newest notarization if it is above that.
+//! * **R1** (`forwarding`) Nullifications and the finalization that ends an epoch are forwarded immediately. Other
+//!   certificates wait 100 ms, counted from the first that waits. The newest finalization is then sent, and the newest
+//!   notarization if it is for a later view.
 //!
 //! ## Data
-//! * **D1** (`peers`, `data`) A batch's digest does not cover its origin's signature, so a wrong signature says nothing about
-//!   the batch and is dropped. What its origin did sign is valid or not by itself: form, chain id, every transaction's
-//!   signature (ZIP-215). An invalid one is its origin's to answer for: its node is named in [`Output::blamed`].
-//! * **D2** (`driver`) Bodies are written in the turn that holds them and synced before a vote leaves. They stay until
-//!   executed and past retention; unordered ones until no block may order them.
-//! * **D3** A block that orders a batch of a finalised block, or one whose epoch is neither its own nor the one before, is
-//!   invalid. The core compares with unfinalised ancestors.
-//!   Each origin's batches are named in the order in which it made them (`lines`): one that is missing, or may not be named, holds up
-//!   those after it for 250 ms. After as long an origin asks who lacks what is still unordered, and what no block may order any more
-//!   it sends anew.
-//! * **D4** (`holding`, `data`) After a nullified view the origins of its batches are named only with hints from a quorum that
-//!   it holds them, until enough of theirs are final. A question takes one batch of each such origin in turn, so that none waits
-//!   behind another. Bytes unordered or under check are capped for each origin.
-//! * **D5** Signatures of transactions are checked by whoever answers [`Output::verify`], once for each batch.
+//! * **D1** (`peers`, `data`) A batch's digest does not cover its origin's signature, so a copy with a wrong signature
+//!   proves nothing and is dropped. The validity of a signed batch depends only on its encoding, its chain ID and the
+//!   signature of every transaction (ZIP-215). The origin of an invalid batch is listed in [`Output::blamed`].
+//! * **D2** (`driver`, `turn`) Bodies are written in the turn that accepts them, and synced before a vote is sent. They
+//!   are kept until they are executed and past retention. Unordered bodies are kept until no block may order them.
+//! * **D3** (`bodies`, `origin_queues`) A block is invalid if it orders a batch of a finalized block, or a batch from
+//!   an epoch other than its own and the preceding one. The core checks the unfinalized ancestors. A leader lists each
+//!   origin's batches in the order of their creation. A batch that is missing or may not be listed delays the
+//!   following ones for 250 ms. After the same time, an origin announces its unordered batches to its peers. It
+//!   resubmits the payloads of batches that no block may order any more.
+//! * **D4** (`availability`, `data`) After a nullified view, batches from that view's origins are listed only when a
+//!   quorum reports that it holds them, until enough of them are finalized. A request for such reports takes one batch
+//!   from each origin in turn, so that no origin waits behind another. The bytes that are unordered or being verified
+//!   are capped for each origin.
+//! * **D5** The handler of [`Output::verify`] checks transaction signatures, once for each batch.
 //!
-//! ## Headers, epochs, versions
-//! * **H1**, **E1** (`epochs`) What a header says of state, next validators, next version and snapshot is compared with what is executed
-//!   and committed here, before the vote; a final header that says something else stops the node ([`Halt::Diverged`]).
-//! * **E2** The next epoch begins once the boundary is final and its validators are known.
-//! * **E6** (`restart`) The epoch that a restart ends is over with the block that the owners name, once that is executed and
-//!   the node has found the restart right by its own state ([`Disk::validators`]); votes from then on have another domain.
-//! * **E5** ([`light`]) Headers are followed from boundary to boundary by whoever does not execute.
-//! * **P3** An epoch whose version is above [`Settings::supported`] is not entered ([`Halt::UpgradeRequired`]): at the boundary
-//!   and at every start. Everything until then is durable.
+//! ## Headers, epochs and versions
+//! * **H1**, **E1** (`epochs`, `execution`) Before a vote, the header's state, next validators, next version and
+//!   snapshot are compared with the locally committed results. A finalized header that differs stops the node
+//!   ([`Halt::Diverged`]).
+//! * **E2** The next epoch starts once the boundary is final and the next validators are known.
+//! * **E6** (`restart`) A restart ends its epoch at the block that the owners chose, once that block is executed and
+//!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
+//! * **E5** ([`light`]) A client that does not execute blocks follows the headers from boundary to boundary.
+//! * **P3** The node does not enter an epoch whose version is above [`Settings::supported`]
+//!   ([`Halt::UpgradeRequired`]). This is checked at the boundary and at startup. All earlier data is durable.
 //!
 //! ## Keys and the signing record
-//! * **S2**, **S4** (`driver`) Reserve, sync, sign, send. A turn makes one database sync and one of the record, in parallel,
-//!   but for finalize votes: the notarization they rest on is durable first. A failed sync ends the driver, nothing is
-//!   tried again, and nothing of the failed turn leaves.
-//! * **S3** (`signing_record`) Slots, copies, checksums and floor, as told there.
-//! * **S5** (`startup`) After a start nothing new is signed before a quorum, this node included, has told the highest vote of
-//!   its key. One that the record does not know stops the node ([`Halt::SignedElsewhere`]). A fenced node ([`Fence`]) asks
-//!   nobody and signs nothing; lifting the fence is a start, and asks. The highest votes of others go to the disk with the next write,
-//!   within a second at the latest.
+//! * **S2**, **S4** (`driver`) A vote is reserved, synced, signed and sent, in that order. A turn syncs the database
+//!   and the signing record once, in parallel. For a finalize vote, the notarization that justifies it is made durable
+//!   first. A failed sync stops the driver without a retry, and nothing from that turn is sent.
+//! * **S3** ([`signing_record`]) The record has checksummed slots, two copies of each, and a floor.
+//! * **S5** (`startup`, `signer`) After startup, nothing new is signed until a quorum, including this node, has
+//!   reported the highest vote of this node's key. A vote that the record lacks stops the node
+//!   ([`Halt::SignedElsewhere`]). A fenced node ([`Fence`]) sends no such request and signs nothing; lifting the fence
+//!   counts as a startup. The highest votes of other keys are persisted with the next write, and within one second.
 //!
 //! ## Bounds (R4)
 //!
-//! | bound | stops |
+//! | Bound | Protects against |
 //! | --- | --- |
-//! | `EARLY_MESSAGES_MAX` messages and `EARLY_BYTES_MAX` of batches of the next epoch for a peer | a peer that fills memory with an epoch that may never come |
-//! | [`UNORDERED_BYTES_PER_ORIGIN_MAX`] | a validator that floods with batches fills its own share only, of memory and of checks |
-//! | [`BLOCK_BYTES_MAX`] | a leader that makes everybody fetch and execute more than a view has time for |
-//! | `INVALID_MAX` digests of invalid batches remembered | a check of the same invalid batch with every message |
-//! | `FETCHES_MAX` requests for bodies at a time, `FETCH_INTERVAL` apart | a block of many unknown batches that makes followers flood a peer |
-//! | `HELD_MAX`, `COUNTED_MAX`, `DOUBTED_MAX` of D4's hints | answers to no question, and questions without an end |
-//! | `HELD_MAX` batches asked of who named them in `HINTS_INTERVAL` | a peer that has others ask for batches which nobody made |
-//! | `WAITING_BLOCKS_MAX` finalised blocks without bodies | a peer that serves blocks and withholds bodies |
-//! | `RANGE_BLOCKS_MAX` and `RANGE_INTERVAL` | questions that cost little and answers that cost much |
-//! | one highest vote and one contradiction for a key (and epoch) | anything that validators may sign without an end |
+//! | `EARLY_MESSAGES_MAX`, `EARLY_BYTES_MAX` for each peer | Filling memory with an epoch that may never start |
+//! | [`UNORDERED_BYTES_PER_ORIGIN_MAX`] | A flood of batches that uses other origins' memory and verification time |
+//! | [`BLOCK_BYTES_MAX`] | A block that takes longer than a view to fetch and execute |
+//! | `INVALID_MAX` remembered digests | Verifying the same invalid batch for every message |
+//! | `FETCHES_MAX` requests, `FETCH_INTERVAL` apart | A block of unknown batches that makes followers flood a peer |
+//! | `HELD_MAX`, `COUNTED_MAX`, `DOUBTED_MAX` (D4) | Unsolicited responses and unbounded requests |
+//! | `HELD_MAX` hinted batches in `HINTS_INTERVAL` | A peer that makes others request nonexistent batches |
+//! | `WAITING_BLOCKS_MAX` finalized blocks without bodies | A peer that serves blocks and withholds their bodies |
+//! | `RANGE_BLOCKS_MAX`, `RANGE_INTERVAL` | Cheap requests with expensive responses |
+//! | One highest vote for each key, one equivocation for each key and epoch | Unbounded signing by a validator |
 
+mod availability;
 pub mod batch;
 mod bodies;
 mod catch_up;
@@ -78,9 +95,8 @@ mod execution;
 mod forwarding;
 #[cfg(test)]
 mod golden;
-mod holding;
 pub mod light;
-mod lines;
+mod origin_queues;
 mod pacing;
 mod peers;
 mod ports;

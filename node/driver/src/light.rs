@@ -1,12 +1,16 @@
-//! Following the chain without executing it (E5): from validators that are trusted, through the last block of
-//! each epoch, to the validators of a later epoch, and from those to any header they finalised. Pure: no storage, no
-//! clock, no randomness; every byte that comes in may be a liar's.
+//! Light verification: following the chain without executing it (E5). It starts from trusted validators, passes through
+//! the last block of each epoch to the validators of a later epoch, and verifies any header that they finalized. The
+//! module is pure: it uses no storage, clock or randomness. All input is untrusted.
 //!
-//! What a walk shows: each boundary block was finalised by a quorum of its own epoch's validators and names the hash of the
-//! next ones. What it rests on: the genesis file, or the digest of one boundary block that somebody trusted vouches for;
-//! and that less than a third of the power of *every* epoch walked through is Byzantine. Validators that left long ago and
-//! got their stake back have nothing to lose by signing another history, so whoever uses this refuses a starting point
-//! older than the unbonding period: that needs a clock, which this room does not have.
+//! Verification proves that each boundary block was finalized by a quorum of its epoch's validators and contains the
+//! hash of the next validators. It rests on two assumptions:
+//!
+//! * The genesis file, or the digest of one boundary block, comes from a trusted source.
+//! * Less than a third of the power of *every* traversed epoch is Byzantine.
+//!
+//! Validators that left long ago and withdrew their stake lose nothing by signing another history. The caller must
+//! therefore reject a starting point older than the unbonding period. That check needs a clock, so it is not in this
+//! module.
 
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature};
 use bizra_simplex::{
@@ -23,8 +27,9 @@ use crate::roster::{validator_set, validators_hash};
 #[cfg(test)]
 mod tests;
 
-/// Most headers between the one that is asked for and the one a certificate finalises. A node that caught up keeps one
-/// finalization for [`crate::wire::RANGE_BLOCKS_MAX`] blocks; more than that is a request for memory, not a proof.
+/// The maximum number of headers from the requested one to the finalized one. A node that caught up keeps one
+/// finalization for every [`crate::wire::RANGE_BLOCKS_MAX`] blocks, so a valid proof needs no more, and a longer one
+/// would only consume memory.
 pub const HEADERS_MAX: usize = 128;
 
 const LINK_VERSION: u8 = 1;
@@ -33,10 +38,10 @@ const HEADERS_VERSION: u8 = 1;
 /// A signature to check: key, signed bytes, signature.
 pub type Check = (PublicKey, Vec<u8>, Signature);
 
-/// What the genesis fixes for all epochs.
+/// The parameters that the genesis fixes for all epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChainRules {
-    /// The chain's identity, in every vote.
+    /// The chain's identity, which every vote signs.
     pub genesis_hash: Digest,
     /// Blocks from one cut-off height to the next; `None` if the validators never change.
     pub epoch_blocks: Option<u64>,
@@ -56,7 +61,8 @@ pub(crate) fn cutoff(epoch_blocks: Option<u64>, epoch: Epoch) -> Height {
     Height(epoch_blocks.map_or(u64::MAX, |blocks| blocks.saturating_mul(epoch.next().0)))
 }
 
-/// From one epoch to the next: the last block of the epoch, its finalization, and the validators whose hash it carries.
+/// The proof of an epoch transition: the epoch's last block, its finalization, and the validators whose hash it
+/// carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The boundary block.
@@ -67,7 +73,7 @@ pub struct Link {
     pub next: Vec<Member>,
 }
 
-/// Consecutive headers, ascending, the last of them finalised.
+/// Consecutive headers, ascending, the last of them finalized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Headers {
     /// 1 to [`HEADERS_MAX`] blocks of one epoch, each the parent of the one after it.
@@ -76,11 +82,11 @@ pub struct Headers {
     pub finalization: Certificate,
 }
 
-/// Why something is not proven.
+/// The reason why verification failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LightError {
-    /// Powers that make no validator set.
-    #[error("the validators of epoch {epoch} are no validator set: {source}")]
+    /// The powers do not form a validator set.
+    #[error("the validators of epoch {epoch} do not form a valid set: {source}")]
     NoSet {
         /// Their epoch.
         epoch: Epoch,
@@ -90,32 +96,34 @@ pub enum LightError {
     /// Two validators with one key would let one signature count twice.
     #[error("two validators of epoch {0} have the same key")]
     KeyTwice(Epoch),
-    /// Rules that this build does not know (P3), or older ones than those of the epoch before.
-    #[error("epoch {epoch} goes by version {version} of the rules, which this build cannot follow: upgrade it")]
+    /// The version is unsupported by this build (P3), or lower than that of the previous epoch.
+    #[error("epoch {epoch} uses protocol version {version}, which this build cannot follow: upgrade it")]
     Version {
         /// The epoch.
         epoch: Epoch,
         /// Its version.
         version: Version,
     },
-    /// A header of another epoch than the one whose validators are known.
-    #[error("the header at height {height} is of epoch {found}, not of epoch {wanted}")]
+    /// The header is not from the epoch whose validators are known.
+    #[error("the header at height {height} belongs to epoch {found}, expected epoch {wanted}")]
     AnotherEpoch {
         /// Its height.
         height: Height,
-        /// The epoch it names.
+        /// The header's epoch.
         found: Epoch,
-        /// The one that comes next.
+        /// The expected epoch.
         wanted: Epoch,
     },
-    /// A header whose fields contradict each other, or the epoch's cut-off (H1, E1, D3).
+    /// The header's fields are inconsistent with each other or with the epoch's cut-off (H1, E1, D3).
     #[error("the header at height {0} is not well-formed")]
     Malformed(Height),
     /// A link without the last block of an epoch.
     #[error("the block at height {0} is not the last of its epoch")]
     NotABoundary(Height),
-    /// A height, time or checkpoint that should have grown.
-    #[error("the header at height {height} does not come after the last block of the epoch before, at height {below}")]
+    /// The height, time or checkpoint has not advanced as required.
+    #[error(
+        "the header at height {height} does not come after the last block of the previous epoch, at height {below}"
+    )]
     NotAbove {
         /// Its height.
         height: Height,
@@ -123,28 +131,28 @@ pub enum LightError {
         below: Height,
     },
     /// No headers, or too many.
-    #[error("{0} headers are no proof; 1 to {HEADERS_MAX} are")]
+    #[error("a proof must have 1 to {HEADERS_MAX} headers, not {0}")]
     Count(usize),
     /// A header that is not the child of the one before it.
     #[error("the header at height {0} does not follow the one before it")]
     Unlinked(Height),
-    /// A certificate about something else.
-    #[error("the certificate does not finalise the block at height {0}")]
+    /// The certificate is for a different vote.
+    #[error("the certificate does not finalize the block at height {0}")]
     AnotherVote(Height),
-    /// A certificate of another epoch, with signers out of order, unknown, twice, or too few.
+    /// The certificate is from another epoch, or its signers are out of order, unknown, duplicated or too few.
     #[error("the certificate for the block at height {0} carries no quorum of its epoch's validators")]
     NoQuorum(Height),
     /// At least one signature is not valid.
     #[error("a signature on the certificate for the block at height {0} is not valid")]
     Signature(Height),
-    /// Validators other than the boundary names.
+    /// The validators do not match the boundary's hash.
     #[error("the validators given for epoch {epoch} have hash {found}; the boundary at height {height} names {wanted}")]
     AnotherSet {
         /// The epoch they are given for.
         epoch: Epoch,
         /// Height of the boundary block.
         height: Height,
-        /// Hash of those given.
+        /// The hash of the given validators.
         found: Digest,
         /// Hash in the header.
         wanted: Digest,
@@ -161,7 +169,7 @@ pub enum LightError {
     },
 }
 
-/// A header that a quorum of its epoch's validators finalised, or an ancestor of one. Only this room makes it.
+/// A header that a quorum of its epoch's validators finalized, or an ancestor of one. Only this module can create it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedHeader(Block);
 
@@ -171,22 +179,22 @@ impl VerifiedHeader {
         &self.0
     }
 
-    /// The executed state it vouches for.
+    /// The executed state that the header attests to.
     pub fn checkpoint(&self) -> Checkpoint {
         self.0.checkpoint
     }
 
-    /// Hands the block out.
+    /// Consumes the header and returns the block.
     pub fn into_block(self) -> Block {
         self.0
     }
 }
 
-/// The validators of an epoch that are trusted, and the block their epoch begins on.
+/// The trusted validators of an epoch, and the block from which the epoch starts.
 #[derive(Clone, Debug)]
 pub struct TrustedEpoch {
     rules: ChainRules,
-    /// What votes of the epoch are signed with: the genesis hash, or the hash of the last restart (E6).
+    /// The signing domain of the epoch's votes: the genesis hash, or the hash of the last restart (E6).
     domain: Digest,
     epoch: Epoch,
     protocol: Protocol,
@@ -198,14 +206,14 @@ pub struct TrustedEpoch {
 }
 
 impl TrustedEpoch {
-    /// Epoch 0: the validators and the time of the genesis file. Whoever calls this trusts the file.
+    /// Returns epoch 0 with the validators and the time of the genesis file. The caller must trust that file.
     pub fn genesis(rules: ChainRules, time_milliseconds: u64, members: Vec<Member>) -> Result<Self, LightError> {
         let below = Block::genesis(rules.genesis_hash, time_milliseconds);
         Self::new((rules, rules.genesis_hash), Epoch(0), rules.version, below, members)
     }
 
-    /// The epoch after a boundary block of which the digest is trusted, whoever gave the block and the validators. Its
-    /// finalization is not looked at: the digest is the trust.
+    /// Returns the epoch after the boundary block with the `trusted` digest. The block and the validators may come from
+    /// an untrusted source. No finalization is checked, because the digest is the root of trust.
     pub fn anchor(rules: ChainRules, trusted: Digest, block: Block, next: Vec<Member>) -> Result<Self, LightError> {
         let found = block.digest();
         if found != trusted {
@@ -218,7 +226,7 @@ impl TrustedEpoch {
         Self::new((rules, rules.genesis_hash), block.epoch.next(), boundary.version, block, next)
     }
 
-    /// The same epoch after a restart (E6): its votes are signed in this domain, not over the genesis hash.
+    /// Sets the domain in which the epoch's votes are signed after a restart (E6), in place of the genesis hash.
     #[must_use]
     pub fn in_domain(mut self, domain: Digest) -> Self {
         self.domain = domain;
@@ -253,7 +261,8 @@ impl TrustedEpoch {
         &self.members
     }
 
-    /// The last block of the epoch before; the genesis block for epoch 0. Its checkpoint is the cut-off's, and vouched for.
+    /// Returns the last block of the previous epoch, or the genesis block for epoch 0. Its checkpoint is the verified
+    /// state at the cut-off.
     pub fn below(&self) -> &Block {
         &self.below
     }
@@ -263,13 +272,13 @@ impl TrustedEpoch {
         self.below_digest
     }
 
-    /// [`Self::below`] as a verified header: a quorum finalised it, or it is the trust itself.
+    /// Returns [`Self::below`] as a verified header. It was either finalized by a quorum or is the root of trust.
     pub fn below_header(&self) -> VerifiedHeader {
         VerifiedHeader(self.below.clone())
     }
 
-    /// One epoch on. `verify` is true if every signature given to it is valid; it is asked once, and only about keys of
-    /// this epoch's validators.
+    /// Advances by one epoch. `verify` must return true if all the given signatures are valid. It is called once, and
+    /// only with keys of this epoch's validators.
     pub fn advance(&self, link: &Link, verify: impl FnOnce(&[Check]) -> bool) -> Result<Self, LightError> {
         let Link { block, finalization, next } = link;
         self.check_header(block)?;
@@ -277,22 +286,22 @@ impl TrustedEpoch {
         if version < self.protocol.version() {
             return Err(LightError::Version { epoch: self.epoch.next(), version });
         }
-        // Cheap checks first: a liar should not make anybody check 128 signatures.
+        // Run the cheap checks first, so that an invalid link does not cost 128 signature verifications.
         let grounds = (self.rules, self.domain);
         let after = Self::new(grounds, self.epoch.next(), version, block.clone(), next.clone())?;
         self.check_certificate(block, after.below_digest, finalization, verify)?;
         Ok(after)
     }
 
-    /// The first epoch after a restart that ended this one (E6). Whoever calls this trusts the document: its owners were
-    /// weighed, or the volume has pinned it.
+    /// Returns the first epoch after a restart that ended this one (E6). The caller must trust the restart document,
+    /// either because it checked the power of the signing owners or because the volume has pinned it.
     pub fn restart(&self, restart: &Restart) -> Result<Self, LightError> {
         self.check_header(&restart.block)?;
         let Restart { block, epoch, validators, domain, .. } = restart.clone();
         Self::new((self.rules, domain), epoch, self.protocol.version(), block, validators)
     }
 
-    /// Headers of this epoch, in the order given. `verify` as in [`Self::advance`].
+    /// Verifies headers of this epoch and returns them in the given order. `verify` is as in [`Self::advance`].
     pub fn headers(
         &self,
         headers: &Headers,
@@ -358,7 +367,7 @@ impl TrustedEpoch {
     }
 }
 
-/// E1: the boundary, if it names exactly these validators.
+/// E1: returns the block's boundary if it commits to exactly these validators.
 fn named_by(block: &Block, next: &[Member]) -> Result<Boundary, LightError> {
     let boundary = block.boundary.ok_or(LightError::NotABoundary(block.height))?;
     let epoch = block.epoch.next();
@@ -385,7 +394,7 @@ impl Link {
         bytes.into()
     }
 
-    /// Reads the canonical bytes; nothing in them is believed yet.
+    /// Decodes the canonical bytes. The result is not verified.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.version(LINK_VERSION)?;
@@ -417,7 +426,7 @@ impl Headers {
         bytes.into()
     }
 
-    /// Reads the canonical bytes; nothing in them is believed yet.
+    /// Decodes the canonical bytes. The result is not verified.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         reader.version(HEADERS_VERSION)?;

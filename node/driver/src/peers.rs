@@ -1,35 +1,35 @@
-//! The driver's talk with peers: answering, asking, and everything that time alone brings.
+//! Communication with peers: serving requests, sending requests, and periodic work.
 
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Height, ValidatorIndex, View};
 use bizra_simplex::{Certificate, Event, Message, SignedVote};
 
+use crate::availability::HELD_MAX;
 use crate::batch::Batch;
 use crate::driver::{Destination, Driver, Halt, NodeIndex};
-use crate::holding::HELD_MAX;
 use crate::ports::{Disk, Keys, PublicKey};
-use crate::startup::Answer;
+use crate::startup::LockOutcome;
 use crate::wire::PeerMessage;
 
-/// Finalised blocks that wait for their bodies (R4): with more, no further range is asked for. A peer that serves blocks and
-/// withholds their bodies would fill the memory.
+/// No further range is requested while this many finalized blocks wait for their bodies (R4). Otherwise a peer that
+/// serves blocks but withholds their bodies could fill memory.
 const WAITING_BLOCKS_MAX: usize = 4_096;
 
-/// A peer that names batches which this node lacks is asked for [`HELD_MAX`] of them at most within so many milliseconds. It can name any
-/// number that nobody has.
+/// The rate-limit window for hints, in milliseconds. At most [`HELD_MAX`] of the missing batches that a peer mentions
+/// are requested in one window, because a peer can invent any number of digests.
 const HINTS_INTERVAL: u64 = 250;
 
-/// A network this many blocks ahead is asked for a range even if no certificate shows the gap.
+/// If the network is more than this many blocks ahead, a range is requested even if no certificate shows the gap.
 const STATUS_GAP: u64 = 8;
 
 impl<D: Disk, K: Keys> Driver<D, K> {
-    /// The digest does not cover the signature, so anybody can put a wrong one under somebody else's batch: that says
-    /// nothing about the batch, and is dropped before the digest is remembered in any way. What passes is the origin's
-    /// own word, and if it is invalid the origin is to blame (D1).
+    /// Handles a batch from a peer (D1). The digest does not cover the signature, so any peer can attach a wrong
+    /// signature to another validator's batch. Such a copy proves nothing, and is dropped before its digest is recorded
+    /// anywhere. If the signature is valid and the batch is not, the origin is blamed.
     pub(crate) fn receive_batch(&mut self, from: NodeIndex, batch: Batch) -> Result<(), Halt> {
         let Some(origin) = self.author(&batch) else {
-            // Epochs may follow each other faster than their blocks are executed: the digest that a final block names vouches for a batch
-            // whose validators are not kept any more.
+            // Epochs can advance faster than their blocks are executed. If a batch's validators are no longer kept, its
+            // digest in a finalized block authenticates it.
             let digest = (!self.execution.queue().is_empty()).then(|| self.digest_of(&batch));
             match digest.filter(|digest| self.awaits_execution(*digest)) {
                 Some(digest) => self.keep(digest, batch),
@@ -46,7 +46,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(());
         }
         if self.awaits_execution(digest) {
-            // A finalised block orders it: a quorum has verified these very bytes.
+            // A finalized block orders the batch, so a quorum has verified these exact bytes.
             self.keep(digest, batch);
         } else if batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
             self.data.start_check(digest, &batch);
@@ -97,15 +97,16 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             PeerMessage::FetchHeld(digests) => {
                 let (held, lacking): (Vec<_>, Vec<_>) =
                     digests.into_iter().partition(|digest| self.data.get(*digest).is_some());
-                // Who asks is about to name them, and hands them out: nobody else is troubled, and only so often.
+                // The sender is about to order these batches and serves them, so request them only from it, with a rate
+                // limit.
                 let asked = self.hinted.entry(from).or_default();
                 if self.now >= asked.0.plus(HINTS_INTERVAL) {
                     *asked = (self.now, 0);
                 }
                 let bound = if planted(Bug::HintsUnbounded) { usize::MAX } else { HELD_MAX };
-                let room = bound.saturating_sub(asked.1);
-                asked.1 += lacking.len().min(room);
-                for digest in lacking.into_iter().take(room) {
+                let allowance = bound.saturating_sub(asked.1);
+                asked.1 += lacking.len().min(allowance);
+                for digest in lacking.into_iter().take(allowance) {
                     self.turn.send(Destination::One(from), PeerMessage::FetchBatch(digest));
                 }
                 if !held.is_empty() {
@@ -114,18 +115,18 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             }
             PeerMessage::Held(digests) => {
                 if let Some(from) = self.roster().and_then(|roster| roster.validator(from)) {
-                    self.holding.note(from, &digests);
+                    self.availability.note(from, &digests);
                 }
             }
-            // S5: answered also while this node asks itself, so that a full restart does not wait in a circle.
+            // S5: a node responds even while its own query is open, so that a restart of all nodes cannot deadlock.
             PeerMessage::FetchHighestVote(key) => {
-                // Who asks has just started: it should not sign before it knows how far the others are.
+                // The sender has just started, and should not sign before it knows the network's height.
                 self.turn.send(Destination::One(from), PeerMessage::Status(self.core.anchor().height()));
                 let highest = self.signer.highest_vote(key);
                 self.turn.send(Destination::One(from), PeerMessage::HighestVote(key, highest));
             }
-            PeerMessage::HighestVote(key, highest) => self.take_answer(from, key, highest)?,
-            // Of snapshots the driver knows nothing: the node serves and takes them beside it.
+            PeerMessage::HighestVote(key, highest) => self.handle_highest_vote(from, key, highest)?,
+            // The node serves and downloads snapshots outside the driver.
             PeerMessage::FetchBoundaries(_)
             | PeerMessage::Boundaries(..)
             | PeerMessage::FetchManifest(_)
@@ -136,7 +137,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    /// Who is who follows from what peers prove: of two that hold one key, the one that proved it last is its holder.
+    /// Updates the mapping from keys to peers. If two peers hold the same key, the one that proved it last is the
+    /// holder.
     pub(crate) fn note_holder(&mut self, node: NodeIndex, key: Option<PublicKey>) {
         let nodes = &mut self.settings.nodes;
         if key.is_some_and(|key| nodes.get(&key) == Some(&node)) {
@@ -146,7 +148,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if let Some(key) = key {
             nodes.insert(key, node);
         }
-        // What it said before, it said as somebody else.
+        // Discard what the peer sent under its previous identity.
         self.catch_up.remove_peer(node);
         self.early.remove(&node);
         self.hinted.remove(&node);
@@ -173,7 +175,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let top = self.core.anchor().height();
         let mut height = Height(from.0.max(1));
         let mut ended = false;
-        // Up to the range's length or the end of its epoch, and on until a finalization proves what was collected.
+        // Stop at the maximum range length or the end of the epoch, but continue until a finalization covers the
+        // blocks.
         while height <= top && !ended && (proven.is_none() || (blocks.len() as u64) < crate::wire::RANGE_BLOCKS_MAX) {
             let Some(block) = self.disk.finalized_block(height)? else { break };
             ended = self.settings.restarts.after(&block).is_some();
@@ -190,7 +193,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         Ok(())
     }
 
-    fn take_answer(&mut self, from: NodeIndex, key: PublicKey, highest: Option<SignedVote>) -> Result<(), Halt> {
+    fn handle_highest_vote(
+        &mut self,
+        from: NodeIndex,
+        key: PublicKey,
+        highest: Option<SignedVote>,
+    ) -> Result<(), Halt> {
         if self.core.config().me.is_none() || self.signer.record().is_none() {
             return Ok(());
         }
@@ -199,21 +207,22 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.signer.note_present(from);
             return Ok(());
         }
-        // A claim counts only with the vote itself, whatever index the key had when it signed.
-        let sound = |vote: SignedVote| self.keys.verify(&[(key, self.signed_bytes(&vote), vote.signature)]);
-        if self.keys.public_key() != Some(key) || highest.is_some_and(|vote| !sound(vote)) {
+        // A response counts only if the vote has a valid signature of this key, whichever index the key had then.
+        let valid = |vote: SignedVote| self.keys.verify(&[(key, self.signed_bytes(&vote), vote.signature)]);
+        if self.keys.public_key() != Some(key) || highest.is_some_and(|vote| !valid(vote)) {
             return Ok(());
         }
         match self.signer.answer(from, highest, self.core.config()) {
-            Answer::Wait => {}
-            Answer::Open => self.release_signing(),
-            Answer::Elsewhere(vote) => return Err(Halt::SignedElsewhere(vote.vote.epoch, vote.vote.view)),
+            LockOutcome::Wait => {}
+            LockOutcome::Open => self.release_signing(),
+            LockOutcome::Elsewhere(vote) => return Err(Halt::SignedElsewhere(vote.vote.epoch, vote.vote.view)),
         }
         Ok(())
     }
 
-    /// Lets the core sign once the peers have answered (S5) and this node is where they are: what it would say far below
-    /// helps nobody, and after the loss of a database the record alone would stand between it and an old view.
+    /// Allows the core to sign once the peers have responded (S5) and this node has caught up. Votes from far behind
+    /// are useless, and after the loss of a database only the signing record would keep the node from signing in an old
+    /// view.
     pub(crate) fn release_signing(&mut self) {
         let behind = self.network_height().0 > self.core.anchor().height().0 + STATUS_GAP;
         if !behind && self.signer.release() {
@@ -221,12 +230,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// While a snapshot is on its way, the blocks below it are not asked for.
+    /// Pauses or resumes range requests. The blocks below a snapshot are not requested while it is being downloaded.
     pub fn pause_ranges(&mut self, paused: bool) {
         self.catch_up.pause_ranges(paused);
     }
 
-    /// Everything that time alone brings.
+    /// Runs the periodic work that is due.
     pub(crate) fn timers(&mut self) {
         if self.signer.ask_now(self.now)
             && let Some(key) = self.keys.public_key()
@@ -242,7 +251,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.turn.send(Destination::All, PeerMessage::Status(self.core.anchor().height()));
         }
         for (digest, attempts, hint) in self.data.due_fetches(self.now) {
-            let peer = self.choose_peer(hint.filter(|_| attempts == 0), Whom::Ahead);
+            let peer = self.choose_peer(hint.filter(|_| attempts == 0), Candidates::Ahead);
             if let Some(peer) = peer {
                 self.turn.send(Destination::One(peer), PeerMessage::FetchBatch(digest));
             }
@@ -251,19 +260,19 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             let behind = self.network_height() > self.core.anchor().height();
             self.catch_up.note_range_requested(self.now, behind);
             let next = self.core.anchor().height().next();
-            // Blocks come faster than bodies: what cannot be executed yet is not added to. And what follows the last block
-            // of an epoch proves nothing to this node before it has executed enough to know who validates then.
-            let room = self.execution.queue().len() < WAITING_BLOCKS_MAX && !self.core.is_over();
-            if let Some(peer) = self.choose_peer(None, Whom::Ahead).filter(|_| room) {
+            // Blocks arrive faster than bodies, so do not add to a full execution queue. Blocks after the end of an
+            // epoch cannot be verified until this node has executed enough to know the next validators.
+            let has_capacity = self.execution.queue().len() < WAITING_BLOCKS_MAX && !self.core.is_over();
+            if let Some(peer) = self.choose_peer(None, Candidates::Ahead).filter(|_| has_capacity) {
                 self.turn.send(Destination::One(peer), PeerMessage::FetchRange(next));
             }
         }
     }
 
     /// Returns the hinted peer if there is one, and otherwise picks one of the candidates.
-    pub(crate) fn choose_peer(&mut self, hint: Option<ValidatorIndex>, whom: Whom) -> Option<NodeIndex> {
+    pub(crate) fn choose_peer(&mut self, hint: Option<ValidatorIndex>, candidates: Candidates) -> Option<NodeIndex> {
         let height = self.core.anchor().height();
-        let behind = whom == Whom::Ahead && self.network_height() > height;
+        let behind = candidates == Candidates::Ahead && self.network_height() > height;
         let roster = self.roster()?;
         let me = roster.me;
         let node = |index: ValidatorIndex| roster.node(index).filter(|_| Some(index) != me);
@@ -272,23 +281,25 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         let mut others: Vec<NodeIndex> = roster.set.indices().filter_map(node).collect();
         if others.is_empty() {
-            // Far behind, all validators of this epoch may have other keys by now: any peer is better than none.
+            // If this node is far behind, all validators of its epoch may have rotated their keys. Fall back to any
+            // peer.
             let own = self.keys.public_key();
             others = self.settings.nodes.iter().filter(|(key, _)| Some(**key) != own).map(|(_, node)| *node).collect();
         }
         if behind {
-            // Validators with more than a third of the power say that they are ahead, so an honest one is among them.
+            // Validators with more than a third of the power report that they are ahead, so at least one of them is
+            // honest.
             others.retain(|node| self.reported_height(*node) > height);
         }
         self.catch_up.pick(&others)
     }
 }
 
-/// Who is asked.
+/// The peers that are eligible for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Whom {
+pub(crate) enum Candidates {
     /// Any validator.
-    Anyone,
-    /// While this node is behind, only those that say they have what it lacks.
+    Any,
+    /// While this node is behind, only the peers that report a greater height.
     Ahead,
 }

@@ -1,4 +1,5 @@
-//! What the driver needs from the world. The node gives it disks, keys and a ledger; the simulator gives it models.
+//! The driver's interfaces to storage and keys. The node implements them with disks, keys and a ledger, and the
+//! simulator with models.
 
 use std::fmt;
 
@@ -8,7 +9,7 @@ use bizra_simplex::{Anchor, Block, Certificate, Checkpoint, Contradiction, Recor
 use crate::batch::Batch;
 use crate::signing_record::BlockWrite;
 
-/// A consensus key's public half: 32 bytes, Ed25519 in the node.
+/// A consensus public key: 32 bytes, which the node interprets as Ed25519.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey(pub [u8; 32]);
 
@@ -21,83 +22,87 @@ impl fmt::Debug for PublicKey {
 /// A validator of an epoch; its position in the list is its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its key, no other member's.
+    /// Its key, which is unique in the set.
     pub key: PublicKey,
     /// Its voting power, above zero.
     pub power: Power,
-    /// How much of its power counts when turns to lead are given out (T2).
+    /// The fraction of its power that counts in the leader rotation (T2).
     pub reputation: Reputation,
 }
 
-/// The disk failed. The node must stop: after a failed write or sync nothing that was promised durable may be relied
-/// on, and nothing is tried again (S2).
+/// A storage failure. The node must stop without a retry, because after a failed write or sync nothing can be assumed
+/// to be durable (S2).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DiskError {
-    /// What is stored is not what was written. The database can be rebuilt from peers; the signing record cannot.
+    /// The stored data differs from what was written. The database can be rebuilt from peers; the signing record
+    /// cannot.
     #[error("stored data is corrupt: {0}")]
     Corrupt(String),
     /// A read, write or sync failed.
     #[error("storage failed: {0}")]
     Failed(String),
-    /// A restart by owners (E6) contradicts what is stored, or too few have signed it.
+    /// A chain restart (E6) conflicts with the stored data, or too few owners have signed it.
     #[error("the chain cannot be restarted here: {0}")]
     Restart(String),
 }
 
-/// One change of the database. A turn's changes are applied together or not at all.
+/// One change to the database. A turn's changes are applied atomically.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A block or certificate above the last finalised block.
+    /// A block or certificate above the last finalized block.
     Record(Record),
-    /// A verified batch that no finalised block orders yet.
+    /// A verified batch that no finalized block orders yet.
     Batch(Digest, Batch),
-    /// These blocks are final, ascending; the certificate finalises the last. Records up to its view are obsolete, and
-    /// the batches they order are ordered now.
+    /// These blocks, in ascending order, are final, and the certificate finalizes the last one. Records up to its view
+    /// are obsolete, and the blocks' batches now count as ordered.
     Finalize(Vec<Block>, Certificate),
-    /// Execute a finalised block with the bodies it orders, in its order; heights come without gaps.
+    /// Execute a finalized block with its bodies, in the block's order. Heights are consecutive.
     Execute(Block, Vec<Batch>),
-    /// Unordered batches that no block may order any more.
+    /// Delete unordered batches that no block may order any more.
     Forget(Vec<Digest>),
-    /// Two votes of this key that contradict each other (V6); kept for good, once for a key and epoch.
+    /// Two conflicting votes of this key (V6). They are stored permanently, once for each key and epoch.
     Evidence(PublicKey, SignedVote, SignedVote),
-    /// The vote of the highest epoch and view seen of a key (S5).
+    /// The vote with the highest epoch and view seen from a key (S5).
     HighestVote(PublicKey, SignedVote),
 }
 
 /// What a disk holds when the node starts.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// Last finalised block.
+    /// Last finalized block.
     pub anchor: Anchor,
     /// Its finalization; `None` for the genesis block.
     pub anchor_certificate: Option<Certificate>,
     /// Records above it.
     pub records: Vec<Record>,
-    /// Verified batches that no finalised block orders.
+    /// Verified batches that no finalized block orders.
     pub batches: Vec<Batch>,
     /// Height up to which blocks are executed; at most the anchor's.
     pub executed: Height,
     /// Highest vote seen of each key.
     pub highest_votes: Vec<(PublicKey, SignedVote)>,
-    /// Contradictions kept, each with the key that signed both votes.
+    /// The stored equivocations, each with the key that signed both votes.
     pub evidence: Vec<(PublicKey, Contradiction)>,
 }
 
 /// Database and signing record.
 pub trait Disk {
-    /// Reads what was there when the node started.
+    /// Reads the state that was stored when the node started.
     fn recover(&mut self) -> Result<Recovered, DiskError>;
 
-    /// Applies the changes atomically. With `sync`, returns when they and everything applied before are durable. Signing
-    /// blocks are written and synced too, in parallel if the disk can. Executed blocks become readable only with this.
-    /// A sync of what is durable already costs nothing. Effects of execution need to be durable only up to the last checkpoint, and up
-    /// to the last block before a restart (E6): a start executes again from [`Recovered::executed`].
+    /// Applies the changes atomically. With `sync`, returns only when they and all earlier changes are durable. The
+    /// `signing` blocks are also written and synced, in parallel if possible. Syncing data that is already durable
+    /// costs nothing.
+    ///
+    /// The results of executed blocks become readable only through this call. They need to be durable only up to the
+    /// last checkpoint and up to the last block before a restart (E6), because a starting node executes again from
+    /// [`Recovered::executed`].
     fn commit(&mut self, changes: Vec<Change>, signing: Vec<BlockWrite>, sync: bool) -> Result<(), DiskError>;
 
-    /// A finalised block.
+    /// A finalized block.
     fn finalized_block(&self, height: Height) -> Result<Option<Block>, DiskError>;
 
-    /// Height of a finalised block.
+    /// Height of a finalized block.
     fn height_of(&self, block: Digest) -> Result<Option<Height>, DiskError>;
 
     /// The finalization of exactly this block, if one is stored.
@@ -106,32 +111,33 @@ pub trait Disk {
     /// A stored batch.
     fn batch(&self, digest: Digest) -> Result<Option<Batch>, DiskError>;
 
-    /// True if a finalised block orders this batch.
+    /// Returns true if a finalized block orders this batch.
     fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError>;
 
-    /// The checkpoint at an executed height divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if that is
-    /// not executed and committed, or pruned.
+    /// The checkpoint at an executed height divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if that
+    /// is not executed and committed, or pruned.
     fn checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError>;
 
-    /// The validators of an epoch: those of the genesis for epoch 0, else what the state at the cut-off height of the
-    /// epoch before names (E1); `None` until that height is executed and committed. For an epoch that a restart begins, the
-    /// ones that its document names (E6), once the block below it is executed and what the document says of it found true.
+    /// Returns the validators of an epoch. For epoch 0 they come from the genesis. Otherwise they come from the state
+    /// at the previous epoch's cut-off height (E1), and are `None` until that height is executed and committed. For the
+    /// first epoch after a restart, they come from the restart document (E6), once its block is executed and the
+    /// document's claims about it are verified.
     fn validators(&self, epoch: Epoch) -> Result<Option<Vec<Member>>, DiskError>;
 
-    /// Merkle root over the chunks of the snapshot of the state at the cut-off height of this epoch (E1); `None` until it
-    /// is made, or if it is not kept any more.
+    /// Returns the Merkle root of the chunks of the snapshot at this epoch's cut-off height (E1). It is `None` until
+    /// the snapshot is complete, and after it is pruned.
     fn snapshot(&self, epoch: Epoch) -> Result<Option<Digest>, DiskError>;
 
-    /// The version whose rules hold in an epoch (P2): that of the genesis for epoch 0, else what the state at the cut-off
-    /// height of the epoch before names; `None` where [`Disk::validators`] is.
+    /// Returns the protocol version of an epoch (P2). For epoch 0 it comes from the genesis, and otherwise from the
+    /// state at the previous epoch's cut-off height. It is `None` whenever [`Disk::validators`] is.
     fn version(&self, epoch: Epoch) -> Result<Option<Version>, DiskError>;
 
-    /// True if, by the state as executed and committed, a block of this epoch must not report this key any more (V7): it was
-    /// punished, or reported in this epoch already.
+    /// Returns true if, according to the committed state, a block of this epoch must not report this key (V7), because
+    /// the key was punished or was already reported in this epoch.
     fn is_reported(&self, key: PublicKey, epoch: Epoch) -> Result<bool, DiskError>;
 }
 
-/// Keys.
+/// Signing and signature verification.
 pub trait Keys {
     /// This node's consensus key; `None` for a node that never votes.
     fn public_key(&self) -> Option<PublicKey>;
@@ -139,6 +145,6 @@ pub trait Keys {
     /// Signs with this node's consensus key. Called only if there is one.
     fn sign(&self, message: &[u8]) -> Signature;
 
-    /// Checks signatures, all at once; true if every one is valid.
+    /// Verifies signatures as a batch. Returns true if all of them are valid.
     fn verify(&self, checks: &[(PublicKey, Vec<u8>, Signature)]) -> bool;
 }

@@ -1,5 +1,5 @@
-//! Restarts by owners after the loss of a third of the power (E6): where each was, the epoch that began there, and the
-//! domain in which votes are signed since. Who may restart, and what a document of one must say, is the node's to check.
+//! Chain restarts by the owners after a third of the power is lost (E6). This module tracks each restart's block, its
+//! first epoch, and the signing domain from then on. The node checks the restart document and its signers.
 
 use bizra_simplex::block::CONTRADICTION_EPOCHS;
 use bizra_simplex::types::{Digest, Epoch, Height};
@@ -7,22 +7,22 @@ use bizra_simplex::{Block, Certificate, Record};
 
 use crate::ports::Member;
 
-/// How far the first epoch after a restart must be above any in which something was signed: so far that no batch and no
-/// contradiction of an epoch before it may be in a block of it (D3, V7).
+/// The minimum distance from any epoch with signatures to the first epoch after a restart. It ensures that no batch or
+/// equivocation from before the restart is valid in a block after it (D3, V7).
 pub const RESTART_EPOCHS: u64 = CONTRADICTION_EPOCHS + 1;
 
 /// One restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restart {
-    /// The block below its first: final by the word of the owners.
+    /// The last block before the restart. The owners' signatures make it final.
     pub block: Block,
     /// That block's notarization or finalization.
     pub certificate: Certificate,
-    /// The epoch that begins there.
+    /// The first epoch after the restart.
     pub epoch: Epoch,
     /// Its validators, in the order of their indices.
     pub validators: Vec<Member>,
-    /// What takes the place of the genesis hash in every vote from that epoch on.
+    /// The value that replaces the genesis hash in every vote from that epoch on.
     pub domain: Digest,
 }
 
@@ -31,12 +31,13 @@ pub struct Restart {
 pub struct Restarts(Vec<Restart>);
 
 impl Restarts {
-    /// One more. Epochs only grow; that, and all the rest, the caller has checked.
+    /// Appends a restart. The caller must have validated it, including that its epoch is above all earlier ones.
     pub fn push(&mut self, restart: Restart) {
         self.0.push(restart);
     }
 
-    /// The restart that ends this epoch. Of two at the same block the later one: nothing was ever final after the first.
+    /// Returns the restart that ends this epoch. Of two restarts at the same block, the later one applies, because
+    /// nothing was finalized after the first.
     pub fn ending(&self, epoch: Epoch) -> Option<&Restart> {
         self.0.iter().rev().find(|restart| restart.block.epoch == epoch)
     }
@@ -52,12 +53,12 @@ impl Restarts {
         self.0.iter().rev().find(here)
     }
 
-    /// The newest.
+    /// Returns the latest restart.
     pub fn last(&self) -> Option<&Restart> {
         self.0.last()
     }
 
-    /// The epoch after this one, as far as restarts decide: one that ends here goes on with its own.
+    /// Returns the epoch that follows `last` if that block ends its epoch, either by a restart or as a boundary.
     pub fn after(&self, last: &Block) -> Option<Epoch> {
         match self.at(last.height, last.digest()) {
             Some(restart) => Some(restart.epoch),
@@ -65,18 +66,19 @@ impl Restarts {
         }
     }
 
-    /// True of an epoch that was passed over.
-    pub(crate) fn passes_over(&self, epoch: Epoch) -> bool {
+    /// Returns true for an epoch that a restart skipped.
+    pub(crate) fn skips(&self, epoch: Epoch) -> bool {
         self.0.iter().any(|restart| restart.block.epoch < epoch && epoch < restart.epoch)
     }
 
-    /// What is signed with every vote of an epoch: the genesis hash until the first restart.
+    /// Returns the signing domain of an epoch's votes. It is the genesis hash until the first restart.
     pub fn domain(&self, genesis_hash: Digest, epoch: Epoch) -> Digest {
         let begun = self.0.iter().rev().find(|restart| restart.epoch <= epoch);
         begun.map_or(genesis_hash, |restart| restart.domain)
     }
 
-    /// Where the core of an epoch ends by a restart, and the certificate that it then holds from the start.
+    /// If a restart ends this epoch, returns its block's height and digest, and the certificate that the core starts
+    /// with.
     pub(crate) fn end(&self, epoch: Epoch) -> (Option<(Height, Digest)>, Option<Record>) {
         let restart = self.ending(epoch);
         let end = restart.map(|restart| (restart.block.height, restart.block.digest()));
@@ -109,7 +111,7 @@ mod tests {
         restarts.push(restart(6, 90, 9, 8));
         let domains = [0, 4, 5, 8, 9, 99].map(|epoch| restarts.domain(Digest([1; 32]), Epoch(epoch)).0[0]);
         assert_eq!(domains, [1, 1, 7, 7, 8, 8]);
-        let passed = [2, 3, 4, 5, 6, 7, 8, 9].map(|epoch| restarts.passes_over(Epoch(epoch)));
+        let passed = [2, 3, 4, 5, 6, 7, 8, 9].map(|epoch| restarts.skips(Epoch(epoch)));
         assert_eq!(passed, [false, true, true, false, false, true, true, false]);
     }
 
@@ -134,14 +136,14 @@ mod tests {
     }
 
     #[test]
-    fn of_two_restarts_at_one_block_the_later_one_counts() {
+    fn the_later_of_two_restarts_at_one_block_applies() {
         let mut restarts = Restarts::default();
         let (first, second) = (restart(2, 40, 5, 7), restart(2, 40, 8, 8));
         restarts.push(first.clone());
         restarts.push(second.clone());
         assert_eq!(restarts.after(&first.block), Some(Epoch(8)));
         assert_eq!(restarts.ending(Epoch(2)), Some(&second));
-        assert!(restarts.passes_over(Epoch(5)), "the first epoch never had a final block");
+        assert!(restarts.skips(Epoch(5)), "the first epoch never had a final block");
         let another = Block { time_milliseconds: 9, ..first.block };
         assert_eq!(restarts.after(&another), None);
     }

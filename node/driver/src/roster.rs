@@ -1,4 +1,4 @@
-//! Who is who in an epoch: validators by index, their keys, and the nodes that hold them.
+//! The validators of an epoch: their indices, their keys, and the nodes that hold those keys.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ pub(crate) struct Roster {
     pub(crate) me: Option<ValidatorIndex>,
 }
 
-/// What a boundary says of the next epoch's validators (E1): SHA-256 over epoch, count, and each key, power and
-/// reputation in order: so it fixes who may vote and who leads.
+/// Returns the hash of a validator set that a boundary carries (E1). It is SHA-256 over the epoch, the count, and each
+/// member's key, power and reputation in order, so it fixes both the voters and the leader rotation.
 pub fn validators_hash(epoch: Epoch, members: &[Member]) -> Digest {
     let mut hash = Sha256::new();
     hash.update(VALIDATORS_DOMAIN);
@@ -35,7 +35,7 @@ pub fn validators_hash(epoch: Epoch, members: &[Member]) -> Digest {
     Digest(hash.finalize().into())
 }
 
-/// The members as the core knows them.
+/// Converts the members to the core's validator set.
 pub(crate) fn validator_set(members: &[Member]) -> Result<ValidatorSet, ValidatorSetError> {
     ValidatorSet::with_reputations(members.iter().map(|member| (member.power, member.reputation)).collect())
 }
@@ -48,14 +48,14 @@ impl Roster {
         own: Option<PublicKey>,
     ) -> Result<Self, DiskError> {
         let set = validator_set(&members)
-            .map_err(|error| DiskError::Corrupt(format!("the stored validators are no set: {error}")))?;
+            .map_err(|error| DiskError::Corrupt(format!("the stored validators do not form a valid set: {error}")))?;
         let mut roster = Self { set, nodes: Vec::new(), me: None, members };
         roster.me = own.and_then(|own| roster.index(own));
         roster.locate(nodes);
         Ok(roster)
     }
 
-    /// Looks for the validators among these peers.
+    /// Maps the validators to these peers.
     pub(crate) fn locate(&mut self, nodes: &BTreeMap<PublicKey, NodeIndex>) {
         self.nodes = self.members.iter().map(|member| nodes.get(&member.key).copied()).collect();
     }
@@ -71,7 +71,7 @@ impl Roster {
         Some(ValidatorIndex(position as u16))
     }
 
-    /// True if one of the validators has this key.
+    /// Returns true if one of the validators has this key.
     pub(crate) fn has(&self, key: PublicKey) -> bool {
         self.index(key).is_some()
     }
@@ -81,7 +81,7 @@ impl Roster {
         self.nodes.get(usize::from(index.0)).copied().flatten()
     }
 
-    /// The validator that a node is in this epoch.
+    /// Returns a node's validator index in this epoch.
     pub(crate) fn validator(&self, node: NodeIndex) -> Option<ValidatorIndex> {
         let position = self.nodes.iter().position(|known| *known == Some(node))?;
         Some(ValidatorIndex(position as u16))

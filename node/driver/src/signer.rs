@@ -11,7 +11,7 @@ use bizra_simplex::{Config, SignedVote, State, Vote, VoteKind};
 use crate::driver::{Fence, Signing};
 use crate::ports::{Change, PublicKey};
 use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
-use crate::startup::{Answer, Lock, stamp};
+use crate::startup::{Lock, LockOutcome, stamp};
 
 /// The signing state of this node.
 pub(crate) struct Signer {
@@ -20,7 +20,7 @@ pub(crate) struct Signer {
     lock: Lock,
     /// Distinguishes the requests of this start from those of earlier starts.
     stamp: PublicKey,
-    /// True if the current core has been notified that it may sign.
+    /// Returns true if the current core has been notified that it may sign.
     released: bool,
     highest_votes: BTreeMap<PublicKey, SignedVote>,
     /// The keys whose entry in `highest_votes` is not on disk yet.
@@ -92,7 +92,7 @@ impl Signer {
 
     /// Returns the time of the next query, while the lock waits for responses.
     pub(crate) fn next_query(&self) -> Option<Millis> {
-        self.lock.next_question()
+        self.lock.next_query()
     }
 
     /// Records that a validator responded to the request for this start's stamp.
@@ -101,8 +101,8 @@ impl Signer {
     }
 
     /// Handles a validator's report of the highest vote of this node's key. The caller has verified the signature.
-    pub(crate) fn answer(&mut self, from: ValidatorIndex, highest: Option<SignedVote>, config: &Config) -> Answer {
-        let (Some(me), Some(record)) = (config.me, &self.record) else { return Answer::Wait };
+    pub(crate) fn answer(&mut self, from: ValidatorIndex, highest: Option<SignedVote>, config: &Config) -> LockOutcome {
+        let (Some(me), Some(record)) = (config.me, &self.record) else { return LockOutcome::Wait };
         self.lock.answer(from, highest, me, &config.validators, record)
     }
 

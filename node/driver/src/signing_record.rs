@@ -1,9 +1,11 @@
-//! The signing record: what this key has signed, durable before the signature exists (S1–S3).
+//! The signing record: the votes of this key, each made durable before its signature exists (S1–S3).
 //!
-//! Layout, in blocks of 4 KiB: block 0 and 1 are two copies of the header; slot `i` has its copies in blocks `2 + i` and
-//! `2 + SLOTS + i`, so that one torn or rotten block never takes both. A slot holds the votes of one turn, a sequence
-//! number, and a floor: the highest epoch and view of any slot written so far that is overwritten already or by the next
-//! write. At or below the floor nothing new may be signed, so forgetting old slots is safe.
+//! The file consists of 4 KiB blocks. Blocks 0 and 1 are two copies of the header. Slot `i` has copies in blocks
+//! `2 + i` and `2 + SLOTS + i`, so one torn or corrupt block never destroys both.
+//!
+//! A slot holds the votes of one turn, a sequence number and a floor. The floor is the highest epoch and view in any
+//! slot that has been overwritten or will be overwritten by the next write. Nothing new may be signed at or below the
+//! floor, which makes it safe to overwrite old slots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use bytes::Bytes;
 
 use crate::codec::{Reader, Write};
 
-/// Bytes of a block; what a disk writes or loses as a whole.
+/// The size of a block, the unit that a disk writes or loses.
 pub const BLOCK_BYTES: usize = 4_096;
 
 /// Slots of the ring.
@@ -24,13 +26,13 @@ pub const SLOTS: u64 = 256;
 /// Blocks of the file: two header copies and two copies of every slot.
 pub const FILE_BLOCKS: u64 = 2 + 2 * SLOTS;
 
-/// Votes one slot can hold. A turn signs a handful.
+/// The maximum number of votes in a slot. A turn usually signs only a few.
 pub const VOTES_PER_SLOT_MAX: usize = 64;
 
 const MAGIC: &[u8; 8] = b"BIZRASIG";
 const VERSION: u8 = 2;
 
-/// What a record belongs to. A record found elsewhere refuses to sign.
+/// The chain, volume and key that a record belongs to. A record with a different binding cannot be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Binding {
     /// The chain.
@@ -44,27 +46,27 @@ pub struct Binding {
 /// One block of the file to be written. Both copies of a slot share the bytes.
 pub type BlockWrite = (u64, Arc<[u8; BLOCK_BYTES]>);
 
-/// Why a record refuses.
+/// The reason why a record cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The file has the wrong size.
-    #[error("the signing record is {0} blocks long instead of {FILE_BLOCKS}: it was cut or replaced")]
+    #[error("the signing record is {0} blocks long instead of {FILE_BLOCKS}: it was truncated or replaced")]
     Size(u64),
     /// Neither header copy can be read.
-    #[error("the header of the signing record is damaged")]
+    #[error("the header of the signing record is corrupt")]
     Header,
-    /// It belongs to another chain, volume or key.
+    /// The record belongs to another chain, volume or key.
     #[error("the signing record belongs to another {0}: it was copied here")]
     Foreign(&'static str),
-    /// A slot other than the last written one is damaged in both copies.
-    #[error("slot {0} of the signing record is damaged in both copies: what this key signed is no longer known")]
+    /// A slot other than the last one written is corrupt in both copies.
+    #[error("slot {0} of the signing record is corrupt in both copies: what this key signed is no longer known")]
     Damaged(u64),
     /// More votes in one turn than a slot holds.
-    #[error("{0} votes in one turn exceed a slot")]
+    #[error("{0} votes in one turn exceed the capacity of a signing record slot")]
     TooMany(usize),
 }
 
-/// A view of an epoch; ordered as they come after one another.
+/// An epoch and a view in it, ordered chronologically.
 pub type Moment = (Epoch, View);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,7 +76,7 @@ struct Slot {
     votes: Vec<Vote>,
 }
 
-/// The record in memory. Every change comes back as blocks to write and sync.
+/// The record in memory. Every change returns the blocks to write and sync.
 #[derive(Clone, Debug)]
 pub struct SigningRecord {
     slots: BTreeMap<u64, Slot>,
@@ -85,7 +87,7 @@ pub struct SigningRecord {
 }
 
 impl SigningRecord {
-    /// A fresh record: all blocks of the file, in order. Only for a key that has never signed.
+    /// Returns all blocks of a new record file, in order. Use it only for a key that has never signed.
     pub fn create(binding: &Binding) -> Vec<BlockWrite> {
         let header = seal(&header(binding));
         let mut blocks = vec![(0, header.clone()), (1, header)];
@@ -128,8 +130,8 @@ impl SigningRecord {
             }
         }
         let next_sequence = slots.keys().next_back().map_or(1, |last| last + 1);
-        // Every slot written before the last must be there. The one the next write overwrites may be torn: that write
-        // was never acknowledged, and the floor has covered what it replaced.
+        // Every slot written before the last one must exist. The slot that the next write overwrites may be torn,
+        // because that write was never acknowledged and the floor covers the votes that it replaced.
         let oldest = next_sequence.saturating_sub(SLOTS).max(1);
         for sequence in oldest + u64::from(next_sequence > SLOTS)..next_sequence {
             if !slots.contains_key(&sequence) {
@@ -144,8 +146,8 @@ impl SigningRecord {
         Ok(Self { slots, votes, next_sequence, floor })
     }
 
-    /// Reserves votes that are about to be signed: the blocks to write and sync before signing. Votes that are recorded
-    /// already need no block.
+    /// Reserves votes that are about to be signed. Returns the blocks to write and sync before signing. Votes that are
+    /// already recorded need no block.
     pub fn reserve(&mut self, votes: &[Vote]) -> Result<Vec<BlockWrite>, RecordError> {
         let mut new: Vec<Vote> = votes.iter().filter(|vote| !self.contains(vote)).copied().collect();
         new.sort_unstable();
@@ -166,7 +168,7 @@ impl SigningRecord {
             self.votes.remove(&vote);
         }
         self.votes.extend(&new);
-        // Covers the slot that the next write will overwrite, before it does.
+        // Raise the floor now to cover the slot that the next write will overwrite.
         let doomed = self.slots.get(&(sequence + 1).saturating_sub(SLOTS));
         if let Some(highest) = doomed.and_then(|slot| slot.votes.iter().map(moment).max()) {
             self.floor = if planted(Bug::NoFloor) { self.floor } else { self.floor.max(highest) };
@@ -178,44 +180,44 @@ impl SigningRecord {
         vec![(2 + position, block.clone()), (2 + SLOTS + position, block)]
     }
 
-    /// Raises the floor to this moment, by a slot without votes: the blocks to write and sync. Nothing new is ever signed at
-    /// or before it again.
+    /// Raises the floor with a slot that has no votes, and returns the blocks to write and sync. Nothing new is ever
+    /// signed at or below `to` again.
     pub fn raise_floor(&mut self, to: Moment) -> Vec<BlockWrite> {
         self.floor = self.floor.max(to);
         self.append(Vec::new())
     }
 
-    /// True if exactly this vote is recorded.
+    /// Returns true if exactly this vote is recorded.
     pub fn contains(&self, vote: &Vote) -> bool {
         self.votes.contains(vote)
     }
 
-    /// Everything that is recorded.
+    /// Returns all recorded votes.
     pub fn votes(&self) -> impl Iterator<Item = &Vote> {
         self.votes.iter()
     }
 
-    /// The latest moment with a recorded vote, or the floor.
+    /// Returns the highest epoch and view with a recorded vote, or the floor if that is higher.
     pub fn latest(&self) -> Moment {
         self.votes.last().map(moment).unwrap_or_default().max(self.floor)
     }
 
-    /// The moment at and before which nothing new is signed.
+    /// Returns the epoch and view at or below which nothing new is signed.
     pub fn floor(&self) -> Moment {
         self.floor
     }
 
-    /// True if anything is recorded of this epoch.
+    /// Returns true if a vote of this epoch is recorded.
     pub fn knows(&self, epoch: Epoch) -> bool {
         self.votes.iter().any(|vote| vote.epoch == epoch)
     }
 
-    /// What the core needs to never contradict the record in this epoch.
+    /// Returns the state that keeps the core from conflicting with the record in this epoch.
     pub fn safety(&self, epoch: Epoch) -> Safety {
         let floor = match self.floor.0.cmp(&epoch) {
             std::cmp::Ordering::Less => View(0),
             std::cmp::Ordering::Equal => self.floor.1,
-            // Its slots are overwritten: nothing new is ever signed in an epoch this far back.
+            // The epoch's slots are overwritten, so nothing new may be signed in it.
             std::cmp::Ordering::Greater => View(u64::MAX),
         };
         let forgotten = |vote: &&Vote| match vote.kind {
@@ -232,7 +234,7 @@ fn moment(vote: &Vote) -> Moment {
     (vote.epoch, vote.view)
 }
 
-/// A first write that was torn in both copies leaves no slot but noise in those two blocks; a fresh record not even that.
+/// Returns true if all slot blocks are zero, except possibly the two copies of the first write, which may be torn.
 fn only_first_slot_torn(blocks: &[impl std::ops::Deref<Target = [u8; BLOCK_BYTES]>]) -> bool {
     let first = 1 % SLOTS;
     blocks.iter().enumerate().skip(2).all(|(index, block)| {
@@ -277,7 +279,7 @@ fn read_slot(body: &[u8]) -> Option<Slot> {
     (sequence > 0).then_some(Slot { sequence, floor, votes })
 }
 
-/// Length, checksum, body, zeros.
+/// Builds a block from the length, the checksum, the body and zero padding.
 fn seal(body: &[u8]) -> Arc<[u8; BLOCK_BYTES]> {
     let mut block = [0; BLOCK_BYTES];
     block[..2].copy_from_slice(&(body.len() as u16).to_be_bytes());
@@ -325,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_reserved_is_known_after_a_restart() {
+    fn reserved_votes_survive_a_restart() {
         let mut file = fresh();
         let mut record = SigningRecord::open(&BINDING, &file).unwrap();
         for view in 1..=3 {
@@ -399,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_raised_floor_forbids_all_below_for_ever_and_nothing_above() {
+    fn a_raised_floor_permanently_forbids_only_the_views_up_to_it() {
         for voted in [0, 3, SLOTS + 7] {
             let mut file = fresh();
             let mut record = SigningRecord::open(&BINDING, &file).unwrap();
@@ -425,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn one_rotten_copy_is_survived_and_two_refuse() {
+    fn one_corrupt_copy_is_tolerated_and_two_are_rejected() {
         let mut file = fresh();
         let mut record = SigningRecord::open(&BINDING, &file).unwrap();
         for view in 1..=10 {
@@ -441,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_first_write_leaves_a_fresh_record_and_rubbish_anywhere_else_does_not() {
+    fn an_empty_record_tolerates_only_a_torn_first_write() {
         let torn = SigningRecord::open(&BINDING, &fresh()).unwrap().reserve(&[vote(1)]).unwrap();
         for copies in [&torn[..1], &torn[1..], &torn[..]] {
             let mut file = fresh();
@@ -467,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn until_the_ring_is_full_the_first_slot_must_be_there() {
+    fn the_first_slot_is_required_until_the_ring_is_full() {
         let mut file = fresh();
         let mut record = SigningRecord::open(&BINDING, &file).unwrap();
         for view in 1..SLOTS {
@@ -496,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_from_elsewhere_refuses() {
+    fn a_record_with_another_binding_is_rejected() {
         let file = fresh();
         for (binding, what) in [
             (Binding { genesis_hash: Digest([9; 32]), ..BINDING }, "chain"),

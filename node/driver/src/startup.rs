@@ -1,11 +1,12 @@
-//! Before its first new signature after a start, a node learns from a quorum which view its key signed last (S5).
+//! The startup lock (S5): before it signs anything new, a node learns from a quorum the last view in which its key
+//! signed.
 //!
-//! An answer may have waited at a peer since before the start, and know nothing of what was signed in between. So each question comes
-//! behind one about a key that nobody has, this start's own ([`stamp`]): answers come in the order of their questions, and a peer's word counts once
-//! it has answered that.
+//! A response may have been queued at a peer since before this start, and would then miss later signatures. Each
+//! request is therefore preceded by a request for a nonexistent key that is unique to this start ([`stamp`]). Responses
+//! arrive in request order, so a peer's response counts only after the peer has responded for the stamp.
 //!
-//! What this cannot see: a signature that no answering peer ever received. It counts as Byzantine behaviour of this
-//! key, and a conflict with it is evidence.
+//! This cannot detect a signature that no responding peer ever received. Such a signature counts as Byzantine behavior
+//! of the key, and a conflict with it is evidence.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +18,10 @@ use crate::driver::Fence;
 use crate::ports::PublicKey;
 use crate::signing_record::SigningRecord;
 
-/// Time between two rounds of questions, in milliseconds.
+/// The time between two rounds of requests, in milliseconds.
 const ASK_INTERVAL: u64 = 500;
 
-/// A key that nobody has and that no other start of this node asks about, made from the time of day at the start.
+/// Returns a nonexistent key that is unique to this start of the node, derived from the wall-clock time at startup.
 pub fn stamp(wall_milliseconds: u64) -> PublicKey {
     let mut key = [0xff; 32];
     key[..8].copy_from_slice(&wall_milliseconds.to_be_bytes());
@@ -30,24 +31,24 @@ pub fn stamp(wall_milliseconds: u64) -> PublicKey {
 /// Whether this node may sign.
 #[derive(Debug)]
 pub(crate) enum Lock {
-    /// A full node: never.
+    /// A full node, which never signs.
     NotAValidator,
-    /// Told not to: never, and nobody is asked.
+    /// A fenced node, which neither signs nor queries its peers.
     Fenced,
-    /// Still asking. Who is `present` has answered a question of this start.
+    /// The node waits for responses. The validators in `present` have responded for this start's stamp.
     Asking { present: BTreeSet<ValidatorIndex>, answered: BTreeSet<ValidatorIndex>, ask_again: Millis },
-    /// A quorum has answered and knows nothing beyond the record.
+    /// A quorum has responded, and reported no vote that the record lacks.
     Open,
 }
 
-/// What an answer leads to.
+/// The result of handling a response.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
-    /// Not enough yet, or not asked.
+pub(crate) enum LockOutcome {
+    /// More responses are needed, or none was expected.
     Wait,
     /// Signing is allowed from now on.
     Open,
-    /// This vote of the own key is beyond the record: another copy of the key has signed.
+    /// The record lacks this vote of the node's key, so another copy of the key has signed.
     Elsewhere(SignedVote),
 }
 
@@ -61,7 +62,7 @@ impl Lock {
         }
     }
 
-    /// True if it is time to ask all peers (again).
+    /// Returns true if it is time to query all peers (again).
     pub(crate) fn ask_now(&mut self, now: Millis) -> bool {
         match self {
             Self::Asking { ask_again, .. } if *ask_again <= now => {
@@ -72,21 +73,22 @@ impl Lock {
         }
     }
 
-    pub(crate) fn next_question(&self) -> Option<Millis> {
+    pub(crate) fn next_query(&self) -> Option<Millis> {
         match self {
             Self::Asking { ask_again, .. } => Some(*ask_again),
             Self::NotAValidator | Self::Fenced | Self::Open => None,
         }
     }
 
-    /// A validator has answered a question of this start.
+    /// Records that a validator responded for this start's stamp.
     pub(crate) fn note_present(&mut self, from: ValidatorIndex) {
         if let Self::Asking { present, .. } = self {
             present.insert(from);
         }
     }
 
-    /// A validator's answer: the highest vote of our key it has seen; the vote's signature is verified already.
+    /// Handles a validator's response: the highest vote that it has seen from this node's key. The caller has verified
+    /// the vote's signature.
     pub(crate) fn answer(
         &mut self,
         from: ValidatorIndex,
@@ -94,24 +96,24 @@ impl Lock {
         me: ValidatorIndex,
         validators: &ValidatorSet,
         record: &SigningRecord,
-    ) -> Answer {
+    ) -> LockOutcome {
         let Self::Asking { present, answered, .. } = self else {
-            return Answer::Wait;
+            return LockOutcome::Wait;
         };
         if let Some(vote) = highest {
             let beyond = (vote.vote.epoch, vote.vote.view) > record.floor() && !record.contains(&vote.vote);
             if beyond && !planted(Bug::ClaimUnchecked) {
-                return Answer::Elsewhere(vote);
+                return LockOutcome::Elsewhere(vote);
             }
         }
         if !present.contains(&from) {
-            return Answer::Wait;
+            return LockOutcome::Wait;
         }
         answered.insert(from);
         if validators.is_quorum(answered.iter().copied().chain([me])) {
             *self = Self::Open;
-            return Answer::Open;
+            return LockOutcome::Open;
         }
-        Answer::Wait
+        LockOutcome::Wait
     }
 }

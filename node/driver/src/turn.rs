@@ -45,7 +45,8 @@ impl Turn {
             changes: Vec::new(),
             to_sign: Vec::new(),
             held_back: Vec::new(),
-            // The writes of the previous process may not be durable, so they are synced before anything depends on them.
+            // The writes of the previous process may not be durable, so they are synced before anything depends on
+            // them.
             must_sync: !planted(Bug::StartNotSynced),
             unsynced: true,
             output: Output::default(),

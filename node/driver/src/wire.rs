@@ -1,34 +1,34 @@
-//! What nodes send each other. One frame is one message; its first byte is the version of the format.
+//! The peer protocol. Each frame is one message, and its first byte is the format version.
 
 use bizra_simplex::types::{Digest, Epoch, Height, View};
 use bizra_simplex::{Block, Certificate, Message, SignedVote};
 use bytes::Bytes;
 
+use crate::availability::HELD_MAX;
 use crate::batch::Batch;
 use crate::codec::{DecodeError, Reader, Write};
-use crate::holding::HELD_MAX;
 use crate::light::Link;
 use crate::ports::PublicKey;
 
 /// Version of the peer protocol.
 pub const WIRE_VERSION: u8 = 1;
 
-/// Most blocks of one range, unless the finalization that proves them lies further up.
+/// The maximum number of blocks in a range, unless more are needed to reach a finalization.
 pub const RANGE_BLOCKS_MAX: u64 = 64;
 
-/// Most blocks a receiver accepts in one range.
+/// The maximum number of blocks that a receiver accepts in a range.
 const RANGE_DECODE_MAX: usize = 4_096;
 
-/// Most boundaries of one answer.
+/// The maximum number of boundaries in a response.
 pub const BOUNDARIES_MAX: usize = 64;
 
-/// Most chunks of one snapshot: 32 GiB of state. Bounds a manifest to 1 MiB.
+/// The maximum number of chunks in a snapshot, which allows 32 GiB of state and limits a manifest to 1 MiB.
 pub const SNAPSHOT_CHUNKS_MAX: usize = 1 << 15;
 
-/// Longest chunk of a snapshot. A chunk is what a lying peer can cost, and what a crash can lose.
+/// The maximum size of a snapshot chunk. A Byzantine peer can waste, and a crash can lose, one chunk at a time.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// A frame that says that no vote of a key was seen: version, kind and the key.
+/// The length of a response that reports no vote for a key: version, kind and key.
 const NO_VOTE_BYTES: usize = 34;
 
 /// A message between two nodes.
@@ -36,50 +36,52 @@ const NO_VOTE_BYTES: usize = 34;
 pub enum PeerMessage {
     /// Proposals, votes and certificates.
     Consensus(Message),
-    /// A batch, pushed by its origin or in answer to [`PeerMessage::FetchBatch`].
+    /// A batch, pushed by its origin or sent in response to [`PeerMessage::FetchBatch`].
     Batch(Batch),
-    /// Asks for a block by digest.
+    /// Requests a block by digest.
     FetchBlock(Digest),
-    /// Answer to [`PeerMessage::FetchBlock`].
+    /// The response to [`PeerMessage::FetchBlock`].
     Block(Block),
-    /// Asks for the certificates of a view; they come as consensus messages.
+    /// Requests the certificates of a view, which are returned as consensus messages.
     FetchView(View),
-    /// Asks for a batch by digest.
+    /// Requests a batch by digest.
     FetchBatch(Digest),
-    /// Asks for finalised blocks from this height on.
+    /// Requests finalized blocks from this height on.
     FetchRange(Height),
-    /// Answer to [`PeerMessage::FetchRange`]: consecutive blocks and a finalization of the last.
+    /// The response to [`PeerMessage::FetchRange`]: consecutive blocks and a finalization of the last.
     Range(Vec<Block>, Certificate),
-    /// Asks which vote of this validator's key the receiver has seen in the highest view (S5).
+    /// Requests the highest vote that the receiver has seen from this key (S5).
     FetchHighestVote(PublicKey),
-    /// Answer to [`PeerMessage::FetchHighestVote`].
+    /// The response to [`PeerMessage::FetchHighestVote`].
     HighestVote(PublicKey, Option<SignedVote>),
-    /// Last finalised height of the sender, every resend interval.
+    /// The sender's last finalized height, sent at every resend interval.
     Status(Height),
-    /// Two votes of one validator that contradict each other (V6).
+    /// Two conflicting votes of one validator (V6).
     Evidence(SignedVote, SignedVote),
-    /// Asks which of these batches a validator holds (D4).
+    /// Requests the subset of these batches that the receiver holds (D4).
     FetchHeld(Vec<Digest>),
-    /// Answer to [`PeerMessage::FetchHeld`]: these.
+    /// The response to [`PeerMessage::FetchHeld`]: the batches that the sender holds.
     Held(Vec<Digest>),
-    /// Asks for the last blocks of epochs, from this epoch on.
+    /// Requests the last blocks of epochs, from this epoch on.
     FetchBoundaries(Epoch),
-    /// Answer to [`PeerMessage::FetchBoundaries`]: the oldest height whose state the sender keeps, the epoch asked for, and
-    /// the boundaries of consecutive epochs from that one on, as many as fit. None if that epoch has not ended.
+    /// The response to [`PeerMessage::FetchBoundaries`]: the oldest height whose state the sender keeps, the requested
+    /// epoch, and as many consecutive boundaries from that epoch on as fit. The list is empty if that epoch has not
+    /// ended.
     Boundaries(Height, Epoch, Vec<Link>),
-    /// Asks for the list of chunks of the snapshot at this cut-off height.
+    /// Requests the list of chunks of the snapshot at this cut-off height.
     FetchManifest(Height),
-    /// Answer to [`PeerMessage::FetchManifest`]: the hash of each chunk, in order; none if the sender has no such snapshot.
+    /// The response to [`PeerMessage::FetchManifest`]: the hash of each chunk, in order. The list is empty if the
+    /// sender has no such snapshot.
     Manifest(Height, Vec<Digest>),
-    /// Asks for one chunk of the snapshot at this cut-off height.
+    /// Requests one chunk of the snapshot at this cut-off height.
     FetchChunk(Height, u32),
-    /// Answer to [`PeerMessage::FetchChunk`]; empty if the sender has no such chunk.
+    /// The response to [`PeerMessage::FetchChunk`]; empty if the sender has no such chunk.
     Chunk(Height, u32, Bytes),
 }
 
 impl PeerMessage {
-    /// Room that the encoding takes, nearly: growing on the way would copy it.
-    fn usual_bytes(&self) -> usize {
+    /// Estimates the size of the encoding, so that the buffer is not reallocated while it is filled.
+    fn estimated_bytes(&self) -> usize {
         let certificate = |certificate: &Certificate| 64 + 66 * certificate.signatures.len();
         let block = |block: &Block| 192 + 32 * block.batches.len();
         match self {
@@ -113,13 +115,13 @@ impl PeerMessage {
         }
     }
 
-    /// True if the receiver is to look something up and answer.
+    /// Returns true if the message is a request that the receiver must look up and respond to.
     pub fn is_question(&self) -> bool {
         self.lookups() > 0
     }
 
-    /// How many records the receiver may have to read for an answer; none for what is no question. Whoever limits what peers may
-    /// cost starts here.
+    /// Returns how many records the receiver may have to read for the response, or 0 if the message is not a request.
+    /// Rate limits for peers are based on this cost.
     pub fn lookups(&self) -> u64 {
         match self {
             Self::FetchRange(_) => RANGE_BLOCKS_MAX,
@@ -147,7 +149,7 @@ impl PeerMessage {
 
     /// The canonical bytes.
     pub fn encode(&self) -> Bytes {
-        let mut bytes = Vec::with_capacity(self.usual_bytes());
+        let mut bytes = Vec::with_capacity(self.estimated_bytes());
         bytes.push(WIRE_VERSION);
         match self {
             Self::Consensus(message) => {
@@ -476,10 +478,10 @@ mod tests {
         }
 
         #[test]
-        fn no_cut_or_extension_decodes(message in message(), cut in 1_usize..40) {
+        fn truncated_or_extended_messages_do_not_decode(message in message(), cut in 1_usize..40) {
             let bytes = message.encode();
             let shorter = bytes.slice(..bytes.len().saturating_sub(cut));
-            // A highest vote cut off whole is the answer "none seen".
+            // Removing the whole vote from this response leaves the valid response "none seen".
             let none_seen = matches!(message, PeerMessage::HighestVote(..)) && shorter.len() == NO_VOTE_BYTES;
             prop_assert!(none_seen || PeerMessage::decode(shorter).is_err());
             let longer: Bytes = [&bytes[..], &[0]].concat().into();

@@ -1,4 +1,4 @@
-//! A chain of four epochs with changing validators, and everything a liar can do to the walk through it.
+//! Tests on a chain of four epochs with changing validators, including the ways in which an attacker can forge a proof.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -14,7 +14,7 @@ const EPOCH_BLOCKS: u64 = 32;
 const EPOCHS: u64 = 4;
 const GENESIS: Digest = Digest([7; 32]);
 
-/// A signature only who has the secret can make; here the secret is the key, and liars are only given what they own.
+/// A test signature in which the key is also the secret. Attackers sign only with the keys that they own.
 fn sign(key: PublicKey, message: &[u8]) -> Signature {
     let mut bytes = [0; 64];
     for (half, chunk) in bytes.chunks_mut(32).enumerate() {
@@ -33,7 +33,7 @@ fn member(key: u8, power: u64) -> Member {
     Member { key: PublicKey([key; 32]), power: Power(power), reputation: Reputation::FULL }
 }
 
-/// Validators `1..=5` of epoch 0; each epoch a new one comes and the oldest goes.
+/// Epoch 0 has validators `1..=5`. In each epoch, a new validator joins and the oldest leaves.
 fn members(epoch: u64, powers: &[u64]) -> Vec<Member> {
     (1..).zip(powers).map(|(key, power)| member(key + epoch as u8, power + epoch)).collect()
 }
@@ -62,7 +62,7 @@ fn certify_vote(
     Certificate { vote, signatures: signers.into_iter().map(signature).collect() }
 }
 
-/// The last block of an epoch: three blocks above its cut-off, which it names.
+/// Returns the last block of an epoch. It is three blocks above the cut-off, which is its checkpoint.
 fn last_block(epoch: u64, parent: Digest, next: &[Member]) -> Block {
     let cutoff = EPOCH_BLOCKS * (epoch + 1);
     Block {
@@ -89,7 +89,7 @@ fn start(powers: &[u64]) -> TrustedEpoch {
     TrustedEpoch::genesis(rules(), 0, members(0, powers)).unwrap()
 }
 
-/// The trusted epoch of that number, walked to.
+/// Returns the trusted epoch that is reached after `epochs` links.
 fn walk(powers: &[u64], epochs: u64) -> TrustedEpoch {
     (0..epochs).fold(start(powers), |trusted, epoch| trusted.advance(&link(epoch, powers), verify).unwrap())
 }
@@ -98,7 +98,7 @@ fn powers() -> impl Strategy<Value = Vec<u64>> {
     prop::collection::vec(1_u64..50, 4..8)
 }
 
-/// Signs the block as a liar who owns only some keys: a coalition below a quorum, whatever it says.
+/// Returns the signers selected by `mask` if they hold less than a quorum.
 fn weak_coalition(powers: &[u64], mask: u8) -> Option<Vec<usize>> {
     let signers: Vec<usize> = (0..powers.len()).filter(|index| mask >> index & 1 == 1).collect();
     let power: u64 = signers.iter().map(|&index| powers[index]).sum();
@@ -137,7 +137,7 @@ proptest! {
         let _ = Headers::decode(framed);
     }
 
-    /// Less than a quorum may own its keys and sign whatever it likes.
+    /// A coalition below a quorum can sign anything with its own keys.
     #[test]
     fn what_a_coalition_below_a_quorum_signs_is_refused(
         powers in powers(), epoch in 0..EPOCHS, mask: u8, evil in 100_u8..200, time in 1_000_u64..9_000,
@@ -152,7 +152,7 @@ proptest! {
         let refused = trusted.advance(&forged, verify);
         prop_assert!(matches!(refused, Err(LightError::NoQuorum(_) | LightError::NotAbove { .. })), "{refused:?}");
 
-        // Signatures made up for the rest, signers named twice, or out of order do not help.
+        // Forged signatures for the other validators, duplicate signers and signers out of order do not help.
         let mut padded = certify(&block, &now, 0..now.len());
         for (index, signature) in &mut padded.signatures {
             if !signers.contains(&usize::from(index.0)) {
@@ -168,9 +168,9 @@ proptest! {
         }
     }
 
-    /// Validators that left long ago have all their keys, and nothing to lose.
+    /// Validators that left long ago still have their keys, and have nothing to lose.
     #[test]
-    fn validators_of_an_earlier_epoch_finalise_nothing_in_a_later_one(powers in powers(), epoch in 1..EPOCHS) {
+    fn validators_of_an_earlier_epoch_finalize_nothing_in_a_later_one(powers in powers(), epoch in 1..EPOCHS) {
         let (old, next) = (members(epoch - 1, &powers), vec![member(200, 1)]);
         let block = last_block(epoch, Digest([9; 32]), &next);
         let forged = Link { finalization: certify(&block, &old, 0..old.len()), block, next };
@@ -195,7 +195,7 @@ proptest! {
 
 const POWERS: [u64; 5] = [10, 10, 10, 10, 10];
 
-/// The refusal of epoch 0's link after `change`, signed anew by everybody if `resign`.
+/// Returns the error for epoch 0's link after `change`. If `resign` is set, all validators sign the changed block.
 fn refusal(change: impl FnOnce(&mut Link), resign: bool) -> LightError {
     let mut changed = link(0, &POWERS);
     change(&mut changed);
@@ -206,7 +206,7 @@ fn refusal(change: impl FnOnce(&mut Link), resign: bool) -> LightError {
 }
 
 #[test]
-fn each_lie_has_its_own_name() {
+fn each_forgery_has_a_distinct_error() {
     let height = Height(35);
     let other = || vec![member(77, 1)];
     let swapped = refusal(|link| link.next = other(), false);
@@ -285,7 +285,7 @@ fn cheap_checks_come_before_signatures() {
 }
 
 #[test]
-fn an_anchor_is_a_digest_that_somebody_trusted_vouches_for() {
+fn an_anchor_must_match_the_trusted_digest() {
     let Link { block, next, .. } = link(1, &POWERS);
     let digest = block.digest();
     let trusted = TrustedEpoch::anchor(rules(), digest, block.clone(), next.clone()).unwrap();
@@ -293,7 +293,7 @@ fn an_anchor_is_a_digest_that_somebody_trusted_vouches_for() {
     assert!(trusted.advance(&link(2, &POWERS), verify).is_ok());
     let another = TrustedEpoch::anchor(rules(), Digest([1; 32]), block.clone(), next.clone()).unwrap_err();
     assert!(matches!(another, LightError::AnotherAnchor { .. }));
-    // E1, T2: other validators, and the same ones with other turns to lead.
+    // E1, T2: different validators, and the same validators with different reputations.
     let mut humbled = next.clone();
     humbled[0].reputation = Reputation::FLOOR;
     for others in [vec![member(77, 1)], humbled] {
@@ -307,7 +307,7 @@ fn an_anchor_is_a_digest_that_somebody_trusted_vouches_for() {
     assert_eq!(inner, LightError::NotABoundary(Height(35)));
 }
 
-/// Blocks of epoch 1 above its first, the last of them finalised.
+/// Blocks of epoch 1 above its first, the last of them finalized.
 fn headers(count: u64) -> Headers {
     let below = link(0, &POWERS).block;
     let mut blocks: Vec<Block> = Vec::new();
@@ -330,7 +330,7 @@ fn headers(count: u64) -> Headers {
 }
 
 #[test]
-fn a_header_is_verified_through_its_finalised_descendant() {
+fn a_header_is_verified_through_its_finalized_descendant() {
     let trusted = walk(&POWERS, 1);
     let good = headers(20);
     assert_eq!(Headers::decode(good.encode()), Ok(good.clone()));

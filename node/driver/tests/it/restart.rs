@@ -1,6 +1,7 @@
-//! Restarts at random moments (E6): four drivers on disks in memory and a network that delays and loses, two of them gone from
-//! one moment to the next, a restart chosen from what the other two hold, and later the lost ones back, with copies of the
-//! survivors that know nothing of the restart. And two ways of doing it wrong, which these runs must notice.
+//! Chain restarts at random times (E6). Four drivers run on in-memory disks and a network that delays and drops
+//! messages. Two of them disappear at once, and a restart is chosen from the data of the other two. The lost nodes
+//! later return, together with copies of the survivors that do not know of the restart. Two incorrect procedures check
+//! that the runs can detect a failure.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ fn members(indices: [u16; 4]) -> Vec<Member> {
     indices.map(|index| Member { key: key(index), power: Power(1), reputation: Reputation::FULL }).to_vec()
 }
 
-/// A signature is a hash over key and message: only of exactly that message.
+/// Returns a hash over the key and the message, which is valid only for exactly that message.
 fn signature(key: PublicKey, message: &[u8]) -> Signature {
     let hash: [u8; 32] = Sha256::new().chain_update(key.0).chain_update(message).finalize().into();
     let mut bytes = [0; 64];
@@ -97,7 +98,8 @@ impl Volume {
         (last, self.finalizations.get(&last.height))
     }
 
-    /// The block notarized or final in the highest view, with its certificate; `notarized` is false for the final one only.
+    /// Returns the block that is notarized or finalized in the highest view, with its certificate. If `notarized` is
+    /// false, only the finalized block is considered.
     fn best(&self, notarized: bool) -> Option<(Block, Certificate)> {
         let (last, finalization) = self.last();
         let mut best = finalization.map(|finalization| (last.clone(), finalization.clone()));
@@ -224,7 +226,7 @@ impl Disk for MemoryDisk {
 /// A running node, its volume, and when it wants to be woken.
 type Node = (Driver<MemoryDisk, OwnKey>, Rc<RefCell<Volume>>, u64);
 
-/// Nodes that hear each other.
+/// A set of connected nodes.
 struct World {
     nodes: BTreeMap<u16, Node>,
     wire: BTreeMap<(u64, u64), (u16, u16, PeerMessage)>,
@@ -326,38 +328,38 @@ impl World {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Procedure {
     Right,
-    /// From the highest block that is provably final, whatever survivors have signed a finalize for.
+    /// Restart from the highest provably final block, ignoring the survivors' finalize votes.
     BelowFinalizeVote,
-    /// Survivors could go on signing in the epoch that ended.
+    /// Leave the survivors able to sign in the epoch that ended.
     FloorNotRaised,
 }
 
 struct Outcome {
-    /// Everything that was final anywhere is in the new chain.
+    /// Every block that any node finalized is in the new chain.
     kept: bool,
-    /// Nothing else ever becomes final.
+    /// No other block is ever finalized.
     single: bool,
     /// The new chain grows.
     alive: bool,
 }
 
-fn recover(seed: u64, way: Way) -> Option<Outcome> {
+fn recover(seed: u64, way: Procedure) -> Option<Outcome> {
     let volumes = |indices: [u16; 4]| indices.map(|index| (index, Volume::new(index))).into();
     let mut before = World::start(volumes([0, 1, 2, 3]), &Restarts::default(), seed);
     let moment = 700 + before.random() % 1_500;
     before.run(moment, |_| false);
-    let told: Vec<Vec<Digest>> = (0..4).map(|index| before.chain(index)).collect();
+    let report: Vec<Vec<Digest>> = (0..4).map(|index| before.chain(index)).collect();
 
-    let bests = [0, 1].map(|index| before.volume(index).best(way != Way::BelowFinalizeVote));
+    let bests = [0, 1].map(|index| before.volume(index).best(way != Procedure::BelowFinalizeVote));
     let (block, certificate) = bests.into_iter().flatten().max_by_key(|(_, certificate)| certificate.view())?;
     let (epoch, height) = (Epoch(RESTART_EPOCHS), block.height);
     let mut restarts = Restarts::default();
     let validators = members([0, 1, 4, 5]);
     restarts.push(Restart { block, certificate, epoch, validators, domain: Digest([3; 32]) });
     let apply = |index: u16, mut volume: Volume| {
-        if way != Way::FloorNotRaised {
+        if way != Procedure::FloorNotRaised {
             let writes = volume.record(index).raise_floor((epoch, View(0)));
             volume.write(writes);
         }
@@ -370,23 +372,23 @@ fn recover(seed: u64, way: Way) -> Option<Outcome> {
     let reached = |world: &World| [0, 1, 4, 5].into_iter().all(|index| world.chain(index).len() > goal);
     after.run(30_000, reached);
 
-    // The lost ones come back, beside survivors that have lost the document.
+    // The lost nodes return, together with survivors that have lost the restart document.
     let lost = [2, 3].map(|index| (index, before.volume(index)));
     let mut old = World::start(survivors.into_iter().chain(lost).collect(), &Restarts::default(), seed + 2);
     old.run(6_000, |_| false);
 
     let chain = after.chain(0);
     let is_prefix = |other: &[Digest], end: usize| other.len() <= end && chain.starts_with(other);
-    let kept = told.iter().all(|told| is_prefix(told, height.0 as usize + 1));
+    let kept = report.iter().all(|report| is_prefix(report, height.0 as usize + 1));
     let single = (0..4).all(|index| is_prefix(&old.chain(index), height.0 as usize + 1));
     Some(Outcome { kept, single, alive: reached(&after) })
 }
 
 #[test]
-fn a_restart_at_any_moment_keeps_what_was_final_and_the_old_validators_finalise_nothing_more() {
+fn a_restart_at_any_moment_keeps_what_was_final_and_the_old_validators_finalize_nothing_more() {
     let mut restarted = 0;
     for seed in 0..200 {
-        let Some(Outcome { kept, single, alive }) = recover(1_000 * seed, Way::Right) else { continue };
+        let Some(Outcome { kept, single, alive }) = recover(1_000 * seed, Procedure::Right) else { continue };
         restarted += 1;
         assert!(kept && single && alive, "seed {seed}: kept {kept}, single {single}, alive {alive}");
     }
@@ -395,12 +397,12 @@ fn a_restart_at_any_moment_keeps_what_was_final_and_the_old_validators_finalise_
 
 #[test]
 fn these_runs_notice_a_restart_below_a_finalize_vote() {
-    let notice = |seed: u64| recover(1_000 * seed, Way::BelowFinalizeVote).is_some_and(|outcome| !outcome.kept);
+    let notice = |seed: u64| recover(1_000 * seed, Procedure::BelowFinalizeVote).is_some_and(|outcome| !outcome.kept);
     assert!((0..40).any(notice));
 }
 
 #[test]
 fn these_runs_notice_a_floor_that_was_not_raised() {
-    let notice = |seed: u64| recover(1_000 * seed, Way::FloorNotRaised).is_some_and(|outcome| !outcome.single);
+    let notice = |seed: u64| recover(1_000 * seed, Procedure::FloorNotRaised).is_some_and(|outcome| !outcome.single);
     assert!((0..10).any(notice));
 }

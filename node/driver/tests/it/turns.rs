@@ -1,4 +1,4 @@
-//! One driver, fed by hand: what a turn lets out and what it survives.
+//! Tests of a single driver with scripted inputs: the output of a turn, and the inputs that it must withstand.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ impl Keys for IndexKeys {
     }
 }
 
-/// The same, and counts how often it is asked.
+/// Like [`IndexKeys`], but counts the verifications.
 struct CountingKeys(std::rc::Rc<std::cell::Cell<u64>>);
 
 impl Keys for CountingKeys {
@@ -57,7 +57,7 @@ impl Keys for CountingKeys {
     }
 }
 
-/// Remembers nothing but what it was given at the start, counts syncs, and notes the views of highest votes.
+/// A disk that keeps only its initial state, counts syncs, and records the views of the highest votes.
 struct FixedDisk {
     recovered: Recovered,
     syncs: u64,
@@ -177,20 +177,20 @@ fn answers() -> Vec<Input> {
 }
 
 #[test]
-fn a_wrong_signature_under_a_batch_says_nothing_about_the_batch() {
+fn a_copy_with_a_wrong_signature_does_not_invalidate_a_batch() {
     let mut driver = validator(Vec::new());
-    let sound = Batch {
+    let valid = Batch {
         epoch: Epoch(0),
         origin: ValidatorIndex(2),
         sequence: 1,
         payload: Bytes::from_static(b"x"),
         signature: Signature([2; 64]),
     };
-    let forged = Batch { signature: Signature([3; 64]), ..sound.clone() };
+    let forged = Batch { signature: Signature([3; 64]), ..valid.clone() };
     let output = driver.turn(Millis(1), 0, [Input::Message(3, PeerMessage::Batch(forged))]).unwrap();
     assert!(output.verify.is_empty());
-    let output = driver.turn(Millis(2), 0, [Input::Message(2, PeerMessage::Batch(sound.clone()))]).unwrap();
-    assert_eq!(output.verify, [(sound.digest(GENESIS), sound)]);
+    let output = driver.turn(Millis(2), 0, [Input::Message(2, PeerMessage::Batch(valid.clone()))]).unwrap();
+    assert_eq!(output.verify, [(valid.digest(GENESIS), valid)]);
 }
 
 /// A batch of validator 2 with its valid signature.
@@ -199,12 +199,12 @@ fn batch(sequence: u64, payload: Bytes) -> Batch {
     Batch { epoch, origin, sequence, payload, signature: Signature([2; 64]) }
 }
 
-/// T3: it may be the only one who was not given the batch, and its time runs.
+/// T3: the leader may be the only validator that did not receive the batch, while the view's timer is running.
 #[test]
-fn a_leader_that_wasted_its_last_view_is_told_what_there_is_to_order() {
+fn a_suspected_leader_is_notified_of_pending_batches() {
     let mut driver = validator(Vec::new());
     let leader = |driver: &Driver<FixedDisk, IndexKeys>, view| driver.core().config().validators.leader(View(view)).0;
-    // All have had a turn, and the present one is not this node's.
+    // Every validator has had a turn, and the current leader is not this node.
     let last = (4..12).find(|view| leader(&driver, view + 1) != 0).unwrap();
     for view in 1..=last {
         let vote = Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Nullify, digest: Digest::default() };
@@ -216,15 +216,15 @@ fn a_leader_that_wasted_its_last_view_is_told_what_there_is_to_order() {
     let batch = batch(1, Bytes::from_static(b"x"));
     let output =
         driver.turn(Millis(20), 0, [Input::BatchVerified(batch.digest(GENESIS), batch.clone(), true)]).unwrap();
-    let told = (Destination::One(leader(&driver, last + 1)), PeerMessage::FetchHeld(vec![batch.digest(GENESIS)]));
-    assert!(output.sends.contains(&told), "{:?}", output.sends);
+    let report = (Destination::One(leader(&driver, last + 1)), PeerMessage::FetchHeld(vec![batch.digest(GENESIS)]));
+    assert!(output.sends.contains(&report), "{:?}", output.sends);
     let output = driver.turn(Millis(21), 0, [Input::Tick]).unwrap();
-    assert!(!output.sends.contains(&told), "once a view");
+    assert!(!output.sends.contains(&report), "once a view");
 }
 
-/// S5: they were given before this process began, and know nothing of what was signed since.
+/// S5: such responses predate this process, so they cannot reflect what was signed since.
 #[test]
-fn answers_to_the_questions_of_an_earlier_start_open_nothing() {
+fn responses_from_an_earlier_start_do_not_unlock_signing() {
     let mut driver = validator(Vec::new());
     let late = (1..4).map(|peer| Input::Message(peer, PeerMessage::HighestVote(key(0), None)));
     driver.turn(Millis(1), 0, late).unwrap();
@@ -233,9 +233,9 @@ fn answers_to_the_questions_of_an_earlier_start_open_nothing() {
     assert_eq!(driver.signing(), Signing::Allowed);
 }
 
-/// D4: the checks that are under way count.
+/// D4: batches that are still being verified count toward the quota.
 #[test]
-fn an_origin_has_no_more_under_way_than_its_share() {
+fn an_origin_cannot_exceed_its_quota() {
     let mut driver = validator(Vec::new());
     let payload = Bytes::from(vec![0; BATCH_PAYLOAD_MAX_BYTES]);
     let full = UNORDERED_BYTES_PER_ORIGIN_MAX / BATCH_PAYLOAD_MAX_BYTES;
@@ -243,15 +243,15 @@ fn an_origin_has_no_more_under_way_than_its_share() {
     let pushes = batches.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
     let output = driver.turn(Millis(1), 0, pushes).unwrap();
     assert_eq!(output.verify.len(), full);
-    // Held instead of under way is the same.
+    // Held batches count in the same way.
     driver.turn(Millis(2), 0, [Input::BatchVerified(batches[0].digest(GENESIS), batches[0].clone(), true)]).unwrap();
     let last = || Input::Message(2, PeerMessage::Batch(batches[full].clone()));
     assert!(driver.turn(Millis(3), 0, [last()]).unwrap().verify.is_empty());
 }
 
-/// D3: a frame may be lost with the connection it was on.
+/// D3: a frame may be lost together with its connection.
 #[test]
-fn an_origin_asks_who_lacks_what_nobody_orders() {
+fn an_origin_announces_batches_that_stay_unordered() {
     let mut driver = validator(Vec::new());
     let asked = |output: bizra_driver::Output| {
         let digests = output.sends.into_iter().filter_map(|(_, message)| match message {
@@ -268,17 +268,17 @@ fn an_origin_asks_who_lacks_what_nobody_orders() {
 }
 
 #[test]
-fn a_payload_that_may_not_be_sent_goes_back() {
+fn a_payload_that_may_not_be_submitted_is_returned() {
     let payload = Bytes::from_static(b"x");
     let mut driver = start(Vec::new(), Protocol::LATEST, everybody(), Fence::Closed).unwrap();
     assert_eq!(driver.turn(Millis(1), 0, [Input::Payload(payload.clone())]).unwrap().returned, [payload]);
 }
 
-/// R4: the hints of a liar cost its own connection some questions, and open no way past its share.
+/// R4: a Byzantine peer's hints cause only a few requests on its own connection, and do not bypass its quota.
 #[test]
-fn a_peer_that_names_batches_which_nobody_made_is_asked_alone_and_seldom() {
+fn hinted_batches_are_requested_only_from_the_sender_and_rate_limited() {
     let mut driver = validator(Vec::new());
-    let questions = |output: bizra_driver::Output| {
+    let requests = |output: bizra_driver::Output| {
         let asked = output.sends.into_iter().filter(|(_, message)| matches!(message, PeerMessage::FetchBatch(_)));
         asked.map(|(to, _)| to).collect::<Vec<_>>()
     };
@@ -286,17 +286,17 @@ fn a_peer_that_names_batches_which_nobody_made_is_asked_alone_and_seldom() {
         let digests = (0..64).map(|number| Digest([mark ^ number; 32])).collect();
         Input::Message(3, PeerMessage::FetchHeld(digests))
     };
-    let asked = questions(driver.turn(Millis(1_000), 0, (0..100).map(hints)).unwrap());
+    let asked = requests(driver.turn(Millis(1_000), 0, (0..100).map(hints)).unwrap());
     assert_eq!(asked, [Destination::One(3); 64]);
     for now in 1_001..1_250 {
-        assert_eq!(questions(driver.turn(Millis(now), 0, [hints(1)]).unwrap()), []);
+        assert_eq!(requests(driver.turn(Millis(now), 0, [hints(1)]).unwrap()), []);
     }
-    assert_eq!(questions(driver.turn(Millis(1_250), 0, [hints(1)]).unwrap()).len(), 64);
+    assert_eq!(requests(driver.turn(Millis(1_250), 0, [hints(1)]).unwrap()).len(), 64);
 }
 
-/// R1: the first copy is checked, and what it proves is known before the next one is heard.
+/// R1: the first copy is verified, and the result is processed before the next copy.
 #[test]
-fn of_many_copies_of_a_certificate_one_is_checked() {
+fn only_one_copy_of_a_certificate_is_verified() {
     let checks = std::rc::Rc::new(std::cell::Cell::new(0));
     let mut driver =
         start_with(CountingKeys(checks.clone()), Vec::new(), Protocol::LATEST, everybody(), Fence::Open).unwrap();
@@ -315,18 +315,18 @@ fn contradiction(signer: u16, first: u8) -> [SignedVote; 2] {
     })
 }
 
-/// V6, V7: what is known to contradict is in the first block that this node makes; once.
+/// V6, V7: a known equivocation is reported once, in the first block that this node proposes.
 #[test]
-fn a_leader_reports_the_contradictions_it_holds() {
+fn a_leader_reports_the_equivocations_it_holds() {
     let mut driver = validator(Vec::new());
     let [one, other] = contradiction(3, 7);
-    let told = Input::Message(1, PeerMessage::Evidence(other, one));
+    let report = Input::Message(1, PeerMessage::Evidence(other, one));
     let again = Input::Message(1, PeerMessage::Evidence(one, other));
     let forged = SignedVote { signature: Signature([9; 64]), ..contradiction(2, 5)[1] };
     let lie = Input::Message(1, PeerMessage::Evidence(contradiction(2, 5)[0], forged));
-    let output = driver.turn(Millis(1), 0, [told, again, lie]).unwrap();
+    let output = driver.turn(Millis(1), 0, [report, again, lie]).unwrap();
     assert_eq!(output.evidence, [(one, other)]);
-    // Views 1 to 3 are nullified, view 4 is its own.
+    // Views 1 to 3 are nullified, and this node leads view 4.
     driver.turn(Millis(2), 0, answers()).unwrap();
     let nullified = (1..4).flat_map(|view| {
         (1..4_u16).map(move |signer| {
@@ -347,7 +347,7 @@ fn a_leader_reports_the_contradictions_it_holds() {
     assert_eq!((block.signals, block.proposer), (Protocol::LATEST.version(), ValidatorIndex(0)));
 }
 
-/// Neither votes nor batches, whatever is asked of it, and long after its timers have run out.
+/// It signs neither votes nor batches, whatever it receives, even long after its timers have expired.
 #[test]
 fn a_fenced_validator_signs_nothing() {
     let sends = |fence: Fence| {
@@ -365,7 +365,7 @@ fn a_fenced_validator_signs_nothing() {
     assert_eq!(sends(Fence::Closed), (Signing::Fenced, false));
 }
 
-/// P3: rules that this node does not know.
+/// P3: the node does not support the epoch's rules.
 #[test]
 fn an_epoch_of_an_unknown_version_is_not_entered() {
     let halt = start(Vec::new(), Protocol::V1, everybody(), Fence::Open).map(|_| ()).unwrap_err();
@@ -375,7 +375,7 @@ fn an_epoch_of_an_unknown_version_is_not_entered() {
 }
 
 #[test]
-fn what_the_process_before_wrote_is_synced_before_anything_is_said() {
+fn writes_of_the_previous_process_are_synced_before_anything_is_sent() {
     let mut driver = validator(Vec::new());
     assert_eq!(driver.disk().syncs, 1);
     driver.turn(Millis(1), 0, [Input::Tick]).unwrap();
@@ -404,7 +404,7 @@ fn more_votes_than_a_slot_holds_are_signed_in_one_turn_slot_by_slot() {
 }
 
 #[test]
-fn who_is_far_behind_signs_nothing_though_a_quorum_has_answered() {
+fn a_node_far_behind_does_not_sign_even_after_a_quorum_responded() {
     let votes = |heights: &[u64]| {
         let mut driver = validator(Vec::new());
         let statuses =
@@ -415,35 +415,35 @@ fn who_is_far_behind_signs_nothing_though_a_quorum_has_answered() {
         (driver.signing(), output.sends.iter().any(|(_, message)| signed(message)))
     };
     assert_eq!(votes(&[100, 100]), (Signing::Locked, false));
-    // One of four may be a liar, and a few blocks are no distance.
+    // One validator of four may be Byzantine, and a lag of a few blocks is tolerated.
     assert_eq!(votes(&[100]), (Signing::Allowed, true));
     assert_eq!(votes(&[8, 8, 8]), (Signing::Allowed, true));
 }
 
 #[test]
-fn a_validator_is_the_node_that_proved_its_key_last_and_nobody_before() {
+fn a_validator_is_the_node_that_last_proved_its_key() {
     let mut driver = start(Vec::new(), Protocol::LATEST, BTreeMap::new(), Fence::Open).unwrap();
     let status = |node: u16| Input::Message(node, PeerMessage::Status(Height(7)));
     let answer = |node: u16| Input::Message(node, PeerMessage::HighestVote(key(0), None));
     let present = |node: u16| Input::Message(node, PeerMessage::HighestVote(stamp(0), None));
     driver.turn(Millis(1), 0, (11..14).map(status)).unwrap();
     driver.turn(Millis(2), 0, (11..14).flat_map(|node| [present(node), answer(node)])).unwrap();
-    assert_eq!(driver.network_height(), Height(0), "what nodes without a proven key say has no power");
+    assert_eq!(driver.network_height(), Height(0), "reports from nodes without a proven key have no weight");
     assert_eq!(driver.signing(), Signing::Locked, "nor does it unlock the key (S5)");
 
     let prove = |node: u16, index: u8| Input::Holder(node, Some(key(index)));
     driver.turn(Millis(3), 0, [prove(11, 1), present(11), answer(11)]).unwrap();
-    // The same once more, and a key that is no validator's.
+    // A repeated proof and response, and a key that belongs to no validator.
     driver.turn(Millis(4), 0, [prove(12, 9), present(12), answer(12), prove(11, 1), answer(11)]).unwrap();
     assert_eq!(driver.signing(), Signing::Locked);
     driver.turn(Millis(5), 0, [prove(12, 2), present(12), answer(12)]).unwrap();
     assert_eq!(driver.signing(), Signing::Allowed, "three of four powers, this node included");
 
-    // A validator that comes back on another volume, under another number, is found there from its proof on.
+    // A validator that returns on another volume, with another node index, is recognized once it proves its key.
     driver.turn(Millis(6), 0, [prove(14, 1), status(14), status(12)]).unwrap();
     assert_eq!(driver.network_height(), Height(7));
     driver.turn(Millis(7), 0, [Input::Holder(14, None)]).unwrap();
-    assert_eq!(driver.reported_height(14), Height(0), "who is gone says nothing any more");
+    assert_eq!(driver.reported_height(14), Height(0), "the report of a removed peer is discarded");
     assert_eq!(driver.network_height(), Height(0));
 }
 
@@ -457,7 +457,7 @@ fn certified(view: u64, kind: VoteKind) -> Input {
 
 /// R1.
 #[test]
-fn of_the_certificates_of_a_moment_the_newest_are_forwarded_and_every_nullification_at_once() {
+fn nullifications_are_forwarded_at_once_and_otherwise_only_the_newest_certificates() {
     use VoteKind::{Finalize, Notarize, Nullify};
     let mut driver = validator(Vec::new());
     let mut turn = |now, inputs: Vec<Input>| {
@@ -472,14 +472,18 @@ fn of_the_certificates_of_a_moment_the_newest_are_forwarded_and_every_nullificat
     let (forwarded, wake) = turn(10, vec![certified(2, Notarize), certified(2, Finalize)]);
     assert!(forwarded.is_empty() && wake <= 110, "{forwarded:?} {wake}");
     assert_eq!(turn(109, vec![certified(3, Finalize), certified(3, Notarize), certified(4, Notarize)]).0, []);
-    assert_eq!(turn(110, vec![Input::Tick]).0, [(3, Finalize), (4, Notarize)], "later ones put nothing off");
+    assert_eq!(
+        turn(110, vec![Input::Tick]).0,
+        [(3, Finalize), (4, Notarize)],
+        "later certificates do not extend the delay"
+    );
     turn(120, vec![certified(5, Notarize), certified(5, Finalize)]);
     assert_eq!(turn(220, vec![Input::Tick]).0, [(5, Finalize)]);
 }
 
 /// S5.
 #[test]
-fn a_vote_of_another_is_written_with_the_next_write_or_within_a_second() {
+fn a_peers_vote_is_persisted_with_the_next_write_or_within_a_second() {
     let mut driver = validator(Vec::new());
     let vote = |view| {
         let vote = Vote { epoch: Epoch(0), view: View(view), kind: VoteKind::Nullify, digest: Digest::default() };

@@ -1,9 +1,9 @@
-//! Who else holds a batch (D4). An origin that hands its batches to some validators only makes honest leaders name what
-//! others lack, and their views are nullified. After one such view its batches are named only when a quorum says that it
-//! holds them: more than a third of the power is then honest and can hand them out.
+//! Tracks which validators hold a batch (D4). If an origin sends its batches to only some validators, honest leaders
+//! list batches that others lack, and their views are nullified. After one such view, the origin's batches are listed
+//! only when a quorum reports that it holds them. More than a third of the power is then honest and can serve them.
 //!
-//! A view is nullified for other reasons, too, so an origin is believed again once some of its batches have become final: two after the
-//! first such view of the epoch, and twice as many after each further one, up to 64.
+//! Views are also nullified for other reasons, so an origin is trusted again once enough of its batches are finalized.
+//! It takes two batches after the first such view in an epoch, and twice as many after each further one, up to 64.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,25 +13,26 @@ use bizra_simplex::{Block, ValidatorSet};
 
 use crate::batch::Batch;
 
-/// Digests of one question or answer at most.
+/// The maximum number of digests in one request or response.
 pub(crate) const HELD_MAX: usize = 64;
 
-/// Batches whose holders are counted at most: older questions are asked again.
+/// The maximum number of batches whose holders are counted. Older requests are repeated.
 const COUNTED_MAX: usize = 1_024;
 
-/// Digests remembered from nullified views, until their bodies tell whose they are.
+/// The maximum number of digests remembered from nullified views until their bodies reveal the origin.
 const DOUBTED_MAX: usize = 4_096;
 
-/// After this power of two everybody is believed again: who is blamed for others must not wait for ever.
+/// The number of batches needed to clear a suspicion stops doubling at this exponent, so that an origin that is wrongly
+/// suspected does not wait indefinitely.
 const SUSPECTED_DOUBLINGS_MAX: u32 = 6;
 
 type Origin = (Epoch, ValidatorIndex);
 
-/// An origin of batches that nullified views have named.
+/// The suspicion against an origin whose batches were listed in nullified views.
 #[derive(Clone, Copy, Debug, Default)]
 struct Suspicion {
     views: u32,
-    /// So many of its batches must become final before it is believed again.
+    /// The number of its batches that must be finalized before it is trusted again.
     left: u64,
 }
 
@@ -42,22 +43,23 @@ impl Suspicion {
     }
 }
 
-/// What this node believes of the others' pools, for one epoch.
+/// What this node knows about the batches that other validators hold, for one epoch.
 #[derive(Debug, Default)]
-pub(crate) struct Holding {
+pub(crate) struct Availability {
     suspects: BTreeMap<Origin, Suspicion>,
     doubted: BTreeSet<Digest>,
     holders: BTreeMap<Digest, BTreeSet<ValidatorIndex>>,
-    /// Whose batch a question asked about last.
+    /// The origin of the last batch in the previous request.
     last_asked: Option<Origin>,
 }
 
-/// Batches that a leader may not name yet, oldest first, by origin.
+/// The batches that a leader may not list yet, by origin and oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Unsure(BTreeMap<Origin, Vec<Digest>>);
+pub(crate) struct Unconfirmed(BTreeMap<Origin, Vec<Digest>>);
 
-impl Holding {
-    /// A view that named these batches was nullified. Bodies that are not held tell later whose they are.
+impl Availability {
+    /// Records that the view of this block was nullified. The origin of a missing body is suspected when the body
+    /// arrives.
     pub(crate) fn nullified<'a>(&mut self, block: &Block, held: impl Fn(&Digest) -> Option<&'a Batch>) {
         let mut named = BTreeSet::new();
         for digest in &block.batches {
@@ -72,30 +74,30 @@ impl Holding {
         }
     }
 
-    /// A body has come.
+    /// Records that a body has arrived.
     pub(crate) fn arrived(&mut self, digest: Digest, batch: &Batch) {
         if self.doubted.remove(&digest) {
             self.suspects.entry((batch.epoch, batch.origin)).or_default().renew();
         }
     }
 
-    /// A validator says that it holds these.
+    /// Records that a validator reports holding these batches.
     pub(crate) fn note(&mut self, from: ValidatorIndex, held: &[Digest]) {
         for digest in held {
-            // Only what was asked for: answers to no question would fill the memory.
+            // Count only requested digests, because unsolicited responses could fill memory.
             if let Some(holders) = self.holders.get_mut(digest) {
                 holders.insert(from);
             }
         }
     }
 
-    /// True if a leader may name the batch. If not, it is added to what is `unsure`.
+    /// Returns true if a leader may list the batch. Otherwise adds it to `unconfirmed`.
     pub(crate) fn may_name(
         &self,
         digest: Digest,
         batch: &Batch,
         validators: &ValidatorSet,
-        unsure: &mut Unsure,
+        unconfirmed: &mut Unconfirmed,
     ) -> bool {
         let origin = (batch.epoch, batch.origin);
         if self.suspects.get(&origin).is_none_or(|suspicion| suspicion.left == 0) {
@@ -104,7 +106,7 @@ impl Holding {
         let holders = self.holders.get(&digest);
         let sure = holders.is_some_and(|holders| validators.is_quorum(holders.iter().copied()));
         if !sure {
-            let digests = unsure.0.entry(origin).or_default();
+            let digests = unconfirmed.0.entry(origin).or_default();
             if digests.len() < HELD_MAX {
                 digests.push(digest);
             }
@@ -112,13 +114,15 @@ impl Holding {
         sure
     }
 
-    /// What to ask the others, of whom this node is `me`: [`HELD_MAX`] batches at most, one of each origin in turn, and the
-    /// next question begins with the origin after the last. So no origin waits behind batches that another one gave to
-    /// this node alone, which nobody will ever say it holds. Their holders are counted from now on; those of batches that
-    /// nobody is asked about are not: with more of them than [`COUNTED_MAX`] no answer would ever count.
-    pub(crate) fn question(&mut self, unsure: &Unsure, me: ValidatorIndex) -> Vec<Digest> {
+    /// Returns the batches to ask the other validators about; `me` is this node. A request has at most [`HELD_MAX`]
+    /// batches, taken from the origins in turn, and the next request continues with the following origin. No origin
+    /// therefore waits behind batches that another origin sent only to this node, which no peer will ever confirm.
+    ///
+    /// Holders are counted only for requested batches. If all batches were tracked and there were more than
+    /// [`COUNTED_MAX`], no response would ever count.
+    pub(crate) fn next_request(&mut self, unconfirmed: &Unconfirmed, me: ValidatorIndex) -> Vec<Digest> {
         let last = self.last_asked;
-        let (before, after): (Vec<_>, Vec<_>) = unsure.0.iter().partition(|(origin, _)| Some(**origin) <= last);
+        let (before, after): (Vec<_>, Vec<_>) = unconfirmed.0.iter().partition(|(origin, _)| Some(**origin) <= last);
         let origins = || after.iter().chain(&before);
         let rounds = (0..HELD_MAX).flat_map(|place| {
             origins().filter_map(move |(origin, digests)| digests.get(place).map(|digest| (**origin, *digest)))
@@ -135,7 +139,7 @@ impl Holding {
         asked.into_iter().map(|(_, digest)| digest).collect()
     }
 
-    /// These are final: a quorum has them, and nobody asks for them any more.
+    /// Stops tracking the batches of finalized blocks, which a quorum holds.
     pub(crate) fn ordered<'a>(&mut self, blocks: &[Block], held: impl Fn(&Digest) -> Option<&'a Batch>) {
         if self.suspects.is_empty() && self.doubted.is_empty() {
             return;
@@ -175,98 +179,100 @@ mod tests {
         (0..count).map(digest).collect()
     }
 
-    fn suspecting(origins: &[u16]) -> Holding {
-        let mut holding = Holding::default();
+    fn suspecting(origins: &[u16]) -> Availability {
+        let mut availability = Availability::default();
         for origin in origins {
             let block = Block { batches: vec![Digest([9; 32])], ..Block::genesis(Digest::default(), 0) };
             let batch = batch(*origin);
-            holding.nullified(&block, |_| Some(&batch));
+            availability.nullified(&block, |_| Some(&batch));
         }
-        holding
+        availability
     }
 
-    /// What a leader that holds these batches, oldest first, names and asks about.
-    fn choose(holding: &mut Holding, held: &[(u16, Digest)]) -> (Vec<Digest>, Vec<Digest>) {
+    /// Returns the batches that a leader lists and those that it asks about, given these held batches, oldest first.
+    fn choose(availability: &mut Availability, held: &[(u16, Digest)]) -> (Vec<Digest>, Vec<Digest>) {
         let validators = ValidatorSet::new(vec![Power(1); 4]).unwrap();
-        let mut unsure = Unsure::default();
-        let sure =
-            held.iter().filter(|(origin, digest)| holding.may_name(*digest, &batch(*origin), &validators, &mut unsure));
+        let mut unconfirmed = Unconfirmed::default();
+        let sure = held
+            .iter()
+            .filter(|(origin, digest)| availability.may_name(*digest, &batch(*origin), &validators, &mut unconfirmed));
         let named = sure.map(|(_, digest)| *digest).collect();
-        (named, holding.question(&unsure, ME))
+        (named, availability.next_request(&unconfirmed, ME))
     }
 
     #[test]
     fn after_a_nullified_view_an_origin_is_named_only_with_a_quorum_of_holders() {
         let (digest, other) = (Digest([1; 32]), Digest([2; 32]));
         let held = [(3, digest), (2, other)];
-        let mut holding = Holding::default();
-        assert_eq!(choose(&mut holding, &held), (vec![digest, other], Vec::new()));
+        let mut availability = Availability::default();
+        assert_eq!(choose(&mut availability, &held), (vec![digest, other], Vec::new()));
 
         let block = Block { batches: vec![digest], ..Block::genesis(Digest::default(), 0) };
-        holding.nullified(&block, |_| None);
-        holding.arrived(digest, &batch(3));
-        holding.note(ValidatorIndex(1), &[digest]);
-        holding.note(ValidatorIndex(2), &[digest]);
-        assert_eq!(choose(&mut holding, &held), (vec![other], vec![digest]), "answers before the question");
-        holding.note(ValidatorIndex(1), &[digest]);
-        assert_eq!(choose(&mut holding, &held), (vec![other], vec![digest]));
-        holding.note(ValidatorIndex(2), &[digest]);
-        assert_eq!(choose(&mut holding, &held), (vec![digest, other], Vec::new()));
+        availability.nullified(&block, |_| None);
+        availability.arrived(digest, &batch(3));
+        availability.note(ValidatorIndex(1), &[digest]);
+        availability.note(ValidatorIndex(2), &[digest]);
+        assert_eq!(choose(&mut availability, &held), (vec![other], vec![digest]), "unsolicited responses do not count");
+        availability.note(ValidatorIndex(1), &[digest]);
+        assert_eq!(choose(&mut availability, &held), (vec![other], vec![digest]));
+        availability.note(ValidatorIndex(2), &[digest]);
+        assert_eq!(choose(&mut availability, &held), (vec![digest, other], Vec::new()));
     }
 
     #[test]
-    fn an_origin_is_believed_again_after_its_batches_became_final() {
-        let (mut holding, batch, asked) = (suspecting(&[3]), batch(3), [(3, Digest([1; 32]))]);
+    fn an_origin_is_trusted_again_after_its_batches_are_finalized() {
+        let (mut availability, batch, asked) = (suspecting(&[3]), batch(3), [(3, Digest([1; 32]))]);
         let block = Block { batches: vec![Digest([9; 32])], ..Block::genesis(Digest::default(), 0) };
         for needed in [2, 4, 8] {
             for _ in 0..needed {
-                assert_eq!(choose(&mut holding, &asked).0, []);
-                holding.ordered(std::slice::from_ref(&block), |_| Some(&batch));
+                assert_eq!(choose(&mut availability, &asked).0, []);
+                availability.ordered(std::slice::from_ref(&block), |_| Some(&batch));
             }
-            assert_eq!(choose(&mut holding, &asked).0, [asked[0].1]);
-            holding.nullified(&block, |_| Some(&batch));
+            assert_eq!(choose(&mut availability, &asked).0, [asked[0].1]);
+            availability.nullified(&block, |_| Some(&batch));
         }
     }
 
     #[test]
-    fn answers_count_however_many_batches_wait() {
+    fn responses_count_however_many_batches_wait() {
         let held: Vec<(u16, Digest)> = digests(1, 2 * COUNTED_MAX).into_iter().map(|digest| (3, digest)).collect();
-        let mut holding = suspecting(&[3]);
+        let mut availability = suspecting(&[3]);
         for turn in 0..2 * COUNTED_MAX / HELD_MAX {
-            let (named, asked) = choose(&mut holding, &held[turn * HELD_MAX..]);
+            let (named, asked) = choose(&mut availability, &held[turn * HELD_MAX..]);
             assert_eq!((named.len(), asked.len()), (0, HELD_MAX));
-            holding.note(ValidatorIndex(1), &asked);
-            holding.note(ValidatorIndex(2), &asked);
-            assert_eq!(choose(&mut holding, &held[turn * HELD_MAX..]).0, asked);
-            assert!(holding.holders.len() <= COUNTED_MAX);
+            availability.note(ValidatorIndex(1), &asked);
+            availability.note(ValidatorIndex(2), &asked);
+            assert_eq!(choose(&mut availability, &held[turn * HELD_MAX..]).0, asked);
+            assert!(availability.holders.len() <= COUNTED_MAX);
         }
     }
 
-    /// An origin gives one leader so much that nobody else will ever say it holds: others are asked about all the same.
+    /// An origin sends one leader many batches that no other validator will confirm. The leader still asks about other
+    /// origins.
     #[test]
     fn no_origin_waits_behind_what_another_one_withholds() {
         let withheld = digests(1, 2 * HELD_MAX);
-        let sound = digests(2, 3);
+        let valid = digests(2, 3);
         let held: Vec<(u16, Digest)> =
-            withheld.into_iter().map(|digest| (3, digest)).chain(sound.iter().map(|digest| (1, *digest))).collect();
-        let mut holding = suspecting(&[1, 3]);
-        let (named, asked) = choose(&mut holding, &held);
+            withheld.into_iter().map(|digest| (3, digest)).chain(valid.iter().map(|digest| (1, *digest))).collect();
+        let mut availability = suspecting(&[1, 3]);
+        let (named, asked) = choose(&mut availability, &held);
         assert!(named.is_empty() && asked.len() == HELD_MAX);
-        assert!(sound.iter().all(|digest| asked.contains(digest)), "{asked:?}");
-        holding.note(ValidatorIndex(1), &sound);
-        holding.note(ValidatorIndex(2), &sound);
-        assert_eq!(choose(&mut holding, &held).0, sound);
+        assert!(valid.iter().all(|digest| asked.contains(digest)), "{asked:?}");
+        availability.note(ValidatorIndex(1), &valid);
+        availability.note(ValidatorIndex(2), &valid);
+        assert_eq!(choose(&mut availability, &held).0, valid);
     }
 
-    /// Also if there are more such origins than one question has places.
+    /// This also holds if there are more suspect origins than fit one request.
     #[test]
     fn every_suspect_origin_is_asked_about_in_turn() {
         let origins: Vec<u16> = (0..100).collect();
         let held: Vec<(u16, Digest)> = origins.iter().copied().zip(digests(1, origins.len())).collect();
-        let mut holding = suspecting(&origins);
-        let mut asked: BTreeSet<Digest> = choose(&mut holding, &held).1.into_iter().collect();
+        let mut availability = suspecting(&origins);
+        let mut asked: BTreeSet<Digest> = choose(&mut availability, &held).1.into_iter().collect();
         assert_eq!(asked.len(), HELD_MAX);
-        asked.extend(choose(&mut holding, &held).1);
+        asked.extend(choose(&mut availability, &held).1);
         assert_eq!(asked.len(), origins.len());
     }
 }
