@@ -18,8 +18,8 @@ pub struct Proposal {
     pub parent_view: View,
     /// The block.
     pub block: Block,
-    /// Notarization or finalization of the parent (R1), or of the block itself if it is proposed again (E2); absent only
-    /// for the first block of an epoch.
+    /// Notarization or finalization of the parent (R1), or of the block itself if it is proposed again (E2); absent
+    /// only for the first block of an epoch.
     pub justification: Option<Certificate>,
     /// The leader's signature over [`Proposal::vote`].
     pub signature: Signature,

@@ -1,4 +1,4 @@
-//! Accounts of the simulated ledger, by number. Their keys are real: what clients and owners send are real transactions.
+//! The numbered accounts of the simulated ledger. They have real keys, so clients and owners send real transactions.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -6,10 +6,10 @@ use std::sync::LazyLock;
 use bizra_transaction::{Address, ChainId, Operation, Terms, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
-/// Accounts that own validators or may come to; more than any network has nodes.
+/// The number of accounts that can own validators. It exceeds the number of nodes in any network.
 const OWNERS: usize = 112;
 
-/// Accounts of clients come after them.
+/// The client accounts, which follow the owners.
 pub(crate) const CLIENTS: std::ops::Range<usize> = OWNERS..OWNERS + 8;
 
 struct Book {
@@ -38,12 +38,12 @@ pub(crate) fn account_of(address: Address) -> Option<usize> {
     BOOK.numbers.get(&address).copied()
 }
 
-/// The chain that transactions name.
+/// Returns the chain ID that transactions use.
 fn chain() -> Option<ChainId> {
     ChainId::new("simulated")
 }
 
-/// A signed transfer; empty if there is none like that.
+/// Returns a signed transfer, or no bytes if the arguments are invalid.
 pub(crate) fn transfer(from: usize, to: usize, nonce: u64, expiry_height: u64, amount: u64) -> Vec<u8> {
     let Some(chain) = chain() else { return Vec::new() };
     let transfer = Transfer { chain, nonce, fee: 1, expiry_height, recipient: address(to), amount, memo: &[] };

@@ -1,5 +1,5 @@
-//! Byzantine validators: an honest driver whose words are twisted on their way out, and some that it never said. Only
-//! the adversary's own key signs.
+//! Byzantine validators. Each runs an honest driver, modifies its outgoing messages, and adds messages of its own. An
+//! adversary can sign only with its own key.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,17 +10,17 @@ use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorInd
 use bizra_simplex::{Block, Certificate, Message, Proposal, SignedVote, ValidatorSet, Version, Vote, VoteKind};
 use bytes::Bytes;
 
+use crate::falsify::{forged, lie};
 use crate::faults::{Fault, Faults};
 use crate::keys::KeyBook;
-use crate::lies::{forged, lie};
 use crate::oracle::VALID_PAYLOAD;
 use crate::random::Random;
 use crate::schedule::Schedule;
 
-/// One habit of a Byzantine validator.
+/// An attack strategy of a Byzantine validator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Behaviour {
-    /// Two proposals to two halves.
+pub enum Behavior {
+    /// Sends two different proposals to two halves of the network.
     Equivocate,
     /// Proposals that break a rule.
     ProposeUnsound,
@@ -28,48 +28,48 @@ pub enum Behaviour {
     Fork,
     /// Proposals on blocks that are not certified.
     Uncertified,
-    /// Votes and proposals in the name of others.
+    /// Sends votes and proposals that claim to come from other validators.
     Impersonate,
-    /// Two notarizations of one view.
+    /// Votes to notarize two blocks in one view.
     DoubleNotarize,
     /// Nullifies and finalizes one view.
     NullifyAndFinalize,
-    /// Says nothing, at times.
+    /// Sometimes sends nothing.
     Silence,
-    /// Proposes batches and does not hand them out.
+    /// Proposes batches and does not serve them.
     Withhold,
-    /// Keeps certificates to itself.
+    /// Does not forward certificates.
     WithholdCertificates,
-    /// Spreads batches of others with another content or signature.
+    /// Spreads other validators' batches with altered contents or signatures.
     Forge,
-    /// Makes batches that no application accepts.
+    /// Creates batches that the application rejects.
     MakeInvalid,
-    /// Answers questions wrongly.
+    /// Sends false responses to requests.
     Lie,
-    /// Repeats what anybody said long ago.
+    /// Replays old messages of any node.
     Replay,
-    /// Asks and votes without end.
+    /// Floods peers with requests and votes.
     Spam,
-    /// Forgets everything now and then, its signing record too, and begins again.
+    /// Occasionally restarts with an empty volume, including an empty signing record.
     Amnesia,
-    /// Sends noise.
+    /// Sends random bytes.
     Noise,
-    /// Keeps batches from one validator, and orders others again while that waits for them.
+    /// Withholds batches from one validator, and orders other batches again while that validator waits.
     Starve,
-    /// Sends honest leaders' proposals on with another parent's view.
+    /// Forwards honest leaders' proposals with a different parent view.
     Twist,
     /// Repeats each certificate many times.
     Copy,
-    /// Names batches that nobody has.
+    /// Announces batches that do not exist.
     InventBatches,
     /// Proposes many blocks, far above the chain.
     InventBranches,
-    /// Hands small batches to all but one, who does not know that there is work when it leads.
+    /// Sends small batches to all validators but one, which then does not know that there is work when it leads.
     Tease,
 }
 
-impl Behaviour {
-    /// All habits.
+impl Behavior {
+    /// All strategies.
     pub const ALL: &'static [Self] = &[
         Self::Equivocate,
         Self::ProposeUnsound,
@@ -100,15 +100,15 @@ impl Behaviour {
 /// Views whose proposals are remembered.
 const VIEWS_REMEMBERED: usize = 8;
 
-/// Most digests in one question about who holds what.
+/// The maximum number of digests in one `FetchHeld` request.
 const HELD_MAX: usize = 64;
 
 /// Messages of one burst of spam.
 const SPAM_MESSAGES: usize = 40;
 
-/// Copies of one certificate, questions about invented batches, and invented branches at a time.
+/// The number of certificate copies, requests about invented batches, and invented branches in one burst.
 const COPIES: usize = 24;
-const INVENTED_QUESTIONS: usize = 16;
+const INVENTED_REQUESTS: usize = 16;
 const INVENTED_BRANCHES: u64 = 40;
 
 /// Frames remembered for replays.
@@ -117,31 +117,32 @@ const ARCHIVE_MAX: usize = 400;
 /// Frames to single nodes.
 pub(crate) type Sends = Vec<(usize, Bytes)>;
 
-/// A Byzantine validator's mind.
+/// The state of a Byzantine validator.
 pub(crate) struct Adversary {
     me: usize,
     pub(crate) nodes: usize,
     book: Arc<KeyBook>,
     schedule: Schedule,
     pub(crate) genesis_hash: Digest,
-    behaviours: Vec<Behaviour>,
-    /// The latest epoch it has heard of.
+    behaviors: Vec<Behavior>,
+    /// The latest epoch that it has seen.
     pub(crate) epoch: Epoch,
-    /// Digests proposed lately, by view.
+    /// Recently proposed digests, by view.
     pub(crate) proposed: BTreeMap<View, Vec<Digest>>,
-    /// Blocks that were notarized lately, each with its proof: old parents to build upon.
+    /// Recently notarized blocks with their certificates, to be used as old parents.
     pub(crate) parents: VecDeque<(Block, Certificate)>,
-    /// Blocks proposed lately, with their digests.
+    /// Recently proposed blocks with their digests.
     pub(crate) blocks: VecDeque<(Digest, Block)>,
     /// Batches that were or will be ordered, to order them again.
     pub(crate) ordered: VecDeque<Digest>,
-    /// Who is kept from batches, and from which.
+    /// The validator from which batches are withheld, and those batches.
     pub(crate) victim: Option<usize>,
     pub(crate) withheld: VecDeque<Digest>,
     /// The vote for the latest block known to be final.
     pub(crate) finalized: Option<Vote>,
     archive: VecDeque<Bytes>,
-    /// Of the proposal that it sent on last: two liars would go on for ever.
+    /// The view of the last proposal that it forwarded. Without this, two adversaries would forward to each other
+    /// forever.
     sent_on: Option<(Epoch, View)>,
     sequence: u64,
 }
@@ -153,7 +154,7 @@ impl Adversary {
         book: Arc<KeyBook>,
         schedule: Schedule,
         genesis_hash: Digest,
-        behaviours: &[Behaviour],
+        behaviors: &[Behavior],
     ) -> Self {
         Self {
             me,
@@ -161,7 +162,7 @@ impl Adversary {
             book,
             schedule,
             genesis_hash,
-            behaviours: behaviours.to_vec(),
+            behaviors: behaviors.to_vec(),
             epoch: Epoch(0),
             proposed: BTreeMap::new(),
             parents: VecDeque::new(),
@@ -176,8 +177,8 @@ impl Adversary {
         }
     }
 
-    fn does(&self, random: &mut Random, behaviour: Behaviour, per_thousand: u64) -> bool {
-        self.behaviours.contains(&behaviour) && random.chance(per_thousand)
+    fn does(&self, random: &mut Random, behavior: Behavior, per_thousand: u64) -> bool {
+        self.behaviors.contains(&behavior) && random.chance(per_thousand)
     }
 
     pub(crate) fn sign(&self, message: &[u8]) -> Signature {
@@ -191,12 +192,12 @@ impl Adversary {
         PeerMessage::Consensus(Message::Vote(SignedVote { vote, signer, signature }))
     }
 
-    /// Its index; out of range in an epoch in which it is no validator.
+    /// Returns its validator index, which is out of range in an epoch in which it is not a validator.
     fn index(&self, epoch: Epoch) -> ValidatorIndex {
         ValidatorIndex(self.schedule.index(epoch, self.me).unwrap_or(u16::MAX))
     }
 
-    /// How many vote in an epoch.
+    /// Returns the number of validators in an epoch.
     pub(crate) fn validators(&self, epoch: Epoch) -> usize {
         self.schedule.of(epoch).len()
     }
@@ -216,7 +217,7 @@ impl Adversary {
         sends.extend(self.others().filter(|_| random.chance(500)).map(|node| (node, frame.clone())));
     }
 
-    /// Learns from what it hears, and may react faster than an honest node would.
+    /// Observes a received message, and may react faster than an honest node would.
     pub(crate) fn hear(
         &mut self,
         random: &mut Random,
@@ -236,7 +237,7 @@ impl Adversary {
                 self.remember(proposal);
                 self.support(random, faults, proposal.vote(), &mut sends);
                 self.impersonate(random, faults, proposal, &mut sends);
-                if self.sends_on(proposal.vote()) && self.does(random, Behaviour::Twist, 700) {
+                if self.sends_on(proposal.vote()) && self.does(random, Behavior::Twist, 700) {
                     faults.count(Fault::TwistedEnvelope);
                     let twisted = Proposal { parent_view: View(0), justification: None, ..proposal.clone() };
                     self.to_all(&PeerMessage::Consensus(Message::Proposal(twisted)), &mut sends);
@@ -246,7 +247,7 @@ impl Adversary {
                 self.remember_parent(certificate);
                 self.note_final(certificate);
             }
-            PeerMessage::Batch(batch) if self.does(random, Behaviour::Forge, 500) => {
+            PeerMessage::Batch(batch) if self.does(random, Behavior::Forge, 500) => {
                 faults.count(Fault::ForgedBatch);
                 self.to_all(&PeerMessage::Batch(forged(random, batch)), &mut sends);
             }
@@ -255,15 +256,16 @@ impl Adversary {
         sends
     }
 
-    /// Its driver has made a certificate, or taken one. Honest nodes forward few of them and late (R1): a liar does not wait for that.
+    /// Reacts to a certificate that its driver formed or received. Honest nodes forward few certificates, and late
+    /// (R1), so the adversary does not wait for that.
     pub(crate) fn certified(&mut self, random: &mut Random, faults: &mut Faults, certificate: &Certificate) -> Sends {
         let mut sends = Sends::new();
         self.remember_parent(certificate);
         self.note_final(certificate);
-        if certificate.vote.kind == VoteKind::Notarize && self.does(random, Behaviour::Tease, 900) {
+        if certificate.vote.kind == VoteKind::Notarize && self.does(random, Behavior::Tease, 900) {
             self.tease(faults, certificate.vote, &mut sends);
         }
-        if self.does(random, Behaviour::Copy, 700) {
+        if self.does(random, Behavior::Copy, 700) {
             faults.count(Fault::CopiedCertificate);
             let message = PeerMessage::Consensus(Message::Certificate(certificate.clone()));
             (0..COPIES).for_each(|_| self.to_all(&message, &mut sends));
@@ -271,7 +273,7 @@ impl Adversary {
         sends
     }
 
-    /// Gives everybody work but the leader of the next view, as soon as that begins, if it is the one victim.
+    /// If the next view's leader is the victim, sends a batch to every other node as soon as that view starts.
     fn tease(&mut self, faults: &mut Faults, notarized: Vote, sends: &mut Sends) {
         let seats = self.schedule.of(notarized.epoch);
         let set = ValidatorSet::new(seats.iter().map(|(_, power)| Power(*power)).collect());
@@ -285,9 +287,9 @@ impl Adversary {
         }
     }
 
-    /// Says the truth from now on.
-    pub(crate) fn repent(&mut self) {
-        self.behaviours.clear();
+    /// Behaves honestly from now on.
+    pub(crate) fn become_honest(&mut self) {
+        self.behaviors.clear();
     }
 
     fn sends_on(&mut self, vote: Vote) -> bool {
@@ -333,22 +335,22 @@ impl Adversary {
         }
     }
 
-    /// Votes at once for whatever anybody proposes, also for two proposals of one view.
+    /// Votes immediately for any proposal, even for two proposals of one view.
     fn support(&self, random: &mut Random, faults: &mut Faults, proposed: Vote, sends: &mut Sends) {
-        if self.does(random, Behaviour::DoubleNotarize, 500) {
+        if self.does(random, Behavior::DoubleNotarize, 500) {
             faults.count(Fault::DoubleNotarize);
             self.to_some(random, &self.vote(proposed, VoteKind::Notarize, proposed.digest), sends);
         }
-        if self.does(random, Behaviour::NullifyAndFinalize, 300) {
+        if self.does(random, Behavior::NullifyAndFinalize, 300) {
             faults.count(Fault::NullifyAndFinalize);
             self.to_some(random, &self.vote(proposed, VoteKind::Finalize, proposed.digest), sends);
             self.to_some(random, &self.vote(proposed, VoteKind::Nullify, Digest::default()), sends);
         }
     }
 
-    /// Answers a proposal with votes of everybody for it, and with another one of its leader: none is signed by them.
+    /// Responds to a proposal with forged votes from all validators, and with a forged second proposal from its leader.
     fn impersonate(&self, random: &mut Random, faults: &mut Faults, proposal: &Proposal, sends: &mut Sends) {
-        if !self.does(random, Behaviour::Impersonate, 300) {
+        if !self.does(random, Behavior::Impersonate, 300) {
             return;
         }
         faults.count(Fault::Impersonation);
@@ -373,7 +375,7 @@ impl Adversary {
         }
     }
 
-    /// Twists what the honest driver inside wants to say.
+    /// Modifies the messages that the honest driver wants to send.
     pub(crate) fn twist(
         &mut self,
         random: &mut Random,
@@ -382,7 +384,7 @@ impl Adversary {
     ) -> Sends {
         let mut sends = Sends::new();
         for (to, message) in said {
-            if self.does(random, Behaviour::Silence, 300) {
+            if self.does(random, Behavior::Silence, 300) {
                 faults.count(Fault::Silence);
                 continue;
             }
@@ -393,34 +395,34 @@ impl Adversary {
                 }
                 PeerMessage::Consensus(Message::Vote(signed))
                     if signed.vote.kind == VoteKind::Notarize
-                        && (self.does(random, Behaviour::Twist, 900) || self.does(random, Behaviour::Tease, 900)) =>
+                        && (self.does(random, Behavior::Twist, 900) || self.does(random, Behavior::Tease, 900)) =>
                 {
-                    // Now the view needs everybody else.
+                    // Without this vote, the view needs all other validators.
                     continue;
                 }
                 PeerMessage::Consensus(Message::Vote(signed)) => {
                     self.contradict(random, faults, signed.vote, &mut sends);
                     PeerMessage::Consensus(Message::Vote(signed))
                 }
-                PeerMessage::Batch(_) if self.does(random, Behaviour::Withhold, 700) => {
+                PeerMessage::Batch(_) if self.does(random, Behavior::Withhold, 700) => {
                     faults.count(Fault::WithheldBatch);
                     continue;
                 }
-                PeerMessage::Batch(batch) if self.victim.is_some() && self.does(random, Behaviour::Starve, 900) => {
+                PeerMessage::Batch(batch) if self.victim.is_some() && self.does(random, Behavior::Starve, 900) => {
                     self.starve(faults, to, &batch, &mut sends);
                     continue;
                 }
                 PeerMessage::Consensus(Message::Certificate(_))
-                    if self.does(random, Behaviour::WithholdCertificates, 900) =>
+                    if self.does(random, Behavior::WithholdCertificates, 900) =>
                 {
                     faults.count(Fault::WithheldCertificate);
                     continue;
                 }
-                PeerMessage::Batch(batch) if self.does(random, Behaviour::Forge, 300) => {
+                PeerMessage::Batch(batch) if self.does(random, Behavior::Forge, 300) => {
                     faults.count(Fault::ForgedBatch);
                     PeerMessage::Batch(forged(random, &batch))
                 }
-                other if self.does(random, Behaviour::Lie, 400) => {
+                other if self.does(random, Behavior::Lie, 400) => {
                     let lie = lie(random, other.clone());
                     if lie != other {
                         faults.count(Fault::LyingAnswer);
@@ -439,17 +441,17 @@ impl Adversary {
 
     fn propose(&mut self, random: &mut Random, faults: &mut Faults, proposal: &Proposal, sends: &mut Sends) {
         self.remember(proposal);
-        if self.does(random, Behaviour::InventBranches, 700) {
+        if self.does(random, Behavior::InventBranches, 700) {
             faults.count(Fault::InventedBranch);
             for number in 0..INVENTED_BRANCHES {
                 let mut branch = Proposal { parent_view: View(0), justification: None, ..proposal.clone() };
                 (branch.block.parent, branch.block.height) = (Digest([number as u8; 32]), Height(1_000_000 + number));
-                // So far above the last checkpoint nothing may be ordered.
+                // A block this far above its checkpoint may not order batches.
                 branch.block.batches.clear();
                 self.to_all(&PeerMessage::Consensus(Message::Proposal(self.signed(branch))), sends);
             }
         }
-        if self.does(random, Behaviour::ProposeUnsound, 400) {
+        if self.does(random, Behavior::ProposeUnsound, 400) {
             faults.count(Fault::UnsoundProposal);
             let unsound = self.unsound(random, proposal);
             if unsound.block.contradictions != proposal.block.contradictions {
@@ -459,7 +461,7 @@ impl Adversary {
             self.to_all(&PeerMessage::Consensus(Message::Proposal(unsound)), sends);
             return;
         }
-        if self.does(random, Behaviour::Starve, 700)
+        if self.does(random, Behavior::Starve, 700)
             && let Some(again) = self.again(random, proposal)
         {
             faults.count(Fault::OrderedAgain);
@@ -468,19 +470,19 @@ impl Adversary {
             return;
         }
         let mut proposal = proposal.clone();
-        if self.does(random, Behaviour::ProposeUnsound, 300) {
-            // Anybody may claim to go by any version.
+        if self.does(random, Behavior::ProposeUnsound, 300) {
+            // A proposer can signal any version.
             faults.count(Fault::FalseSignal);
             proposal.block.signals = Version(random.between(2, 9) as u32);
             proposal = self.signed(proposal);
         }
-        if self.does(random, Behaviour::Uncertified, 600)
+        if self.does(random, Behavior::Uncertified, 600)
             && let Some(uncertified) = self.uncertified(random, &proposal)
         {
             faults.count(Fault::UncertifiedParent);
             proposal = uncertified;
         }
-        if self.does(random, Behaviour::Fork, 600)
+        if self.does(random, Behavior::Fork, 600)
             && let Some(fork) = self.fork(&proposal)
         {
             faults.count(Fault::ForkingProposal);
@@ -489,7 +491,7 @@ impl Adversary {
             proposal = fork;
         }
         let message = PeerMessage::Consensus(Message::Proposal(proposal.clone()));
-        if !self.does(random, Behaviour::Equivocate, 800) {
+        if !self.does(random, Behavior::Equivocate, 800) {
             self.to_all(&message, sends);
             return;
         }
@@ -519,20 +521,20 @@ impl Adversary {
     fn contradict(&mut self, random: &mut Random, faults: &mut Faults, vote: Vote, sends: &mut Sends) {
         let known = self.proposed.get(&vote.view).cloned().unwrap_or_default();
         match vote.kind {
-            VoteKind::Notarize if self.does(random, Behaviour::DoubleNotarize, 800) => {
+            VoteKind::Notarize if self.does(random, Behavior::DoubleNotarize, 800) => {
                 faults.count(Fault::DoubleNotarize);
                 let invented = Digest([random.number() as u8; 32]);
                 let rival = known.into_iter().find(|digest| *digest != vote.digest).unwrap_or(invented);
                 self.to_some(random, &self.vote(vote, VoteKind::Notarize, rival), sends);
             }
-            VoteKind::Nullify if self.does(random, Behaviour::NullifyAndFinalize, 800) => {
+            VoteKind::Nullify if self.does(random, Behavior::NullifyAndFinalize, 800) => {
                 faults.count(Fault::NullifyAndFinalize);
                 for digest in known {
                     self.to_some(random, &self.vote(vote, VoteKind::Notarize, digest), sends);
                     self.to_some(random, &self.vote(vote, VoteKind::Finalize, digest), sends);
                 }
             }
-            VoteKind::Finalize if self.does(random, Behaviour::NullifyAndFinalize, 800) => {
+            VoteKind::Finalize if self.does(random, Behavior::NullifyAndFinalize, 800) => {
                 faults.count(Fault::NullifyAndFinalize);
                 self.to_some(random, &self.vote(vote, VoteKind::Nullify, Digest::default()), sends);
             }
@@ -552,22 +554,22 @@ impl Adversary {
         batch
     }
 
-    /// True if it is time to forget everything.
+    /// Returns true if it is time to wipe the volume.
     pub(crate) fn forgets(&self, random: &mut Random) -> bool {
-        self.does(random, Behaviour::Amnesia, 20)
+        self.does(random, Behavior::Amnesia, 20)
     }
 
-    /// What it lets its driver hear: who has forgotten everything does not want to be reminded.
+    /// Filters a message for its driver. An adversary that wipes its volume hides its earlier votes from the driver.
     pub(crate) fn hears(&self, message: PeerMessage) -> PeerMessage {
         match message {
-            PeerMessage::HighestVote(key, Some(_)) if self.behaviours.contains(&Behaviour::Amnesia) => {
+            PeerMessage::HighestVote(key, Some(_)) if self.behaviors.contains(&Behavior::Amnesia) => {
                 PeerMessage::HighestVote(key, None)
             }
             other => other,
         }
     }
 
-    /// Many messages at once that all have to be looked at: votes for views to come, and questions.
+    /// Sends a burst of messages that all need processing: votes for future views, and requests.
     fn spam(&self, random: &mut Random, sends: &mut Sends) {
         let newest = self.proposed.keys().next_back().copied().unwrap_or_default();
         for _ in 0..SPAM_MESSAGES {
@@ -579,7 +581,7 @@ impl Adversary {
                 3 => PeerMessage::FetchView(View(random.below(newest.0 + 2))),
                 4 => PeerMessage::FetchHeld(vec![digest; 8]),
                 _ => {
-                    // Half of them beyond what anybody keeps.
+                    // Half of these views are beyond the window that nodes keep.
                     let view = View(newest.0 + random.between(1, 150));
                     let vote = Vote { epoch: self.epoch, view, kind: VoteKind::Notarize, digest };
                     self.vote(vote, vote.kind, digest)
@@ -589,31 +591,31 @@ impl Adversary {
         }
     }
 
-    /// What it says of itself, every now and then.
+    /// Returns the messages that it sends periodically on its own initiative.
     pub(crate) fn act(&mut self, random: &mut Random, faults: &mut Faults) -> Sends {
         let mut sends = Sends::new();
-        if self.does(random, Behaviour::Starve, if self.victim.is_some() { 10 } else { 1_000 }) {
+        if self.does(random, Behavior::Starve, if self.victim.is_some() { 10 } else { 1_000 }) {
             self.choose_victim(random);
         }
-        if self.does(random, Behaviour::Replay, 600) && !self.archive.is_empty() {
+        if self.does(random, Behavior::Replay, 600) && !self.archive.is_empty() {
             faults.count(Fault::Replay);
             for _ in 0..4 {
                 let frame = self.archive[random.index(self.archive.len())].clone();
                 sends.extend(self.others().filter(|_| random.chance(500)).map(|node| (node, frame.clone())));
             }
         }
-        if self.does(random, Behaviour::Spam, 100) {
+        if self.does(random, Behavior::Spam, 100) {
             faults.count(Fault::Spam);
             self.spam(random, &mut sends);
         }
-        if self.does(random, Behaviour::InventBatches, 600) {
+        if self.does(random, Behavior::InventBatches, 600) {
             faults.count(Fault::InventedBatch);
-            for _ in 0..INVENTED_QUESTIONS {
+            for _ in 0..INVENTED_REQUESTS {
                 let invented = (0..HELD_MAX).map(|_| Digest(std::array::from_fn(|_| random.number() as u8))).collect();
                 self.to_all(&PeerMessage::FetchHeld(invented), &mut sends);
             }
         }
-        if self.does(random, Behaviour::Noise, 600) {
+        if self.does(random, Behavior::Noise, 600) {
             faults.count(Fault::Garbage);
             let mut noise: Vec<u8> = (0..random.below(120)).map(|_| random.number() as u8).collect();
             if random.chance(700) && !self.archive.is_empty() {
@@ -626,7 +628,7 @@ impl Adversary {
             let frame = Bytes::from(noise);
             sends.extend(self.others().map(|node| (node, frame.clone())));
         }
-        if self.does(random, Behaviour::MakeInvalid, 400) {
+        if self.does(random, Behavior::MakeInvalid, 400) {
             faults.count(Fault::InvalidBatch);
             let message = PeerMessage::Batch(self.invalid_batch());
             self.to_some(random, &message, &mut sends);

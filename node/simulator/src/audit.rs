@@ -1,5 +1,5 @@
-//! Money and validators as the oracle reads them: what must hold after every block and at every cut-off, whatever the rules
-//! that led there. It shares the stored forms with the ledger, and none of its rules.
+//! The oracle's invariants for funds and validator sets, checked after every block and at every cut-off. The module
+//! shares the stored formats with the ledger, but none of its rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,27 +10,27 @@ use crate::accounts::account_of;
 use crate::ledger::{Ledger, STAKE_PER_POWER};
 use crate::schedule::{Schedule, node_of};
 
-/// A way in which the validators of an epoch differ from those of the epoch before.
+/// A kind of change to the validator set between two epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
-    /// An owner's validator came in.
+pub enum ChangeKind {
+    /// A validator joined.
     Join,
-    /// One left because its owner wanted it to.
+    /// A validator left at its owner's request.
     Leave,
-    /// One left because it was jailed.
+    /// A validator left because it was jailed.
     Jailing,
-    /// One votes with another key.
+    /// A validator rotated its key.
     Rotation,
-    /// One has more power.
+    /// A validator's power increased.
     Raise,
-    /// One has less power.
+    /// A validator's power decreased.
     Lowering,
     /// A change did not fit and waits for a later epoch (E3, E4).
     Wait,
 }
 
-impl Turn {
-    /// All of them.
+impl ChangeKind {
+    /// All kinds.
     pub const ALL: [Self; 7] =
         [Self::Join, Self::Leave, Self::Jailing, Self::Rotation, Self::Raise, Self::Lowering, Self::Wait];
 
@@ -48,17 +48,17 @@ impl Turn {
     }
 }
 
-/// How often validators changed in each way.
+/// The number of validator changes of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Turnover([u64; Turn::ALL.len()]);
+pub struct Turnover([u64; ChangeKind::ALL.len()]);
 
 impl Turnover {
-    fn count(&mut self, turn: Turn) {
+    fn count(&mut self, turn: ChangeKind) {
         self.0[turn as usize] += 1;
     }
 
-    /// How often they changed in this way.
-    pub fn of(&self, turn: Turn) -> u64 {
+    /// Returns the number of changes of this kind.
+    pub fn of(&self, turn: ChangeKind) -> u64 {
         self.0[turn as usize]
     }
 
@@ -67,22 +67,22 @@ impl Turnover {
         self.0.iter_mut().zip(other.0).for_each(|(sum, more)| *sum += more);
     }
 
-    /// All that took effect.
+    /// Returns the number of changes that took effect.
     pub fn changes(&self) -> u64 {
-        self.by_way().filter(|(turn, _)| *turn != Turn::Wait).map(|(_, count)| count).sum()
+        self.by_kind().filter(|(turn, _)| *turn != ChangeKind::Wait).map(|(_, count)| count).sum()
     }
 
-    /// Ways and counts.
-    pub fn by_way(&self) -> impl Iterator<Item = (Turn, u64)> + '_ {
-        Turn::ALL.into_iter().map(|turn| (turn, self.of(turn)))
+    /// Returns each kind with its count.
+    pub fn by_kind(&self) -> impl Iterator<Item = (ChangeKind, u64)> + '_ {
+        ChangeKind::ALL.into_iter().map(|turn| (turn, self.of(turn)))
     }
 }
 
-/// What was found of one chain so far.
+/// The audit state of one chain.
 pub(crate) struct Audit {
     /// Power that the genesis grants each owner.
     granted: BTreeMap<usize, u64>,
-    /// Every set as its cut-off named it.
+    /// Every validator set, as its cut-off determined it.
     sets: Vec<Arc<ValidatorSetRecord>>,
     turnover: Turnover,
 }
@@ -105,23 +105,24 @@ impl Audit {
         &self.turnover
     }
 
-    /// After every block: no money was made or lost (H4), and sets that were named stay what they were (E3).
+    /// Checks, after every block, that the supply is conserved (H4) and that determined validator sets are unchanged
+    /// (E3).
     pub(crate) fn block(&self, ledger: &Ledger) -> Vec<String> {
         let mut found = Vec::new();
         let (height, sums) = (ledger.height(), ledger.sums());
         if !sums.are_conserved() {
-            found.push(format!("money is not conserved at height {height}: {sums:?}"));
+            found.push(format!("the supply is not conserved at height {height}: {sums:?}"));
         }
         for set in self.sets.iter().rev().take(3) {
             if ledger.set(set.epoch).is_some_and(|known| !Arc::ptr_eq(known, set) && known != set) {
                 found.push(format!("E3: the validators of epoch {} changed at height {height}", set.epoch));
             }
         }
-        found.extend(ledger.broken().map(|error| format!("the ledger broke at height {height}: {error}")));
+        found.extend(ledger.broken().map(|error| format!("the ledger failed at height {height}: {error}")));
         found
     }
 
-    /// At a cut-off: what may separate the next set from the present one.
+    /// Checks, at a cut-off, that the change from the current set to the next one is allowed.
     pub(crate) fn cutoff(
         &mut self,
         next: &Arc<ValidatorSetRecord>,
@@ -132,7 +133,7 @@ impl Audit {
         self.sets.push(Arc::clone(next));
         let mut found = Vec::new();
         let epoch = next.epoch;
-        let mut complain = |what: String| found.push(format!("at the cut-off before epoch {epoch}: {what}"));
+        let mut report_violation = |what: String| found.push(format!("at the cut-off before epoch {epoch}: {what}"));
         let owner = |member: &Member| account_of(member.owner).unwrap_or(usize::MAX);
         let validator = |member: &Member| ledger.validator(owner(member));
         let is_jailed =
@@ -140,7 +141,7 @@ impl Audit {
         let remaining: Vec<&Member> = present.members.iter().filter(|member| !is_jailed(member)).collect();
         let (old, left, new) = (total(&present.members), total(remaining.iter().copied()), total(&next.members));
 
-        // E3: who came, went, has another key or another power, all together.
+        // E3: the total power that joined, left, rotated its key or changed.
         let mut changed = 0;
         for before in &present.members {
             let after = next.of_owner(&before.owner);
@@ -150,42 +151,42 @@ impl Audit {
                 Some(after) => before.power.abs_diff(after.power).into(),
             };
             let Some(after) = after else {
-                self.turnover.count(if is_jailed(before) { Turn::Jailing } else { Turn::Leave });
+                self.turnover.count(if is_jailed(before) { ChangeKind::Jailing } else { ChangeKind::Leave });
                 continue;
             };
             if after.consensus_key != before.consensus_key {
-                self.turnover.count(Turn::Rotation);
+                self.turnover.count(ChangeKind::Rotation);
             }
             if after.power > before.power {
-                self.turnover.count(Turn::Raise);
+                self.turnover.count(ChangeKind::Raise);
             }
             if after.power < before.power {
-                self.turnover.count(Turn::Lowering);
+                self.turnover.count(ChangeKind::Lowering);
             }
         }
         for after in next.members.iter().filter(|member| present.of_owner(&member.owner).is_none()) {
             changed += u128::from(after.power);
-            self.turnover.count(Turn::Join);
+            self.turnover.count(ChangeKind::Join);
         }
-        // Jailing is not held back for the new total's sake: without it, less would be left of it.
+        // Jailing is exempt from the limit on the new total, which the jailing itself reduces.
         let only_jailed = changed == old - left;
         if changed > 0 && (3 * changed >= old || (3 * changed >= new && !only_jailed)) {
-            complain(format!("E3: power {changed} changed between totals {old} and {new}"));
+            report_violation(format!("E3: power {changed} changed between totals {old} and {new}"));
         }
 
-        // E4, but for what jailing does: four stay, and nobody comes to hold a third.
+        // E4, apart from the effects of jailing: four validators remain, and none reaches a third of the power.
         if next.members.len() < remaining.len().min(4) {
-            complain(format!("E4: {} validators of {} are left", next.members.len(), remaining.len()));
+            report_violation(format!("E4: {} validators of {} are left", next.members.len(), remaining.len()));
         }
         for member in &next.members {
             let had = remaining.iter().find(|before| before.owner == member.owner).map_or(0, |before| before.power);
             let power = u128::from(member.power);
             if 3 * power >= new && power * left > u128::from(had) * new {
-                complain(format!("E4: {} of {new} comes to hold a third", member.power));
+                report_violation(format!("E4: {} of {new} reaches a third of the power", member.power));
             }
         }
 
-        // Each votes with the key and the power that its owner wants and has paid for, or as before.
+        // Each validator either is unchanged or has the key and power that its owner requested and paid for.
         let mut keys = BTreeSet::new();
         for member in &next.members {
             let owner = owner(member);
@@ -202,27 +203,27 @@ impl Audit {
                 known.status == ValidatorStatus::Active && known.consensus_key == Some(member.consensus_key)
             });
             if !as_before && (!wanted || member.power != paid) {
-                complain(format!("{owner} has power {}, paid for {paid}, wanted: {wanted}", member.power));
+                report_violation(format!("{owner} has power {}, paid for {paid}, wanted: {wanted}", member.power));
             }
             if as_before && !(wanted && member.power == paid) {
-                self.turnover.count(Turn::Wait);
+                self.turnover.count(ChangeKind::Wait);
             }
             if is_jailed(member) {
-                complain(format!("{owner} is jailed and validates"));
+                report_violation(format!("{owner} is jailed but still a validator"));
             }
             if !keys.insert(member.consensus_key) {
-                complain(format!("{owner} votes with the key of another"));
+                report_violation(format!("{owner} votes with another validator's key"));
             }
         }
         for member in present.members.iter().filter(|member| is_jailed(member)) {
             if !is_bad(node_of(member.consensus_key)) {
-                complain(format!("the honest {} is jailed", owner(member)));
+                report_violation(format!("honest validator {} is jailed", owner(member)));
             }
         }
         let bad: u64 =
             next.members.iter().filter(|member| is_bad(node_of(member.consensus_key))).map(|member| member.power).sum();
         if 3 * u128::from(bad) >= new {
-            complain(format!("the simulation itself lets liars hold {bad} of {new}"));
+            report_violation(format!("the scenario gives Byzantine validators power {bad} of {new}"));
         }
         found
     }

@@ -1,4 +1,4 @@
-//! Many seeds, on several threads, with one result that does not depend on their number.
+//! Runs many seeds on several threads. The result does not depend on the number of threads.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -15,44 +15,44 @@ use crate::world::{Report, Trace, World};
 /// From this many seeds on, every kind of fault must have happened.
 pub const COVERING_SEEDS: u64 = 200;
 
-/// What came of many runs.
+/// The combined results of many runs.
 #[derive(Debug)]
 pub struct Campaign {
     /// Seeds run.
     pub seeds: u64,
-    /// Blocks finalised, each in a view of its own; sum over the runs.
+    /// The total number of finalized blocks, each of which has its own view.
     pub blocks: u64,
-    /// Those of them that order something.
+    /// The number of those blocks that order batches.
     pub loaded_blocks: u64,
-    /// Sum over the runs.
+    /// The total number of epochs that ended.
     pub epochs: u64,
-    /// Sum over the runs.
+    /// The total number of executed client payloads.
     pub payloads: u64,
-    /// Sum over the runs.
+    /// The total number of driver turns.
     pub steps: u64,
-    /// Sum over the runs.
+    /// The total number of equivocations that were detected.
     pub evidence: u64,
-    /// Sum over the runs.
+    /// The total number of Byzantine validators that finalized blocks report.
     pub reported: u64,
-    /// Sum over the runs.
+    /// The total number of protocol version activations.
     pub activations: u64,
-    /// Sum over the runs.
+    /// The total validator changes, by kind.
     pub turnover: Turnover,
-    /// Sum over the runs.
+    /// The total virtual time.
     pub virtual_milliseconds: u64,
     /// Longest recovery after the end of faults, in virtual milliseconds, and its seed.
     pub slowest_recovery: (u64, u64),
-    /// Sum over the runs.
+    /// The total injected faults, by kind.
     pub faults: Faults,
-    /// Seeds that broke a promise.
+    /// The violations, each with its seed.
     pub violations: Vec<(u64, Violation)>,
     /// Every run's hash, folded in the order of seeds.
     pub hash: u64,
     /// The hash of each seed.
     pub hashes: Vec<(u64, u64)>,
-    /// Real time.
+    /// Wall-clock time.
     pub elapsed: Duration,
-    /// Processor time of all threads; real time where the system does not tell.
+    /// The CPU time of all threads, or wall-clock time if the system does not report it.
     pub busy: Duration,
     /// Threads.
     pub jobs: u64,
@@ -63,7 +63,7 @@ pub fn run_seed(seed: u64, trace: Trace) -> Report {
     run_scenario(Scenario::new(seed), trace)
 }
 
-/// The same for any scenario.
+/// Like [`run_seed`], for any scenario.
 pub fn run_scenario(scenario: Scenario, trace: Trace) -> Report {
     let seed = scenario.seed;
     let run = || World::new(scenario, trace).run();
@@ -104,7 +104,7 @@ pub fn run(start: u64, seeds: u64, jobs: u64) -> Campaign {
     run_within(start, seeds, jobs, Duration::MAX)
 }
 
-/// The same, but begins no seed after `limit` of real time. The result depends on how far it came.
+/// Like [`run`], but starts no seed after `limit` of wall-clock time. The result depends on how many seeds fit.
 pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaign {
     let began = Instant::now();
     let next = AtomicU64::new(start);
@@ -122,7 +122,7 @@ pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaig
                     let report = run_seed(seed, Trace::Off);
                     reports.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(report);
                 }
-                let spent = processor_nanoseconds().unwrap_or_else(|| thread_began.elapsed().as_nanos() as u64);
+                let spent = cpu_nanoseconds().unwrap_or_else(|| thread_began.elapsed().as_nanos() as u64);
                 busy.fetch_add(spent, Ordering::Relaxed);
             });
         }
@@ -133,8 +133,8 @@ pub fn run_within(start: u64, seeds: u64, jobs: u64, limit: Duration) -> Campaig
     collect(&reports, jobs.max(1), began.elapsed(), busy)
 }
 
-/// What this thread has used of a processor, by Linux' account. Other work on the machine does not count.
-pub fn processor_nanoseconds() -> Option<u64> {
+/// Returns this thread's CPU time as reported by Linux. It excludes other load on the machine.
+pub fn cpu_nanoseconds() -> Option<u64> {
     std::fs::read_to_string("/proc/thread-self/schedstat").ok()?.split_whitespace().next()?.parse().ok()
 }
 
@@ -173,7 +173,7 @@ fn collect(reports: &[Report], jobs: u64, elapsed: Duration, busy: Duration) -> 
     }
 }
 
-/// Runs seeds twice, on other numbers of threads. Hands back the campaign and the seeds that differed.
+/// Runs seeds twice, with different numbers of threads. Returns the campaign and the seeds whose hashes differed.
 pub fn run_twice(start: u64, seeds: u64, jobs: u64) -> (Campaign, Vec<u64>) {
     let (once, again) = (run(start, seeds, jobs), run(start, seeds, jobs + 1));
     let pairs = once.hashes.iter().zip(&again.hashes);
@@ -182,28 +182,28 @@ pub fn run_twice(start: u64, seeds: u64, jobs: u64) -> (Campaign, Vec<u64>) {
 }
 
 impl Campaign {
-    /// Turns of drivers per second of one core.
+    /// Returns the number of driver turns per CPU second.
     pub fn steps_per_second(&self) -> u64 {
         let rate = u128::from(self.steps) * 1_000_000 / self.busy.as_micros().max(1);
         u64::try_from(rate).unwrap_or(u64::MAX)
     }
 
-    /// Virtual time by processor time: how many times faster than real time one core simulates.
+    /// Returns virtual time divided by CPU time: how many times faster than real time one core simulates.
     pub fn times_real_time(&self) -> u64 {
         let ratio = u128::from(self.virtual_milliseconds) * 1_000 / self.busy.as_micros().max(1);
         u64::try_from(ratio).unwrap_or(u64::MAX)
     }
 
-    /// Kinds of faults, and ways in which validators change, that a campaign of this size should have shown and did not.
+    /// Returns the kinds of faults and validator changes that a campaign of this size should have covered but did not.
     pub fn missing(&self) -> Vec<&'static str> {
         if self.seeds < COVERING_SEEDS {
             return Vec::new();
         }
-        let unchanged = self.turnover.by_way().filter(|(_, count)| *count == 0).map(|(turn, _)| turn.name());
+        let unchanged = self.turnover.by_kind().filter(|(_, count)| *count == 0).map(|(turn, _)| turn.name());
         self.faults.missing().into_iter().chain(unchanged).collect()
     }
 
-    /// True if nothing was broken, the simulator's own duties included.
+    /// Returns true if there is no violation and the coverage is complete.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty() && self.missing().is_empty()
     }
@@ -213,7 +213,7 @@ impl Campaign {
         self.virtual_milliseconds as f64 / 3_600_000.0
     }
 
-    /// All of it in one line.
+    /// Returns a one-line summary.
     pub fn totals(&self) -> String {
         let kinds = self.faults.by_kind().filter(|(_, count)| *count > 0).count();
         format!(
@@ -232,7 +232,7 @@ impl Campaign {
         )
     }
 
-    /// All faults injected.
+    /// Returns the total number of injected faults.
     pub fn faults_injected(&self) -> u64 {
         Fault::ALL.iter().map(|fault| self.faults.of(*fault)).sum()
     }

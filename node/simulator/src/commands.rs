@@ -1,4 +1,4 @@
-//! Further commands of `bizra-sim`: each runs one kind of exploration and prints what came of it.
+//! The subcommands of `bizra-sim`. Each runs one kind of exploration and prints its results.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -8,31 +8,31 @@ use bizra_simulator::model::{self, Bounds};
 use bizra_simulator::pace::{self, Pace};
 use bizra_simulator::scale::{self, Case, Row};
 use bizra_simulator::twins::{self, Selection};
-use bizra_simulator::{Behaviour, campaign};
+use bizra_simulator::{Behavior, campaign};
 use clap::Subcommand;
 use serde_json::json;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run validators with a twin through splits of the network, view by view.
+    /// Run validators with duplicated keys (twins) through network partitions, view by view.
     Twins {
         /// Number of validators.
         #[arg(long, default_value_t = 4)]
         validators: usize,
-        /// How many have a twin; with a third or more, forks are expected and counted.
+        /// Number of validators that have a twin. With a third or more, forks are expected and counted.
         #[arg(long, default_value_t = 1)]
         twins: usize,
-        /// Draw this many plans instead of running all.
+        /// Run this many random plans instead of all plans.
         #[arg(long)]
         sample: Option<u64>,
         /// Seed of the sample.
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Threads. The result does not depend on it.
+        /// Number of threads. The result does not depend on it.
         #[arg(long, default_value_t = 2)]
         jobs: u64,
     },
-    /// Run seeds twice, on other numbers of threads, and compare the hash over every event of each.
+    /// Run seeds twice, with different numbers of threads, and compare their event hashes.
     Determinism {
         /// Number of seeds.
         #[arg(long, default_value_t = 1_000)]
@@ -40,46 +40,46 @@ pub(crate) enum Command {
         /// First seed.
         #[arg(long, default_value_t = 1)]
         start: u64,
-        /// Threads the first time; one more the second time.
+        /// Number of threads in the first run. The second run uses one more.
         #[arg(long, default_value_t = 2)]
         jobs: u64,
     },
-    /// Check every state of four cores within bounds.
+    /// Model-check every reachable state of four consensus cores within the given bounds.
     Model {
-        /// Views.
+        /// Number of views.
         #[arg(long, default_value_t = 2)]
         views: u64,
-        /// Byzantine validators.
+        /// Number of Byzantine validators.
         #[arg(long, default_value_t = 1)]
         byzantine: usize,
-        /// Restarts.
+        /// Total number of restarts.
         #[arg(long, default_value_t = 0)]
         crashes: u8,
-        /// Give up after this many seconds.
+        /// Stop after this many seconds.
         #[arg(long, default_value_t = 600)]
         seconds: u64,
-        /// Threads.
+        /// Number of threads.
         #[arg(long, default_value_t = 2)]
         jobs: usize,
     },
-    /// What one liar costs the others, habit by habit: the chain's pace, their frames and their checks.
+    /// Measure what each attack strategy of one Byzantine validator costs in block rate, frames and signature checks.
     Pace {
-        /// Runs a habit.
+        /// Number of runs for each strategy.
         #[arg(long, default_value_t = 8)]
         seeds: u64,
         /// First seed.
         #[arg(long, default_value_t = 1)]
         start: u64,
-        /// This habit alone, as the table names it.
-        #[arg(long, value_parser = habit_of)]
-        habit: Option<Behaviour>,
+        /// Run only this strategy, named as in the output table.
+        #[arg(long, value_parser = parse_behavior)]
+        habit: Option<Behavior>,
     },
-    /// Finality and bytes for 4 to 100 validators over five regions.
+    /// Measure finality latency and traffic for 4 to 100 validators in five regions.
     Scale {
-        /// Where to write the figures as JSON.
+        /// Write the results to this file as JSON.
         #[arg(long)]
         out: Option<PathBuf>,
-        /// Blocks a run.
+        /// Number of blocks in each run.
         #[arg(long, default_value_t = 20)]
         blocks: u64,
     },
@@ -98,25 +98,26 @@ pub(crate) fn run(command: Command) -> ExitCode {
     if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn habit_of(name: &str) -> Result<Behaviour, String> {
-    let found = Behaviour::ALL.iter().find(|habit| format!("{habit:?}").eq_ignore_ascii_case(name));
-    found.copied().ok_or_else(|| format!("one of {:?}", Behaviour::ALL))
+fn parse_behavior(name: &str) -> Result<Behavior, String> {
+    let found = Behavior::ALL.iter().find(|behavior| format!("{behavior:?}").eq_ignore_ascii_case(name));
+    found.copied().ok_or_else(|| format!("expected one of {:?}", Behavior::ALL))
 }
 
-fn run_pace(start: u64, seeds: u64, only: Option<Behaviour>) -> bool {
+fn run_pace(start: u64, seeds: u64, only: Option<Behavior>) -> bool {
     println!(
         "{:<24} {:>22} {:>8} {:>8} {:>12} {:>6}",
-        "one of four", "pace: least, median", "frames", "checks", "turns missed", "after"
+        "strategy", "rate: min, median", "frames", "checks", "turns missed", "after"
     );
     let mut found = Vec::new();
-    for habit in Behaviour::ALL.iter().filter(|habit| only.is_none_or(|only| only == **habit)) {
-        let runs: Vec<Pace> = (start..start + seeds.max(1)).map(|seed| pace::compare_with(seed, &[*habit])).collect();
+    for behavior in Behavior::ALL.iter().filter(|behavior| only.is_none_or(|only| only == **behavior)) {
+        let runs: Vec<Pace> =
+            (start..start + seeds.max(1)).map(|seed| pace::compare_with(seed, &[*behavior])).collect();
         let mut shares: Vec<f64> = runs.iter().map(Pace::share).collect();
         shares.sort_by(f64::total_cmp);
         let most = |of: fn((f64, f64)) -> f64| runs.iter().map(|pace| of(pace.efforts())).fold(0.0, f64::max);
         println!(
             "{:<24} {:>13.2} {:>8.2} {:>8.1} {:>8.1} {:>12.2} {:>6.1}",
-            format!("{habit:?}"),
+            format!("{behavior:?}"),
             shares.first().copied().unwrap_or_default(),
             shares.get(shares.len() / 2).copied().unwrap_or_default(),
             most(|efforts| efforts.0),
@@ -125,20 +126,20 @@ fn run_pace(start: u64, seeds: u64, only: Option<Behaviour>) -> bool {
             runs.iter().map(|pace| pace.waits).fold(0.0, f64::max),
         );
         found.extend((start..).zip(&runs).flat_map(|(seed, pace)| {
-            pace.complaints().into_iter().map(move |complaint| format!("seed {seed} {complaint}"))
+            pace.violations().into_iter().map(move |violation| format!("seed {seed} {violation}"))
         }));
     }
-    for complaint in &found {
-        println!("VIOLATION         {complaint}");
+    for violation in &found {
+        println!("VIOLATION         {violation}");
     }
     println!("violations        {}", found.len());
     found.is_empty()
 }
 
 fn run_twins(validators: usize, twins: usize, sample: Option<u64>, seed: u64, jobs: u64) -> bool {
-    // Bits of all splits must fit a number that counts them; exchanged twins are told apart for one twin only.
+    // The bits of all splits must fit the plan number. Symmetric plans are removed only for a single twin.
     if validators < 4 || twins == 0 || twins > validators || validators + twins > 17 {
-        eprintln!("4 to 16 validators, of which 1 to all have a twin, and at most 17 processes");
+        eprintln!("use 4 to 16 validators and 1 to --validators twins, with at most 17 processes in total");
         return false;
     }
     let selection = sample.map_or(Selection::All, |count| Selection::Sample { count, seed });
@@ -147,16 +148,20 @@ fn run_twins(validators: usize, twins: usize, sample: Option<u64>, seed: u64, jo
     println!("validators        {validators}, {twins} with a twin");
     println!("plans             {}", summary.total);
     match sample {
-        None => println!("scenarios         {} (one of two that differ by exchanging twins)", summary.scenarios),
+        None => println!("scenarios         {} (excluding symmetric plans)", summary.scenarios),
         Some(_) => println!("scenarios         {} (sampled, seed {seed})", summary.scenarios),
     }
     println!("with evidence     {}", summary.with_evidence);
-    println!("blocks finalised  {}", summary.blocks);
-    println!("scenarios/s       {:.0}, {:.0} a core", summary.scenarios as f64 / real, summary.scenarios as f64 / busy);
-    println!("time              {real:.1} s on {jobs} threads, {busy:.1} s of processor");
+    println!("blocks finalized  {}", summary.blocks);
+    println!(
+        "scenarios/s       {:.0}, {:.0} per core",
+        summary.scenarios as f64 / real,
+        summary.scenarios as f64 / busy
+    );
+    println!("time              {real:.1} s on {jobs} threads, {busy:.1} s of CPU time");
     if 3 * twins >= validators {
         let named = summary.forks.iter().filter(|(_, accused)| !accused.is_empty()).count();
-        println!("forks             {}, in {named} of them evidence names validators", summary.forks.len());
+        println!("forks             {}, {named} of them with evidence against a validator", summary.forks.len());
         return !summary.forks.is_empty();
     }
     for (plan, violation) in summary.violations.iter().take(10) {
@@ -201,7 +206,7 @@ fn run_model(bounds: Bounds, jobs: usize, limit: Duration) -> bool {
 
 fn run_scale(out: Option<PathBuf>, blocks: u64) -> bool {
     println!(
-        "finality from proposal; milliseconds; delays are finality over the mean delay; bytes sent a validator and block"
+        "finality from proposal; milliseconds; delays are finality over the mean delay; bytes sent per validator and block"
     );
     println!("   n case          blocks    p50    p99 delays  dissemination p50   consensus B      batch B");
     let mut rows = Vec::new();
@@ -242,7 +247,7 @@ fn run_scale(out: Option<PathBuf>, blocks: u64) -> bool {
             }));
         }
     }
-    let complete = rows.iter().all(|row| row["blocks"].as_u64().is_some_and(|finalised| finalised >= blocks));
+    let complete = rows.iter().all(|row| row["blocks"].as_u64().is_some_and(|finalized| finalized >= blocks));
     if !inexact.is_empty() {
         eprintln!("with equal delays, finality is not three delays after the proposal for {inexact:?} validators");
     }

@@ -1,6 +1,6 @@
-//! A disk that can lose what was not synced. Reads see everything written; a crash keeps what was synced, some prefix of
-//! the database commits after that (each whole or not at all), and any mixture of new, old and garbled blocks of the
-//! signing record's write in flight.
+//! A disk that can lose unsynced writes. Reads see everything that was written. A crash keeps the synced data and a
+//! prefix of the later database commits, each of which is atomic. The signing record's write in flight leaves any mix
+//! of new, old and garbled blocks.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -28,22 +28,22 @@ struct Commit {
 struct Inner {
     /// What reads see.
     live: Store,
-    /// What survives a crash for sure.
+    /// The data that is certain to survive a crash.
     durable: Store,
     journal: Vec<Commit>,
-    /// What fails, and after how many operations of its kind from now.
+    /// The scheduled failure, and the number of operations of its kind that come first.
     failing: Option<(Failure, u64)>,
-    /// What was committed since it was last taken, for the oracle.
+    /// The changes committed since the oracle last took them.
     seen: Vec<Change>,
-    /// The validators of which the process was told since it was last asked.
+    /// The validator sets that the process has read since the oracle last took them.
     named: Vec<(Epoch, Vec<Member>)>,
     syncs: u64,
-    /// An old copy of the volume, and the volume while the copy is used in its place.
+    /// An old copy of the volume, and the real volume while the copy replaces it.
     copy: Option<Store>,
     aside: Option<Store>,
 }
 
-/// What can go wrong in one operation.
+/// The ways in which an operation can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// Power fails inside a commit.
@@ -80,37 +80,37 @@ impl SimulatedDisk {
         })))
     }
 
-    /// The operation that follows `after` others of its kind will fail.
+    /// Schedules a failure after `after` further operations of its kind.
     pub(crate) fn fail(&self, failure: Failure, after: u64) {
         self.0.borrow_mut().failing = Some((failure, after));
     }
 
-    /// Nothing is to fail any more.
+    /// Cancels the scheduled failure.
     pub(crate) fn disarm(&self) {
         self.0.borrow_mut().failing = None;
     }
 
-    /// What failed, if anything did, and forgets it.
+    /// Takes the failure that occurred, if any.
     pub(crate) fn take_failure(&self) -> Option<Failure> {
         self.0.borrow_mut().failing.take_if(|(_, after)| *after == u64::MAX).map(|(failure, _)| failure)
     }
 
-    /// Syncs asked for since this was asked last.
+    /// Takes the number of syncs requested since the last call.
     pub(crate) fn take_syncs(&self) -> u64 {
         std::mem::take(&mut self.0.borrow_mut().syncs)
     }
 
-    /// Changes committed since this was asked last.
+    /// Takes the changes committed since the last call.
     pub(crate) fn take_seen(&self) -> Vec<Change> {
         std::mem::take(&mut self.0.borrow_mut().seen)
     }
 
-    /// The validators of which the process was told since this was asked last.
+    /// Takes the validator sets that the process has read since the last call.
     pub(crate) fn take_named(&self) -> Vec<(Epoch, Vec<Member>)> {
         std::mem::take(&mut self.0.borrow_mut().named)
     }
 
-    /// Every sync asked for so far has finished.
+    /// Completes every sync requested so far.
     pub(crate) fn synced(&self) {
         let inner = &mut *self.0.borrow_mut();
         let Some(last) = inner.journal.iter().rposition(|commit| commit.sync) else { return };
@@ -120,13 +120,13 @@ impl SimulatedDisk {
         }
     }
 
-    /// Power fails: decides what is left.
+    /// Simulates a power failure and decides which writes survive.
     pub(crate) fn crash(&self, random: &mut Random, faults: &mut Faults) {
         let inner = &mut *self.0.borrow_mut();
         inner.failing = None;
         inner.seen.clear();
         let journal = std::mem::take(&mut inner.journal);
-        // Commits follow one another: nothing of one is written before the sync of the one before has finished.
+        // Commits are sequential: none is written before the previous one's sync has finished.
         let finished = random.between(0, journal.iter().filter(|commit| commit.sync).count() as u64);
         let mut syncs = 0;
         let mut database_ended = false;
@@ -138,7 +138,7 @@ impl SimulatedDisk {
                 continue;
             }
             for write in commit.signing {
-                // Both files are written at the same time: either may be ahead of the other.
+                // Both files are written in parallel, so either may be ahead of the other.
                 tear(&mut inner.durable, write, random, faults);
             }
             database_ended |= random.chance(500);
@@ -154,7 +154,8 @@ impl SimulatedDisk {
         inner.live = inner.durable.clone();
     }
 
-    /// The effects of the blocks since the last checkpoint go with the process; false if there are none.
+    /// Discards the effects of the blocks since the last checkpoint, as when a process exits. Returns false if there
+    /// are none.
     pub(crate) fn lose_effects(&self) -> bool {
         let inner = &mut *self.0.borrow_mut();
         let executed = inner.live.tip().2;
@@ -167,7 +168,7 @@ impl SimulatedDisk {
         inner.live.tip().2 < executed
     }
 
-    /// One copy of some slot rots; the other must do.
+    /// Corrupts one copy of a slot. The other copy must be sufficient.
     pub(crate) fn rot(&self, random: &mut Random) -> bool {
         let inner = &mut *self.0.borrow_mut();
         let slots: Vec<u64> = inner.durable.signing.keys().copied().filter(|index| *index >= 2).collect();
@@ -177,7 +178,7 @@ impl SimulatedDisk {
         let index = random.pick(&slots);
         let twin = bizra_driver::signing_record::SLOTS;
         let other = if index >= 2 + twin { index - twin } else { index + twin };
-        // A slot whose copies differ was torn already: rot on top of that is a second fault in the same place.
+        // A slot whose copies differ is already torn. Corrupting it would be a second fault in the same place.
         let sound = inner.durable.signing.contains_key(&other)
             && inner.durable.signing.get(&index) == inner.durable.signing.get(&other);
         if let Some(block) = inner.durable.signing.get_mut(&index).filter(|_| sound) {
@@ -187,7 +188,7 @@ impl SimulatedDisk {
         sound
     }
 
-    /// The database is gone, the signing record is not. Call it while the node is down.
+    /// Deletes the database but keeps the signing record. Call it while the node is down.
     pub(crate) fn lose_database(&self) {
         let inner = &mut *self.0.borrow_mut();
         inner.durable.lose_database();
@@ -207,7 +208,7 @@ impl SimulatedDisk {
         self.0.borrow().copy.as_ref().map(read)
     }
 
-    /// Puts the old copy in the place of the volume. Call it while the node is down.
+    /// Replaces the volume with the old copy. Call it while the node is down.
     pub(crate) fn use_copy(&self) {
         let inner = &mut *self.0.borrow_mut();
         if let Some(old) = inner.copy.take() {
@@ -216,12 +217,12 @@ impl SimulatedDisk {
         }
     }
 
-    /// True while an old copy is in the place of the volume.
+    /// Returns true while an old copy is in the place of the volume.
     pub(crate) fn is_old(&self) -> bool {
         self.0.borrow().aside.is_some()
     }
 
-    /// Puts the volume back in its place; false if it is there.
+    /// Restores the real volume. Returns false if it was not replaced.
     pub(crate) fn put_back(&self) -> bool {
         let inner = &mut *self.0.borrow_mut();
         let Some(volume) = inner.aside.take() else { return false };
@@ -237,7 +238,7 @@ impl SimulatedDisk {
         block.batches.iter().find(|digest| !durable.batches.contains_key(*digest)).copied()
     }
 
-    /// The volume is as on the first day.
+    /// Resets the volume to its initial state.
     pub(crate) fn wipe(&self, record: Vec<BlockWrite>) {
         let inner = &mut *self.0.borrow_mut();
         inner.journal.clear();
@@ -260,14 +261,14 @@ impl SimulatedDisk {
         Ok(read(&inner.live))
     }
 
-    /// The snapshot of an epoch's cut-off is made, and its file synced.
+    /// Completes and syncs the snapshot of an epoch's cut-off.
     pub(crate) fn make_snapshot(&self, epoch: Epoch) {
         let inner = &mut *self.0.borrow_mut();
         inner.live.make_snapshot(epoch);
         inner.durable.make_snapshot(epoch);
     }
 
-    /// Height of the last finalised block that would survive a crash.
+    /// Height of the last finalized block that would survive a crash.
     pub(crate) fn durable_height(&self) -> u64 {
         self.with_durable(Store::tip).0.0
     }
@@ -283,7 +284,7 @@ impl SimulatedDisk {
     }
 }
 
-/// What becomes of one block of a write in flight.
+/// Decides the outcome for one block of a write in flight.
 fn tear(store: &mut Store, (index, block): BlockWrite, random: &mut Random, faults: &mut Faults) {
     match random.below(10) {
         0..4 => store.write((index, block)),
@@ -306,7 +307,7 @@ fn tear(store: &mut Store, (index, block): BlockWrite, random: &mut Random, faul
 }
 
 impl Inner {
-    /// Counts an operation; true if it is the one that fails. The failure is kept until it is taken.
+    /// Counts an operation, and returns true if it is the one that fails. The failure is kept until it is taken.
     fn fails(&mut self, kind: Failure) -> bool {
         match &mut self.failing {
             Some((failure, after)) if *failure == kind && *after != u64::MAX => {
@@ -328,11 +329,11 @@ impl Disk for SimulatedDisk {
         let inner = &mut *self.0.borrow_mut();
         let power_fails = inner.fails(Failure::Power);
         let write_fails = inner.fails(Failure::Write);
-        // The write itself, or the sync after it: then whatever reached the disk may be there.
+        // Either the write or the following sync fails. In the second case, the data may have reached the disk.
         let reached = !write_fails || changes.len().is_multiple_of(2);
         if reached {
-            let told = changes.iter().filter(|change| !matches!(change, Change::HighestVote(..)));
-            inner.seen.extend(told.cloned());
+            let observed = changes.iter().filter(|change| !matches!(change, Change::HighestVote(..)));
+            inner.seen.extend(observed.cloned());
         }
         let changes: Vec<Written> = changes.into_iter().map(Written::from).collect();
         if write_fails {

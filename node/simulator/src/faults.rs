@@ -21,11 +21,11 @@ macro_rules! faults {
 faults! {
     /// A node lost power between two turns.
     Crash = "crash",
-    /// A node lost power inside a commit: nothing of that turn left it.
+    /// A node lost power during a commit, so it sent nothing from that turn.
     CrashInCommit = "crash_in_commit",
-    /// A node lost power while its messages went out: some had left, some had not.
+    /// A node lost power after sending only some of a turn's messages.
     CrashInSend = "crash_in_send",
-    /// A process was killed; what it had written is still there, synced or not.
+    /// A process was killed. Its writes remain, whether synced or not.
     Kill = "kill",
     /// All honest nodes lost power at once.
     CrashOfAll = "crash_of_all",
@@ -37,7 +37,7 @@ faults! {
     LostSigningBlock = "lost_signing_block",
     /// A block of the signing record was garbled in a crash.
     TornSigningBlock = "torn_signing_block",
-    /// One copy of a written slot of the signing record rotted while the node was down.
+    /// One copy of a written slot of the signing record was corrupted while the node was down.
     RottenSigningBlock = "rotten_signing_block",
     /// A disk took long to sync.
     SlowDisk = "slow_disk",
@@ -49,15 +49,15 @@ faults! {
     DatabaseLost = "database_lost",
     /// A node was started from an old copy of its whole volume.
     OldVolume = "old_volume",
-    /// A node stood still for a while.
+    /// A node was paused for a while.
     Pause = "pause",
-    /// A node met an epoch whose rules its binary did not know, and stopped until it was upgraded.
+    /// A node reached an epoch whose version it did not support, and stopped until it was upgraded.
     OldBinary = "old_binary",
     /// A node's wall clock is wrong by minutes.
     ClockSkew = "clock_skew",
     /// A node's clocks run too fast or too slow.
     ClockDrift = "clock_drift",
-    /// A node's wall clock was set by minutes, forwards or backwards.
+    /// A node's wall clock jumped forward or backward by minutes.
     ClockStep = "clock_step",
     /// A message was lost.
     Loss = "loss",
@@ -67,23 +67,23 @@ faults! {
     Reordering = "reordering",
     /// A message took many times longer than usual.
     DelaySpike = "delay_spike",
-    /// The network fell into parts.
+    /// The network was partitioned.
     Partition = "partition",
     /// A link worked in one direction only.
     OneWayPartition = "one_way_partition",
-    /// A Byzantine leader proposed two blocks to two halves.
+    /// A Byzantine leader sent two different blocks to two halves of the network.
     EquivocatingProposal = "equivocating_proposal",
     /// A Byzantine leader proposed a block that breaks a rule.
     UnsoundProposal = "unsound_proposal",
-    /// A Byzantine leader signalled a version that it does not know, or that does not exist.
+    /// A Byzantine leader signaled a version that it does not support or that does not exist.
     FalseSignal = "false_signal",
-    /// A Byzantine leader reported what nobody signed, or what was reported already.
+    /// A Byzantine leader included a forged or duplicate equivocation report.
     FalseReport = "false_report",
     /// A Byzantine leader proposed to skip a view that may be final.
     ForkingProposal = "forking_proposal",
-    /// A Byzantine leader built upon a block that is not certified, or with a certificate that nobody signed.
+    /// A Byzantine leader built on an uncertified block, or used a forged certificate.
     UncertifiedParent = "uncertified_parent",
-    /// A Byzantine validator spoke in the name of others.
+    /// A Byzantine validator impersonated other validators.
     Impersonation = "impersonation",
     /// A Byzantine validator claimed with forged signatures that blocks are final.
     ForgedFinality = "forged_finality",
@@ -91,41 +91,41 @@ faults! {
     DoubleNotarize = "double_notarize",
     /// A Byzantine validator nullified and finalized one view.
     NullifyAndFinalize = "nullify_and_finalize",
-    /// A Byzantine validator kept a message to itself.
+    /// A Byzantine validator withheld a message.
     Silence = "silence",
-    /// A Byzantine validator did not hand out a batch.
+    /// A Byzantine validator withheld a batch.
     WithheldBatch = "withheld_batch",
-    /// A Byzantine validator did not hand a batch to one other.
+    /// A Byzantine validator withheld a batch from one validator.
     StarvedOfBatch = "starved_of_batch",
-    /// A Byzantine leader ordered a batch of a final block again while somebody waited for another one.
+    /// A Byzantine leader ordered a finalized batch again while its victim waited for another batch.
     OrderedAgain = "ordered_again",
-    /// A Byzantine validator kept a certificate to itself.
+    /// A Byzantine validator withheld a certificate.
     WithheldCertificate = "withheld_certificate",
     /// A Byzantine validator changed a batch or its signature.
     ForgedBatch = "forged_batch",
-    /// A Byzantine validator made a batch that no application accepts.
+    /// A Byzantine validator created a batch that the application rejects.
     InvalidBatch = "invalid_batch",
-    /// A Byzantine validator answered a question with a lie.
+    /// A Byzantine validator sent a false response to a request.
     LyingAnswer = "lying_answer",
     /// A Byzantine validator repeated an old message.
     Replay = "replay",
-    /// A Byzantine validator sent many questions and votes at once, all well-formed.
+    /// A Byzantine validator sent a burst of well-formed requests and votes.
     Spam = "spam",
-    /// A Byzantine validator sent an honest leader's proposal on with another parent's view.
+    /// A Byzantine validator forwarded an honest leader's proposal with a different parent view.
     TwistedEnvelope = "twisted_envelope",
     /// A Byzantine validator sent many copies of one certificate.
     CopiedCertificate = "copied_certificate",
-    /// A Byzantine validator named batches that nobody has.
+    /// A Byzantine validator announced batches that do not exist.
     InventedBatch = "invented_batch",
-    /// A Byzantine validator handed a batch to all but one.
+    /// A Byzantine validator sent a batch to all validators but one.
     TeasingBatch = "teasing_batch",
-    /// The snapshot of a cut-off took everybody long.
+    /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
-    /// A Byzantine leader proposed many blocks at heights that nobody has reached.
+    /// A Byzantine leader proposed many blocks at heights that no node has reached.
     InventedBranch = "invented_branch",
     /// A Byzantine validator restarted without its database and its signing record.
     Amnesia = "amnesia",
-    /// A Byzantine validator sent bytes that mean nothing, or a damaged message.
+    /// A Byzantine validator sent random bytes or a corrupt message.
     Garbage = "garbage",
 }
 
@@ -140,7 +140,7 @@ impl Default for Faults {
 }
 
 impl Faults {
-    /// Counts one.
+    /// Counts one fault.
     pub fn count(&mut self, fault: Fault) {
         self.0[fault as usize] += 1;
     }
@@ -162,7 +162,7 @@ impl Faults {
         Fault::ALL.iter().map(|fault| (*fault, self.of(*fault)))
     }
 
-    /// Kinds that never happened. In a large campaign that is a fault of the simulator itself.
+    /// Returns the kinds that never occurred. In a large campaign, that indicates a defect of the simulator.
     pub fn missing(&self) -> Vec<&'static str> {
         self.by_kind().filter(|(_, count)| *count == 0).map(|(fault, _)| fault.name()).collect()
     }

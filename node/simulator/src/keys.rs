@@ -1,5 +1,5 @@
-//! Signatures that are quick to make: a keyed hash. They cannot be forged inside the simulation, because only
-//! [`KeyBook::sign`] makes them and every caller names the key it owns.
+//! Fast mock signatures based on a keyed hash. They cannot be forged within the simulation, because only
+//! [`KeyBook::sign`] creates them and every caller passes its own key.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ pub struct KeyBook {
 }
 
 impl KeyBook {
-    /// Makes keys for this many nodes.
+    /// Creates keys for this many nodes.
     pub fn new(random: &mut Random, nodes: usize) -> Arc<Self> {
         Arc::new(Self { secrets: (0..nodes).map(|_| random.number()).collect() })
     }
@@ -32,13 +32,13 @@ impl KeyBook {
         Some(Signature(bytes))
     }
 
-    /// True if this node signed these bytes.
+    /// Returns true if this node signed these bytes.
     pub fn verify(&self, signer: usize, message: &[u8], signature: Signature) -> bool {
         self.sign(signer, message) == Some(signature)
     }
 }
 
-/// What one node may do with the keys: sign with its own, check all.
+/// One node's access to the keys: it signs with its own key and can verify all others.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeKeys {
     book: Arc<KeyBook>,
@@ -48,7 +48,7 @@ pub(crate) struct NodeKeys {
 }
 
 impl NodeKeys {
-    /// The keys of node `me`, which may vote in some epoch or never.
+    /// Returns the keys of node `me`. `votes` is false for a node that is never a validator.
     pub(crate) fn new(book: Arc<KeyBook>, me: usize, votes: bool) -> Self {
         Self { book, me, votes, checked: Arc::default() }
     }
@@ -67,7 +67,7 @@ impl Keys for NodeKeys {
     }
 
     fn sign(&self, message: &[u8]) -> Signature {
-        // A full node has no key and is never asked; a signature of zeros is valid for nobody.
+        // A full node has no key and is never asked to sign. An all-zero signature is invalid for every key.
         self.book.sign(self.me, message).unwrap_or(Signature([0; 64]))
     }
 

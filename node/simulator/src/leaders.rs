@@ -1,5 +1,5 @@
-//! Who leads, as the oracle counts it (T2): its own rotation, its own count of turns, its own shares. It shares no code with
-//! the core.
+//! The oracle's independent implementation of the leader rotation, turn counting and reputation (T2). It shares no code
+//! with the core.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use bizra_simplex::types::Epoch;
 
 use crate::schedule::Schedule;
 
-/// All of a validator's power counts, in 1/1024.
+/// Full reputation, in units of 1/1024.
 const WHOLE: u64 = 1024;
 
-/// The turns of one leader, as the chain tells.
+/// The turns of one leader, as recorded by the chain.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Turns {
-    /// With a block.
+    /// Turns that produced a block.
     pub led: u64,
-    /// Without.
+    /// Turns without a block.
     pub missed: u64,
-    /// The most without a block, one after the other.
+    /// The longest run of missed turns.
     pub missed_in_a_row: u64,
-    /// Since the last one with a block.
+    /// Turns missed since the last block.
     missed_lately: u64,
 }
 
@@ -32,15 +32,17 @@ impl Turns {
     }
 }
 
-/// What the finalised chain tells of its leaders. A new key is no new start: shares and turns are of owners.
+/// The leader history of the finalized chain. Reputation and turns belong to owners, so a key rotation does not reset
+/// them.
 pub(crate) struct Leaders {
-    /// Share of its power with which each owner's validator takes turns, in 1/1024, by epoch. Who is not named has all of it.
+    /// The reputation of each owner's validator by epoch, in units of 1/1024. An owner without an entry has full
+    /// reputation.
     shares: Vec<BTreeMap<usize, u64>>,
     /// Turns of owners since the last cut-off.
     turns: BTreeMap<usize, Turns>,
-    /// The same since the genesis.
+    /// Turns of owners since the genesis.
     pub(crate) all_turns: BTreeMap<usize, Turns>,
-    /// The indices that lead in turn, for the latest epochs.
+    /// The leader rotation of the latest epochs, as validator indices.
     orders: BTreeMap<u64, Vec<u16>>,
     /// Epoch and view of the block counted last.
     last: (u64, u64),
@@ -57,7 +59,8 @@ impl Leaders {
         self.shares.get(epoch.0 as usize).and_then(|shares| shares.get(&owner)).copied().unwrap_or(WHOLE)
     }
 
-    /// The leaders of an epoch: each collects its weight in every view; who has most leads, and pays what all collected.
+    /// Returns an epoch's rotation. In every view, each validator gains its weight as credit. The one with the most
+    /// credit leads, and loses the sum of all weights.
     fn order(&mut self, epoch: Epoch, schedule: &Schedule) -> &[u16] {
         if !self.orders.contains_key(&epoch.0) {
             let (members, owners) = (schedule.of(epoch), schedule.owners(epoch));
@@ -69,15 +72,15 @@ impl Leaders {
                 *weight = if total / common <= 1024 { *weight / common } else { (*weight * 1024 / total).max(1) };
             }
             let all: u64 = weights.iter().sum();
-            let mut purses = vec![0_i64; weights.len()];
+            let mut balances = vec![0_i64; weights.len()];
             let mut order = Vec::with_capacity(all as usize);
             for _ in 0..all {
-                for (purse, weight) in purses.iter_mut().zip(&weights) {
+                for (purse, weight) in balances.iter_mut().zip(&weights) {
                     *purse += weight.cast_signed();
                 }
-                let most = purses.iter().max().copied().unwrap_or_default();
-                let richest = purses.iter().position(|purse| *purse == most).unwrap_or_default();
-                purses[richest] -= all.cast_signed();
+                let most = balances.iter().max().copied().unwrap_or_default();
+                let richest = balances.iter().position(|purse| *purse == most).unwrap_or_default();
+                balances[richest] -= all.cast_signed();
                 order.push(richest as u16);
             }
             self.orders.insert(epoch.0, order);
@@ -93,12 +96,13 @@ impl Leaders {
         order[(view % order.len() as u64) as usize]
     }
 
-    /// True if the maker of a final block leads in its view.
+    /// Returns true if a finalized block's proposer is the leader of its view.
     pub(crate) fn leads(&mut self, block: &Block, schedule: &Schedule) -> bool {
         block.proposer.0 == self.leader(block.epoch, block.view.0, schedule)
     }
 
-    /// Counts the turns between the block counted last and the next one. At a cut-off whose validators are named, shares follow.
+    /// Counts the turns from the previously counted block to this one. At a cut-off, also computes the reputations of
+    /// the next validators.
     pub(crate) fn count(&mut self, block: &Block, schedule: &Schedule) {
         let owners = schedule.owners(block.epoch);
         let after = if self.last.0 == block.epoch.0 { self.last.1 } else { 0 };
@@ -118,7 +122,8 @@ impl Leaders {
         }
     }
 
-    /// Eight turns at the present share and those on record, at least an eighth; a sixteenth more for who missed none.
+    /// Blends the recorded turns with eight turns at the current reputation. The result is at least 1/8, and gains 1/16
+    /// if no turn was missed.
     fn next_share(&self, ending: Epoch, owner: usize) -> u64 {
         let Turns { led, missed, .. } = self.turns.get(&owner).copied().unwrap_or_default();
         let earned = (8 * self.share(ending, owner) + WHOLE * led) / (8 + led + missed);

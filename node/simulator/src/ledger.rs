@@ -1,4 +1,4 @@
-//! The ledger of one simulated volume: the shipped state machine over entries in memory, without its commitments.
+//! The ledger of one simulated volume: the production state machine over in-memory entries, without state commitments.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ use crate::schedule::{Schedule, key_of, node_of};
 /// Base units of stake for one unit of power.
 pub(crate) const STAKE_PER_POWER: u64 = 100;
 
-/// Epochs from a release to its payment.
+/// The number of epochs from a stake release to its payout.
 const UNBONDING_EPOCHS: u32 = 2;
 
-/// Base units every account begins with.
+/// The initial balance of every account, in base units.
 const BALANCE: u64 = 100_000;
 
-/// Where a transaction begins in a payload that carries one: after the mark and the payload's number.
+/// The offset of the transaction in a payload, after the validity marker and the payload's number.
 pub(crate) const PAYLOAD_HEADER: usize = 9;
 
 /// State entries other than accounts, and a hash over everything that was ever set.
@@ -49,7 +49,7 @@ impl Entries for Book {
     }
 }
 
-/// What a block reads and changes.
+/// The state that a block reads and changes.
 struct BlockState<'a> {
     book: &'a mut Book,
     accounts: &'a BTreeMap<Address, Account>,
@@ -73,14 +73,14 @@ impl State for BlockState<'_> {
     }
 }
 
-/// See the module.
+/// The accounts, stakes and validators of one volume.
 #[derive(Clone, Debug)]
 pub(crate) struct Ledger {
     keys: Arc<KeyBook>,
     genesis_hash: Digest,
     book: Book,
     accounts: BTreeMap<Address, Account>,
-    /// Heights of the receipts of older versions.
+    /// The heights of the receipts that older protocol versions keep.
     receipts: BTreeMap<TransactionId, u64>,
     registry: Registry,
     sums: bizra_ledger::Sums,
@@ -91,7 +91,7 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// The ledger of a genesis. Whoever validates first has its power granted.
+    /// Returns the ledger at the genesis. The initial validators are granted their power without stake.
     pub(crate) fn genesis(schedule: &Schedule, keys: Arc<KeyBook>, genesis_hash: Digest) -> Self {
         let member = |(owner, (node, power)): (usize, &(usize, u64))| {
             let (owner, name) = (address(owner), name_of(owner));
@@ -118,7 +118,7 @@ impl Ledger {
             supply: BALANCE * accounts.len() as u64,
             accounts,
             receipts: BTreeMap::new(),
-            // Entries in memory do not fail.
+            // In-memory entries cannot fail.
             registry: registry.unwrap_or_else(|error| unreachable!("{error}")),
             sums: bizra_ledger::Sums { next_cutoff: blocks, ..bizra_ledger::Sums::default() },
             height: 0,
@@ -127,10 +127,10 @@ impl Ledger {
         }
     }
 
-    /// A process starts: what it knows of validators is what is stored.
+    /// Reloads the validator registry from the stored entries, as a starting process does.
     pub(crate) fn reopen(&mut self) {
         let stored = self.book.entries.iter().map(|(key, value)| Ok((*key, value.clone())));
-        // Nobody changes them here.
+        // The simulation never changes the parameters.
         match Registry::load(&self.registry.parameters().clone(), stored) {
             Ok(registry) => self.registry = registry,
             Err(error) => self.broken = Some(error.to_string()),
@@ -178,7 +178,7 @@ impl Ledger {
         self.book.hash
     }
 
-    /// Why it could not go on.
+    /// Returns the error that stopped execution, if any.
     pub(crate) fn broken(&self) -> Option<&str> {
         self.broken.as_deref()
     }
@@ -193,12 +193,12 @@ impl Ledger {
         self.recent.back().copied()
     }
 
-    /// The set of an epoch, as the rules know it now.
+    /// Returns an epoch's validator set from the current registry.
     pub(crate) fn set(&self, epoch: u64) -> Option<&Arc<ValidatorSetRecord>> {
         self.registry.set(epoch)
     }
 
-    /// The set named last.
+    /// Returns the most recently determined validator set.
     pub(crate) fn latest(&self) -> Option<&Arc<ValidatorSetRecord>> {
         self.registry.latest().ok()
     }
@@ -208,7 +208,7 @@ impl Ledger {
         self.keys.sign(node, message)
     }
 
-    /// The set of an epoch as consensus asks for it.
+    /// Returns an epoch's validators in the form that consensus uses.
     pub(crate) fn voters(&self, epoch: Epoch) -> Option<Vec<Member>> {
         self.registry.set(epoch.0).map(|set| set.voters())
     }
@@ -217,7 +217,7 @@ impl Ledger {
         self.registry.set(epoch.0).map(|set| Version(set.version))
     }
 
-    /// The set that the state at a cut-off height has named.
+    /// Returns the validator set that the state at a cut-off height determined.
     pub(crate) fn set_at_cutoff(&self, height: u64) -> Option<&Arc<ValidatorSetRecord>> {
         self.registry.set_at_cutoff(height)
     }
@@ -249,7 +249,7 @@ impl Ledger {
         Validator::decode(value).ok()
     }
 
-    /// Sums of the money there is, added up anew from every account and every stake.
+    /// Recomputes the totals of all funds from every account and stake.
     pub(crate) fn sums(&self) -> Sums {
         let stakes = self.book.entries.range(EntryKey::single(Domain::Stake)..).map_while(|(key, value)| {
             (key.0[0] == Domain::Stake as u8).then(|| Stake::decode(value).map_or(0, |stake| u128::from(stake.total())))
@@ -265,7 +265,7 @@ impl Ledger {
     }
 }
 
-/// Money in base units, by where it is.
+/// The total funds in base units, by category.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sums {
     balances: u128,
@@ -277,7 +277,7 @@ pub(crate) struct Sums {
 }
 
 impl Sums {
-    /// True if none was made and none was lost.
+    /// Returns true if no funds were created or lost.
     pub(crate) fn are_conserved(&self) -> bool {
         let held = self.balances + self.stakes + u128::from(self.fees) + u128::from(self.slashed);
         held == u128::from(self.supply) && self.stakes == u128::from(self.staked)
@@ -289,7 +289,7 @@ pub(crate) fn name_of(owner: usize) -> String {
     format!("v{owner}")
 }
 
-/// The transaction of a payload, if it carries one: others are for no ledger.
+/// Returns the payload's transaction, if it has one. The ledger ignores other payloads.
 fn ordered(payload: &[u8]) -> Option<Ordered<'_>> {
     let (header, bytes) = payload.split_at_checked(PAYLOAD_HEADER)?;
     let is_one = header.first() == Some(&VALID_PAYLOAD) && Transaction::decode(bytes).is_ok();

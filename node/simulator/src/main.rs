@@ -1,4 +1,4 @@
-//! `bizra-sim`: runs seeds of the simulation and reports what they showed.
+//! `bizra-sim`: runs simulation seeds and reports the results.
 
 mod commands;
 
@@ -10,35 +10,41 @@ use bizra_simulator::{LIVENESS_BOUND, Trace};
 use clap::{Parser, ValueEnum};
 use serde_json::json;
 
-/// A simulated network allocates all the time, small and short-lived.
+/// The simulation makes many small, short-lived allocations.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Deterministic simulation of the consensus core and driver under faults.
+const EXAMPLES: &str = "\
+Examples:
+  bizra-sim --seeds 1000       Run seeds 1 to 1000
+  bizra-sim --seed 42 --trace  Replay one seed and print every event
+  bizra-sim twins              Run every twins plan for four validators";
+
+/// Simulate the consensus core and driver deterministically under injected faults.
 #[derive(Debug, Parser)]
-#[command(name = "bizra-sim", version)]
+#[command(name = "bizra-sim", version, after_help = EXAMPLES)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<commands::Command>,
     /// Number of seeds.
     #[arg(long, default_value_t = 200)]
     seeds: u64,
-    /// Seconds after which no other seed is begun; as many seeds as fit.
+    /// Run as many seeds as fit, and start no new seed after this many seconds.
     #[arg(long, conflicts_with = "seeds")]
     seconds: Option<u64>,
     /// First seed.
     #[arg(long, default_value_t = 1)]
     start: u64,
-    /// Run this seed alone.
+    /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
     /// Print every event of the seed.
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// Threads. The result does not depend on it.
+    /// Number of threads. The result does not depend on it.
     #[arg(long, default_value_t = 2)]
     jobs: u64,
-    /// Fail if fewer views were finalised.
+    /// Fail if fewer views were finalized.
     #[arg(long, default_value_t = 0)]
     require_views: u64,
     /// Fail if fewer faults were injected.
@@ -47,16 +53,16 @@ struct Arguments {
     /// Fail if fewer epochs ended.
     #[arg(long, default_value_t = 0)]
     require_epochs: u64,
-    /// Form of the report.
-    #[arg(long, value_enum, default_value_t = Form::Text)]
-    output: Form,
+    /// Format of the report.
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Form {
-    /// For people.
+enum Format {
+    /// Human-readable text.
     Text,
-    /// For machines.
+    /// Machine-readable JSON.
     Json,
 }
 
@@ -79,8 +85,8 @@ fn main() -> ExitCode {
         None => campaign::run(start, seeds, arguments.jobs),
     };
     match arguments.output {
-        Form::Text => print_text(&campaign, start),
-        Form::Json => println!("{:#}", to_json(&campaign, start)),
+        Format::Text => print_text(&campaign, start),
+        Format::Json => println!("{:#}", to_json(&campaign, start)),
     }
     let (views, faults, epochs) = (campaign.blocks, campaign.faults_injected(), campaign.epochs);
     let Arguments { require_views, require_faults, require_epochs, .. } = arguments;
@@ -97,20 +103,20 @@ fn main() -> ExitCode {
 fn print_text(campaign: &Campaign, start: u64) {
     let (recovery, slowest) = campaign.slowest_recovery;
     println!("seeds             {} (from {start})", campaign.seeds);
-    println!("views finalised   {}, {} with transactions", campaign.blocks, campaign.loaded_blocks);
+    println!("views finalized   {}, {} with transactions", campaign.blocks, campaign.loaded_blocks);
     println!("epochs ended      {}", campaign.epochs);
     println!("payloads executed {}", campaign.payloads);
     println!("virtual hours     {:.2}", campaign.virtual_hours());
     println!("times real time   {} on one core", campaign.times_real_time());
     println!("steps             {}", campaign.steps);
-    println!("steps per second  {} a core", campaign.steps_per_second());
+    println!("steps per second  {} per core", campaign.steps_per_second());
     println!(
         "slowest recovery  {recovery} ms, {LIVENESS_BOUND} ms allowed, tenfold in remote networks (seed {slowest})"
     );
     println!("evidence found    {}, {} reported on chain", campaign.evidence, campaign.reported);
     println!("versions          {} activated", campaign.activations);
     println!("validators        {} changes", campaign.turnover.changes());
-    for (turn, count) in campaign.turnover.by_way() {
+    for (turn, count) in campaign.turnover.by_kind() {
         println!("  {:<23} {count}", turn.name());
     }
     println!("faults            {}", campaign.faults_injected());
@@ -128,7 +134,7 @@ fn print_text(campaign: &Campaign, start: u64) {
     let replay = campaign.violations.first().map_or(start, |(seed, _)| *seed);
     println!("replay one seed   make sim SEED={replay}   (or bizra-sim --seed {replay} --trace)");
     let (real, busy) = (campaign.elapsed.as_secs_f64(), campaign.busy.as_secs_f64());
-    println!("time              {real:.1} s on {} threads, {busy:.1} s of processor", campaign.jobs);
+    println!("time              {real:.1} s on {} threads, {busy:.1} s of CPU time", campaign.jobs);
     println!("totals            {}", campaign.totals());
 }
 
@@ -136,7 +142,7 @@ fn to_json(campaign: &Campaign, start: u64) -> serde_json::Value {
     let faults: serde_json::Map<String, serde_json::Value> =
         campaign.faults.by_kind().map(|(fault, count)| (fault.name().to_owned(), count.into())).collect();
     let turnover: serde_json::Map<String, serde_json::Value> =
-        campaign.turnover.by_way().map(|(turn, count)| (turn.name().to_owned(), count.into())).collect();
+        campaign.turnover.by_kind().map(|(turn, count)| (turn.name().to_owned(), count.into())).collect();
     let violations: Vec<_> = campaign
         .violations
         .iter()

@@ -1,13 +1,13 @@
-//! A model check of the shipped core: every reachable state of four [`State`]s within small bounds.
+//! A model check of the production core: every reachable state of four [`State`]s within small bounds.
 //!
-//! The network is an adversary that holds every message ever sent. It may deliver any of them at any time, in any order,
-//! again after a restart, or never, so loss, repetition and reordering need no actions of their own. Certificates are delivered, not
-//! single votes: as soon as a quorum of votes exists, the adversary can make the certificate, which tells a core the same.
-//! Byzantine validators have signed every vote, and as leaders two blocks on every certified parent. Timers fire at any
-//! time, and a crash leaves what the core had asked to be made durable.
+//! The network is an adversary that holds every message ever sent. It may deliver any of them at any time, in any
+//! order, again after a restart, or never. Loss, duplication and reordering therefore need no separate actions. The
+//! model delivers certificates instead of single votes: once a quorum of votes exists, the adversary can form the
+//! certificate, which gives a core the same information. Byzantine validators have signed every vote and, as leaders,
+//! two blocks on every certified parent. Timers fire at any time, and a crash keeps what the core asked to persist.
 //!
-//! Bounds: four validators, the first `views` views, `crashes` restarts. Bodies, epochs and checkpoints are not modelled:
-//! blocks are empty and every check finds them held.
+//! The bounds are four validators, the first `views` views and `crashes` restarts. Bodies, epochs and checkpoints are
+//! not modeled: blocks are empty, and every check succeeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -23,16 +23,16 @@ use stateright::{Checker, Model, Property};
 
 use crate::random::fold_bytes;
 
-/// Validators.
+/// The number of validators.
 const COUNT: usize = 4;
 
-/// The mock signature of everybody: the adversary only ever shows votes that exist.
+/// The mock signature of all validators. The adversary delivers only votes that exist.
 const SIGNATURE: Signature = Signature([0; 64]);
 
-/// Proposers' clocks, so that blocks of different proposers differ; Byzantine ones use the times below.
+/// The block time of honest proposers, offset so that their blocks differ. Byzantine proposers use smaller times.
 const HONEST_TIME: u64 = 10;
 
-/// Nothing waits for work, nothing is sent again: the adversary does that.
+/// Leaders never wait for work, and nothing is resent, because the adversary handles redelivery.
 const TIMING: Timing = Timing {
     base_milliseconds: 4,
     cap_milliseconds: 4,
@@ -41,39 +41,39 @@ const TIMING: Timing = Timing {
     resend_milliseconds: u64::MAX / 4,
 };
 
-/// What is explored.
+/// The bounds of the search.
 #[derive(Clone, Debug)]
 pub struct Bounds {
     /// Views in which messages are delivered and timers fire.
     pub views: u64,
-    /// Byzantine validators: the leader of view 1 and those that follow it.
+    /// The number of Byzantine validators: the leader of view 1 and those that follow it.
     pub byzantine: usize,
-    /// Restarts, of all validators together.
+    /// The total number of restarts across all validators.
     pub crashes: u8,
     /// Longest sequence of actions; 0 for no bound.
     pub depth: usize,
 }
 
-/// What came of it.
+/// The result of a model check.
 #[derive(Clone, Debug)]
 pub struct Summary {
-    /// Different states.
+    /// Distinct states.
     pub states: usize,
     /// States generated, repetitions included.
     pub generated: usize,
     /// Longest sequence of actions.
     pub depth: usize,
-    /// True if every state within the bounds was seen.
+    /// Returns true if every state within the bounds was seen.
     pub is_complete: bool,
-    /// Promises that some sequence of actions breaks, with it.
+    /// The violated properties, each with a sequence of actions that violates it.
     pub violations: Vec<(&'static str, String)>,
-    /// Things that should be reachable and were not met.
+    /// The reachability properties that no state satisfied.
     pub unreached: Vec<&'static str>,
-    /// Real time.
+    /// Wall-clock time.
     pub elapsed: Duration,
 }
 
-/// The actions and promises.
+/// The model: its actions and properties.
 struct Network {
     bounds: Bounds,
     validators: ValidatorSet,
@@ -91,13 +91,13 @@ struct Replica {
     wanted: BTreeSet<Digest>,
     chain: Vec<Block>,
     restarted: bool,
-    /// Stands for all of the above.
+    /// A fingerprint of the other fields.
     print: u64,
 }
 
-/// Everything there is.
+/// The global state.
 #[derive(Clone, Debug)]
-struct Everything {
+struct GlobalState {
     replicas: Vec<Option<Arc<Replica>>>,
     votes: BTreeSet<(Vote, ValidatorIndex)>,
     proposals: BTreeMap<(View, Digest), Arc<Proposal>>,
@@ -114,7 +114,7 @@ enum Action {
     Crash(usize),
 }
 
-impl PartialEq for Everything {
+impl PartialEq for GlobalState {
     fn eq(&self, other: &Self) -> bool {
         let prints = |of: &Self| of.replicas.iter().flatten().map(|replica| replica.print).collect::<Vec<_>>();
         self.crashes == other.crashes
@@ -124,7 +124,7 @@ impl PartialEq for Everything {
     }
 }
 
-impl Hash for Everything {
+impl Hash for GlobalState {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.replicas.iter().flatten().for_each(|replica| replica.print.hash(hasher));
         for (vote, signer) in &self.votes {
@@ -140,13 +140,13 @@ impl Network {
         (1..=self.bounds.byzantine).contains(&validator)
     }
 
-    /// Every certificate that the adversary can make.
-    fn certificates(&self, of: &Everything) -> Vec<Certificate> {
+    /// Returns every certificate that the adversary can form.
+    fn certificates(&self, of: &GlobalState) -> Vec<Certificate> {
         let mut signers: BTreeMap<Vote, Vec<ValidatorIndex>> = BTreeMap::new();
         for (vote, signer) in of.votes.iter().filter(|(vote, _)| vote.view.0 <= self.bounds.views) {
             signers.entry(*vote).or_default().push(*signer);
         }
-        // Without a single honest vote a quorum would need all of them Byzantine.
+        // Only votes with an honest signer are considered, because the Byzantine validators alone are not a quorum.
         let certificate = |(vote, mut signers): (Vote, Vec<ValidatorIndex>)| {
             signers.extend((1..=self.bounds.byzantine).map(|validator| ValidatorIndex(validator as u16)));
             signers.sort_unstable();
@@ -157,13 +157,13 @@ impl Network {
         signers.into_iter().filter_map(certificate).collect()
     }
 
-    fn block(&self, of: &Everything, digest: Digest) -> Option<Block> {
+    fn block(&self, of: &GlobalState, digest: Digest) -> Option<Block> {
         let mut proposed = of.proposals.values().map(|proposal| &proposal.block).chain([&self.genesis]);
         proposed.find(|block| block.digest() == digest).cloned()
     }
 
-    /// What a Byzantine leader may propose: two blocks on every parent with a certificate.
-    fn forgeries(&self, of: &Everything, certificates: &[Certificate]) -> Vec<Arc<Proposal>> {
+    /// Returns the possible Byzantine proposals: two blocks on every certified parent.
+    fn forgeries(&self, of: &GlobalState, certificates: &[Certificate]) -> Vec<Arc<Proposal>> {
         let leads = |view: &u64| self.is_byzantine(usize::from(self.validators.leader(View(*view)).0));
         let mut proposals = Vec::new();
         for view in (1..=self.bounds.views).filter(leads).map(View) {
@@ -228,8 +228,8 @@ impl Network {
     }
 }
 
-impl Everything {
-    /// Lets a validator take events, answers what its core asks, and notes what it says.
+impl GlobalState {
+    /// Feeds events to a validator, responds to its core's effects, and records the messages that it sends.
     fn step(&mut self, me: usize, mut replica: Replica, events: Vec<Event>) {
         let signer = ValidatorIndex(me as u16);
         let mut events = std::collections::VecDeque::from(events);
@@ -263,7 +263,7 @@ impl Everything {
                     Effect::Fetch(Want::Block(digest), _) => drop(replica.wanted.insert(digest)),
                     Effect::Commit(blocks, _) => replica.chain.extend(blocks),
                     Effect::SetTimer(at) => replica.due = Some(at),
-                    // The adversary may show any certificate anyway.
+                    // The adversary can deliver any certificate anyway.
                     Effect::Broadcast(Message::Certificate(_))
                     | Effect::Fetch(Want::View(_), _)
                     | Effect::CatchUp(_)
@@ -276,8 +276,9 @@ impl Everything {
     }
 }
 
-/// A fingerprint of a validator. Who signed a certificate changes nothing but whom the core asks first, and the number of
-/// the next verification nothing at all: without them far fewer states differ.
+/// Returns a fingerprint of a validator. It omits the signers of certificates, which affect only the peer that the core
+/// asks first, and the next verification token, which affects nothing. This greatly reduces the number of distinct
+/// states.
 fn print(replica: &Replica) -> u64 {
     let text = format!("{:?}{:?}{:?}{:?}", replica.core, replica.clock, replica.due, replica.wanted);
     let mut hash = u64::from(replica.restarted);
@@ -295,11 +296,11 @@ fn print(replica: &Replica) -> u64 {
 }
 
 impl Model for Network {
-    type State = Everything;
+    type State = GlobalState;
     type Action = Action;
 
-    fn init_states(&self) -> Vec<Everything> {
-        let mut start = Everything {
+    fn init_states(&self) -> Vec<GlobalState> {
+        let mut start = GlobalState {
             replicas: vec![None; COUNT],
             votes: BTreeSet::new(),
             proposals: BTreeMap::new(),
@@ -311,7 +312,7 @@ impl Model for Network {
         vec![start]
     }
 
-    fn actions(&self, of: &Everything, actions: &mut Vec<Action>) {
+    fn actions(&self, of: &GlobalState, actions: &mut Vec<Action>) {
         let certificates = self.certificates(of);
         let honest = of.proposals.values().filter(|proposal| proposal.view.0 <= self.bounds.views).cloned();
         let mut proposals = self.forgeries(of, &certificates);
@@ -319,7 +320,7 @@ impl Model for Network {
         for (me, replica) in of.replicas.iter().enumerate() {
             let Some(replica) = replica else { continue };
             let final_view = replica.core.anchor().view;
-            // What is held already is not delivered again: it would only be looked up and dropped.
+            // Do not deliver what the core already holds, because it would only be dropped.
             let core = &replica.core;
             let open = proposals
                 .iter()
@@ -341,12 +342,12 @@ impl Model for Network {
         }
     }
 
-    fn next_state(&self, of: &Everything, action: Action) -> Option<Everything> {
+    fn next_state(&self, of: &GlobalState, action: Action) -> Option<GlobalState> {
         let mut next = of.clone();
         let replica = |me: usize| of.replicas[me].as_deref().cloned();
         let (me, replica, events) = match action {
             Action::Propose(me, proposal) => {
-                // What is built upon must be known to whoever is asked for it.
+                // Record the block, because a node may later fetch it as a parent.
                 next.proposals.insert((proposal.view, proposal.block.digest()), Arc::clone(&proposal));
                 (me, replica(me)?, vec![Event::Received(Message::Proposal((*proposal).clone()))])
             }
@@ -376,14 +377,14 @@ impl Model for Network {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties = vec![
-            Property::always("agreement", |_, of: &Everything| {
+            Property::always("agreement", |_, of: &GlobalState| {
                 let chains: Vec<&Vec<Block>> = of.replicas.iter().flatten().map(|replica| &replica.chain).collect();
                 chains.iter().all(|left| {
                     chains.iter().all(|right| left.iter().zip(right.iter()).all(|(left, right)| left == right))
                 })
             }),
-            Property::always("validity", |network: &Self, of: &Everything| {
-                // Each final block was proposed and follows the one below, from the genesis on.
+            Property::always("validity", |network: &Self, of: &GlobalState| {
+                // Every finalized block was proposed and follows its parent, starting from the genesis.
                 of.replicas.iter().flatten().all(|replica| {
                     let mut below = &network.genesis;
                     replica.chain.iter().all(|block| {
@@ -393,25 +394,25 @@ impl Model for Network {
                     })
                 })
             }),
-            Property::always("no honest validator contradicts itself", |_, of: &Everything| {
+            Property::always("no honest validator equivocates", |_, of: &GlobalState| {
                 of.votes.iter().all(|(vote, signer)| {
                     of.votes.iter().all(|(other, by)| signer != by || !vote.conflicts_with(other))
                 })
             }),
-            Property::sometimes("a block is final", |_, of: &Everything| {
+            Property::sometimes("a block is final", |_, of: &GlobalState| {
                 finality(of, |replica| !replica.chain.is_empty())
             }),
-            Property::sometimes("a view is skipped and a later one is final", |_, of: &Everything| {
+            Property::sometimes("a view is skipped and a later one is final", |_, of: &GlobalState| {
                 finality(of, |replica| replica.core.anchor().view.0 > replica.chain.len() as u64)
             }),
         ];
         if self.bounds.views > 1 && self.bounds.byzantine < 2 {
-            properties.push(Property::sometimes("two heights are final", |_, of: &Everything| {
+            properties.push(Property::sometimes("two heights are final", |_, of: &GlobalState| {
                 finality(of, |replica| replica.chain.len() > 1)
             }));
         }
         if self.bounds.crashes > 0 {
-            properties.push(Property::sometimes("a restarted validator finalises", |_, of: &Everything| {
+            properties.push(Property::sometimes("a restarted validator finalizes", |_, of: &GlobalState| {
                 finality(of, |replica| replica.restarted && !replica.chain.is_empty())
             }));
         }
@@ -419,21 +420,21 @@ impl Model for Network {
     }
 }
 
-fn finality(of: &Everything, holds: impl Fn(&Replica) -> bool) -> bool {
+fn finality(of: &GlobalState, holds: impl Fn(&Replica) -> bool) -> bool {
     of.replicas.iter().flatten().any(|replica| holds(replica))
 }
 
-/// Explores all states within `bounds`, breadth first on `jobs` threads, for at most `limit`. Stops at the first broken
-/// promise of each kind.
+/// Explores all states within `bounds`, breadth first on `jobs` threads. It stops after `limit`, if one is given, and
+/// records the first violation of each property.
 ///
 /// # Errors
-/// Never for four validators; the set's own error otherwise.
+/// Returns the validator set's error, which cannot occur with four validators.
 pub fn check(bounds: Bounds, jobs: usize, limit: Option<Duration>) -> Result<Summary, ValidatorSetError> {
     let validators = ValidatorSet::new(vec![Power(1); COUNT])?;
     let depth = bounds.depth;
     let network = Network { bounds, validators, genesis: Block::genesis(Digest([7; 32]), 0) };
     let began = Instant::now();
-    let is_promise = |name: &str| ["agreement", "validity"].contains(&name) || name.starts_with("no ");
+    let is_invariant = |name: &str| ["agreement", "validity"].contains(&name) || name.starts_with("no ");
     let names: Vec<&'static str> = network.properties().iter().map(|property| property.name).collect();
     let mut builder = network.checker().threads(jobs).target_max_depth(depth);
     if let Some(limit) = limit {
@@ -441,7 +442,7 @@ pub fn check(bounds: Bounds, jobs: usize, limit: Option<Duration>) -> Result<Sum
     }
     let checker = builder.spawn_bfs().join();
     let found = checker.discoveries();
-    let broken = names.iter().filter(|name| is_promise(name));
+    let broken = names.iter().filter(|name| is_invariant(name));
     Ok(Summary {
         states: checker.unique_state_count(),
         generated: checker.state_count(),
@@ -450,7 +451,7 @@ pub fn check(bounds: Bounds, jobs: usize, limit: Option<Duration>) -> Result<Sum
         violations: broken
             .filter_map(|name| found.get(name).map(|path| (*name, format!("{:?}", path.clone().into_actions()))))
             .collect(),
-        unreached: names.into_iter().filter(|name| !is_promise(name) && !found.contains_key(name)).collect(),
+        unreached: names.into_iter().filter(|name| !is_invariant(name) && !found.contains_key(name)).collect(),
         elapsed: began.elapsed(),
     })
 }

@@ -1,11 +1,11 @@
-//! The network: each message gets its fate when it is sent.
+//! The simulated network. The outcome for each message is decided when it is sent.
 
 use crate::faults::{Fault, Faults};
 use crate::random::Random;
 
-/// Weather of the network.
+/// The delays and fault rates of the network.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct Conditions {
     /// Shortest delay, in milliseconds.
     pub delay_min: u64,
     /// Longest usual delay, in milliseconds.
@@ -16,7 +16,7 @@ pub struct Weather {
     pub duplication: u64,
     /// Messages that take up to `spike_max` milliseconds, per thousand.
     pub spikes: u64,
-    /// Longest delay of all, in milliseconds.
+    /// Longest delay of a spike, in milliseconds.
     pub spike_max: u64,
     /// Whether messages of one link may overtake each other.
     pub order: Order,
@@ -25,9 +25,9 @@ pub struct Weather {
 /// Whether messages of one link may overtake each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// As over one TCP connection.
+    /// Messages arrive in order, as over one TCP connection.
     Kept,
-    /// As over many.
+    /// Messages may be reordered, as over many connections.
     Mixed,
 }
 
@@ -35,20 +35,26 @@ pub enum Order {
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     nodes: usize,
-    pub(crate) weather: Weather,
-    /// Bit `to` of `blocked[from]`: nothing passes.
+    pub(crate) conditions: Conditions,
+    /// If bit `to` of `blocked[from]` is set, the link drops every message.
     blocked: Vec<u64>,
     last_arrival: Vec<u64>,
-    /// Whose messages, and those to it, take a millisecond.
-    pub(crate) swift: Option<usize>,
+    /// A node whose incoming and outgoing messages take one millisecond.
+    pub(crate) low_latency_node: Option<usize>,
 }
 
 impl Network {
-    pub(crate) fn new(nodes: usize, weather: Weather) -> Self {
-        Self { nodes, weather, blocked: vec![0; nodes], last_arrival: vec![0; nodes * nodes], swift: None }
+    pub(crate) fn new(nodes: usize, conditions: Conditions) -> Self {
+        Self {
+            nodes,
+            conditions,
+            blocked: vec![0; nodes],
+            last_arrival: vec![0; nodes * nodes],
+            low_latency_node: None,
+        }
     }
 
-    /// When copies of a message sent now arrive: none, one or two.
+    /// Returns the arrival times of a message sent now: none, one or two.
     pub(crate) fn route(
         &mut self,
         random: &mut Random,
@@ -60,13 +66,13 @@ impl Network {
         if self.blocked[from] >> to & 1 == 1 {
             return [None; 2];
         }
-        let weather = self.weather;
-        if random.chance(weather.loss) {
+        let conditions = self.conditions;
+        if random.chance(conditions.loss) {
             faults.count(Fault::Loss);
             return [None; 2];
         }
         let first = self.arrival(random, faults, now, from, to);
-        let second = random.chance(weather.duplication).then(|| {
+        let second = random.chance(conditions.duplication).then(|| {
             faults.count(Fault::Duplication);
             self.arrival(random, faults, now, from, to)
         });
@@ -74,19 +80,21 @@ impl Network {
     }
 
     fn arrival(&mut self, random: &mut Random, faults: &mut Faults, now: u64, from: usize, to: usize) -> u64 {
-        let weather = self.weather;
-        let delay = if self.swift.is_some_and(|swift| swift == from || swift == to) {
-            1
-        } else if random.chance(weather.spikes) {
-            faults.count(Fault::DelaySpike);
-            random.between(weather.delay_max, weather.spike_max)
-        } else {
-            random.between(weather.delay_min, weather.delay_max)
-        };
+        let conditions = self.conditions;
+        let delay =
+            if self.low_latency_node.is_some_and(|low_latency_node| low_latency_node == from || low_latency_node == to)
+            {
+                1
+            } else if random.chance(conditions.spikes) {
+                faults.count(Fault::DelaySpike);
+                random.between(conditions.delay_max, conditions.spike_max)
+            } else {
+                random.between(conditions.delay_min, conditions.delay_max)
+            };
         let last = &mut self.last_arrival[from * self.nodes + to];
         let mut arrival = now + delay;
         if arrival < *last {
-            match weather.order {
+            match conditions.order {
                 Order::Kept => arrival = *last,
                 Order::Mixed => faults.count(Fault::Reordering),
             }
@@ -102,12 +110,12 @@ impl Network {
         }
     }
 
-    /// Lets nothing pass from one node to another.
+    /// Blocks the link from one node to another.
     pub(crate) fn block(&mut self, from: usize, to: usize) {
         self.blocked[from] |= 1 << to;
     }
 
-    /// Lets everything pass.
+    /// Unblocks all links.
     pub(crate) fn reconnect(&mut self) {
         self.blocked.fill(0);
     }

@@ -17,15 +17,15 @@ use crate::store::Store;
 /// Wall clock at virtual time 0, in milliseconds since 1970.
 pub(crate) const EPOCH_START: i64 = 1_700_000_000_000;
 
-/// Millionths of a whole.
+/// The denominator of rates in parts per million.
 const MILLION: i64 = 1_000_000;
 
-/// What is wrong with a machine's clocks.
+/// The errors of a machine's clocks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clocks {
-    /// How much the wall clock is ahead, in milliseconds.
+    /// The offset of the wall clock, in milliseconds.
     pub(crate) skew: i64,
-    /// How much too fast all of them run, in millionths.
+    /// The rate error of all its clocks, in parts per million.
     pub(crate) drift: i64,
 }
 
@@ -37,27 +37,27 @@ pub(crate) struct Node {
     keys: NodeKeys,
     pub(crate) disk: SimulatedDisk,
     pub(crate) driver: Option<Driver<SimulatedDisk, NodeKeys>>,
-    /// Counts starts: what was meant for an earlier process is not for this one.
+    /// Counts the starts, so that events meant for an earlier process are ignored.
     pub(crate) incarnation: u64,
     pub(crate) adversary: Option<Adversary>,
     /// Inputs that wait until the process has time.
     pub(crate) inbox: Vec<Input>,
-    /// It will look at them before this millisecond ends.
-    pub(crate) is_called: bool,
-    /// Until when a sync or a pause keeps the process busy; its last outputs leave then.
+    /// A turn for the inbox is already scheduled in this millisecond.
+    pub(crate) turn_scheduled: bool,
+    /// The time until which a sync or a pause keeps the process busy. Its pending output is released then.
     pub(crate) busy: Option<u64>,
     pub(crate) pending: Output,
     pub(crate) wake: Option<u64>,
     pub(crate) slow_until: u64,
     pub(crate) slow_milliseconds: u64,
     pub(crate) clocks: Clocks,
-    /// The latest epoch of whose cut-off this process makes a snapshot, or has.
+    /// The latest epoch for whose cut-off this process has started a snapshot.
     pub(crate) snapshots: Option<Epoch>,
     /// The latest epoch in which the oracle has asked this process what it would sign.
     pub(crate) examined: Option<Epoch>,
-    /// Power fails in the middle of its next sending.
+    /// Power fails during its next send.
     pub(crate) dies_sending: bool,
-    /// Votes up to here rest on a database that was lost.
+    /// Votes up to this view depend on a database that was lost.
     excused: Moment,
 }
 
@@ -94,7 +94,7 @@ impl Node {
             incarnation: 0,
             adversary: None,
             inbox: Vec::new(),
-            is_called: false,
+            turn_scheduled: false,
             busy: None,
             pending: Output::default(),
             wake: None,
@@ -113,7 +113,7 @@ impl Node {
         self.keys.checked()
     }
 
-    /// True if it runs and votes in the epoch that it is in.
+    /// Returns true if the node is running and is a validator in its current epoch.
     pub(crate) fn is_validator(&self) -> bool {
         self.driver.as_ref().is_some_and(|driver| driver.core().config().me.is_some())
     }
@@ -127,7 +127,7 @@ impl Node {
         (now.cast_signed() + now.cast_signed() * self.clocks.drift / MILLION).cast_unsigned()
     }
 
-    /// When its own clock shows this.
+    /// Returns the virtual time at which the node's clock shows `clock`.
     pub(crate) fn moment(&self, clock: u64) -> u64 {
         let rate = (MILLION + self.clocks.drift).cast_unsigned();
         if self.clocks.drift == 0 { clock } else { clock.saturating_mul(MILLION.cast_unsigned()).div_ceil(rate) + 1 }
@@ -137,13 +137,13 @@ impl Node {
         (EPOCH_START + self.clock(now).cast_signed() + self.clocks.skew).cast_unsigned()
     }
 
-    /// Everything on its volume is gone, the signing record too: what no honest machine is ever started with.
+    /// Wipes the volume, including the signing record. This never happens to an honest node.
     pub(crate) fn forget_everything(&mut self) {
         self.stop();
         self.disk.wipe(SigningRecord::create(&self.binding));
     }
 
-    /// The database is gone, the signing record is not. Call it while the node is down.
+    /// Deletes the database but keeps the signing record. Call it while the node is down.
     pub(crate) fn lose_database(&mut self) {
         self.disk.lose_database();
         let recorded = self.disk.with(|store| self.record_of(store).ok().map(|record| record.latest()));
@@ -154,22 +154,22 @@ impl Node {
         SigningRecord::open(&self.binding, &store.signing_file())
     }
 
-    /// A finalize vote in its record that rests on nothing in its database, though that was not lost.
+    /// Returns a recorded finalize vote whose notarization is missing from a database that was not lost.
     pub(crate) fn unfounded_vote(&self) -> Option<Vote> {
         self.disk.with(|store| store.unfounded(&self.record_of(store).ok()?, self.excused))
     }
 
-    /// The last moment of which the record in the copy of its volume knows.
+    /// Returns the latest epoch and view in the signing record of the volume's copy.
     pub(crate) fn copied_until(&self) -> Option<Moment> {
         self.disk.with_copy(|store| self.record_of(store).ok().map(|record| record.latest()))?
     }
 
-    /// The node's binary from the next start on.
+    /// Sets the highest version that the node supports from its next start.
     pub(crate) fn install(&mut self, supported: Protocol) {
         self.settings.supported = supported;
     }
 
-    /// The highest version its binary goes by.
+    /// Returns the highest version that the node supports.
     pub(crate) fn supported(&self) -> Protocol {
         self.settings.supported
     }
@@ -197,7 +197,7 @@ impl Node {
         self.dies_sending = false;
     }
 
-    /// One turn with everything that waits.
+    /// Runs one turn with all waiting inputs.
     pub(crate) fn turn(&mut self, now: u64) -> Option<Result<Output, Halt>> {
         let (clock, wall) = (Millis(self.clock(now)), self.wall(now));
         let driver = self.driver.as_mut()?;

@@ -1,5 +1,5 @@
-//! The judge. It sees what honest nodes send, commit and execute, and knows the rules by itself: its own quorum
-//! arithmetic, hashes and conflicts. It shares no code with the core but the plain data types.
+//! The oracle, which checks what honest nodes send, commit and execute. It implements quorums, hashes and conflicts
+//! independently, and shares only plain data types with the core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,27 +12,27 @@ use bizra_simplex::{Block, Certificate, Message, Protocol, SignedVote, Version, 
 use sha2::{Digest as _, Sha256};
 
 use crate::audit::{Audit, Turnover};
+use crate::balances::Balances;
 use crate::keys::KeyBook;
 use crate::leaders::{Leaders, Turns};
 use crate::ledger::Ledger;
 use crate::node::EPOCH_START;
-use crate::purses::Purses;
-use crate::said::Said;
 use crate::schedule::{Schedule, key_of};
+use crate::sent_votes::SentVotes;
 use crate::store::{checkpoint, next_state, snapshot_root};
 use crate::witness::Witness;
 
 /// First byte of a payload that an application accepts; any other is invalid.
 pub const VALID_PAYLOAD: u8 = 1;
 
-/// A broken promise.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// Virtual milliseconds since the start.
     pub time: u64,
-    /// The node that showed it.
+    /// The node at which it was observed.
     pub node: usize,
-    /// What was broken.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -42,66 +42,68 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What is known of one node.
+/// The oracle's view of one node.
 #[derive(Clone, Debug, Default)]
 struct Watched {
-    /// Height finalised, durable or not.
+    /// Height finalized, durable or not.
     tip: u64,
-    /// Height finalised and durable: it can never fall below.
+    /// The finalized height that is durable. The node may never fall below it.
     promised: u64,
     executed: u64,
 }
 
-/// Blocks of an epoch after the first that could be its last: those that may name an old checkpoint, and some at a heartbeat each.
+/// The most blocks that an epoch may have after the first one that could end it. This allows for the blocks that may
+/// use an old checkpoint, and for some more at the heartbeat interval.
 const OVERTIME_BLOCKS_MAX: u64 = 160;
 
-/// Virtual milliseconds until what went on is over: votes for views to come are kept for 64 of them (R4).
+/// The virtual milliseconds until the effects of an attack have ended. Votes for future views are kept for 64 views
+/// (R4).
 const SETTLING: u64 = 12_000;
 
 /// A client's payload.
 #[derive(Clone, Debug)]
 struct Injected {
     origin: usize,
-    /// When its origin got it.
+    /// The time at which its origin received it.
     since: u64,
-    /// Held by its origin: must be executed in the end.
+    /// Its origin holds it, so it must eventually be executed.
     owed: bool,
     executed_at: Option<u64>,
 }
 
-/// Judge of one run.
+/// Checks the invariants of one run.
 pub struct Oracle {
     schedule: Schedule,
     honest: Vec<bool>,
     keys: Arc<KeyBook>,
     genesis_hash: Digest,
-    /// Digest of the finalised block at each height, whoever finalised it first; position 0 is the genesis block.
+    /// The digest of the first block that any node finalized at each height. Index 0 is the genesis block.
     chain: Vec<Digest>,
-    /// The state after each height, as execution must find it.
+    /// The expected state after each height.
     states: Vec<Digest>,
     /// Header of the last block of `chain`.
     last: Block,
-    /// Blocks of it that order something.
+    /// The number of blocks in `chain` that order batches.
     loaded: u64,
     /// Height that ordered each executed batch.
     batches: BTreeMap<Digest, u64>,
     nodes: Vec<Watched>,
     witnesses: Vec<Witness>,
-    /// The version of each epoch of which the chain tells, and what each node signalled last.
+    /// The version of each epoch that the chain has determined, and each node's last signal.
     versions: Vec<u32>,
     signals: BTreeMap<usize, u32>,
-    /// Whose turns it was, and what came of them.
+    /// The leaders' turns and their outcomes.
     leaders: Leaders,
-    /// Whom final blocks report: the epoch of the block, and the node.
+    /// The equivocations that finalized blocks report, as (epoch of the block, node).
     reported: BTreeSet<(u64, usize)>,
-    /// The ledger as the first to execute each block must find it, and a hash over it after each height.
+    /// The reference ledger, advanced when a block is first executed, and its hash after each height.
     ledger: Ledger,
     ledgers: Vec<u64>,
     audit: Audit,
-    purses: Purses,
-    /// Blocks that an epoch begins after.
+    balances: Balances,
+    /// The block from which each epoch starts.
     beginnings: BTreeSet<(u64, Digest)>,
-    said: BTreeMap<(usize, u64, u64), Said>,
+    said: BTreeMap<(usize, u64, u64), SentVotes>,
     payloads: BTreeMap<Vec<u8>, Injected>,
     /// Height of the last block of the epoch before.
     ended: u64,
@@ -109,7 +111,7 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// A judge of these validators; nodes that are not honest are not watched.
+    /// Creates an oracle for these validators. It checks only the honest nodes.
     pub fn new(
         schedule: Schedule,
         honest: Vec<bool>,
@@ -127,7 +129,7 @@ impl Oracle {
             leaders: Leaders::new(),
             ledgers: vec![ledger.hash()],
             audit: Audit::new(&schedule, &ledger),
-            purses: Purses::new(&ledger),
+            balances: Balances::new(&ledger),
             ledger,
             reported: BTreeSet::new(),
             schedule,
@@ -149,37 +151,37 @@ impl Oracle {
         }
     }
 
-    /// What was broken so far.
+    /// Returns the violations found so far.
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
 
-    /// Blocks finalised by anybody honest.
+    /// Returns the highest height that any honest node has finalized.
     pub fn height(&self) -> u64 {
         self.chain.len() as u64 - 1
     }
 
-    /// Those of them that order something.
+    /// Returns the number of finalized blocks that order batches.
     pub fn loaded(&self) -> u64 {
         self.loaded
     }
 
-    /// Epochs whose last block anybody honest has finalised.
+    /// Returns the number of epochs whose last block an honest node has finalized.
     pub fn epochs(&self) -> u64 {
         self.last.epoch.0 + u64::from(self.last.boundary.is_some())
     }
 
-    /// Height a node has finalised.
+    /// Height a node has finalized.
     pub fn tip(&self, node: usize) -> u64 {
         self.nodes[node].tip
     }
 
-    /// Notes something that the simulator itself found broken.
+    /// Records a violation.
     pub fn accuse(&mut self, time: u64, node: usize, what: impl Into<String>) {
         self.violations.push(Violation { time, node, what: what.into() });
     }
 
-    /// A node committed changes, all those of one turn.
+    /// Checks the changes that a node committed in one turn.
     pub fn committed(&mut self, time: u64, node: usize, changes: &[Change]) {
         self.witnesses[node].turn();
         for change in changes {
@@ -203,11 +205,11 @@ impl Oracle {
             let digest = block_digest(block);
             let tip = self.nodes[node].tip;
             if block.height.0 != tip + 1 {
-                self.accuse(time, node, format!("finalised height {} after {tip}", block.height));
+                self.accuse(time, node, format!("finalized height {} after {tip}", block.height));
                 return;
             }
             if self.chain[tip as usize] != block.parent {
-                self.accuse(time, node, format!("block {} does not follow the finalised block {tip}", block.height));
+                self.accuse(time, node, format!("block {} does not follow the finalized block {tip}", block.height));
             }
             match self.chain.get(block.height.0 as usize) {
                 None => {
@@ -231,7 +233,7 @@ impl Oracle {
         }
         let last = blocks.last().map(block_digest);
         if certificate.vote.kind != VoteKind::Finalize || last != Some(certificate.vote.digest) {
-            self.accuse(time, node, "the certificate does not finalise the committed block");
+            self.accuse(time, node, "the certificate does not finalize the committed block");
         }
         if blocks.iter().any(|block| block.epoch != certificate.vote.epoch) {
             self.accuse(time, node, format!("a certificate of epoch {} for blocks of another", certificate.vote.epoch));
@@ -239,7 +241,7 @@ impl Oracle {
         self.certificate(time, node, certificate);
     }
 
-    /// A certificate that a node keeps must prove itself (R1).
+    /// Checks that a certificate that a node stores is valid (R1).
     fn certificate(&mut self, time: u64, node: usize, certificate: &Certificate) {
         let signers: BTreeSet<u16> = certificate.signatures.iter().map(|(signer, _)| signer.0).collect();
         let bytes = vote_bytes(self.genesis_hash, &certificate.vote);
@@ -256,22 +258,26 @@ impl Oracle {
         }
     }
 
-    /// H1, E1: what the header of a newly final block must say, given the chain below it.
+    /// H1, E1: checks the header of a newly finalized block against the chain below it.
     fn header(&mut self, time: u64, node: usize, block: &Block) {
         let (named, before) = (block.checkpoint, self.last.checkpoint);
         let height = named.height.0;
         let own = self.states.get(height as usize).map(|state| checkpoint(named.height, *state));
         let in_order = height == before.height.0 || height == before.height.0 + 16;
         if height >= block.height.0 || !in_order || (height > 0 && own != Some(named)) {
-            self.accuse(time, node, format!("block {} vouches for {named:?} after {before:?}", block.height));
+            self.accuse(time, node, format!("block {} has checkpoint {named:?} after {before:?}", block.height));
         }
         if !block.batches.is_empty() && block.height.0 - height.min(block.height.0) > 64 {
-            self.accuse(time, node, format!("block {} orders batches and names {height}", block.height));
+            self.accuse(
+                time,
+                node,
+                format!("block {} orders batches too far above its checkpoint {height}", block.height),
+            );
         }
         if block.time_milliseconds < self.last.time_milliseconds {
             self.accuse(time, node, format!("H4: block {} is earlier than its parent", block.height));
         }
-        // An hour, and what clocks are off here.
+        // Allow one hour plus the largest simulated clock error.
         let latest = EPOCH_START.cast_unsigned() + time + 3_600_000 + 600_000;
         if block.time_milliseconds > latest.max(self.last.time_milliseconds) {
             self.accuse(time, node, format!("H4: block {} is hours ahead", block.height));
@@ -288,7 +294,11 @@ impl Oracle {
         let above = if block.epoch == self.last.epoch { self.last.view.0 } else { 0 };
         if block.view.0 <= above || !self.leaders.leads(block, &self.schedule) {
             let (height, view, maker) = (block.height, block.view, block.proposer);
-            self.accuse(time, node, format!("T2: block {height} of view {view} by {maker}, who does not lead in it"));
+            self.accuse(
+                time,
+                node,
+                format!("T2: block {height} of view {view} by {maker}, which is not the leader of that view"),
+            );
         }
         let next = block.epoch.next();
         if block.boundary.is_some_and(|boundary| Some(boundary.version.0) != self.version(next)) {
@@ -300,23 +310,31 @@ impl Oracle {
             );
         }
         if block.boundary.is_some_and(|boundary| boundary.validators != self.validators_hash(next)) {
-            self.accuse(time, node, format!("block {} announces other validators than the state names", block.height));
+            self.accuse(
+                time,
+                node,
+                format!("block {} announces validators that differ from the state's", block.height),
+            );
         }
         self.reports(time, node, block);
         let snapshot = block.epoch.0.checked_sub(1).map_or(Some(Digest::default()), |before| {
             self.states.get(self.schedule.cutoff(Epoch(before)).0 as usize).map(|state| snapshot_root(*state))
         });
         if block.boundary.is_some_and(|boundary| Some(boundary.snapshot) != snapshot) {
-            self.accuse(time, node, format!("block {} vouches for another snapshot than the state's", block.height));
+            self.accuse(
+                time,
+                node,
+                format!("block {} has a snapshot root that differs from the state's", block.height),
+            );
         }
     }
 
-    /// H1: while an epoch waits for a snapshot, blocks come at the pace of heartbeats. As fast as they can, they would pass one cut-off after
-    /// the other.
+    /// H1: checks that blocks come at the heartbeat interval while an epoch waits for a snapshot. At full speed they
+    /// would pass one cut-off after another.
     fn overtime(&mut self, time: u64, node: usize, last: &Block) {
         let due = self.schedule.cutoff(last.epoch).0.max(std::mem::replace(&mut self.ended, last.height.0));
         if last.height.0 > due + OVERTIME_BLOCKS_MAX {
-            let what = format!("H1: epoch {} ended {} blocks after it could", last.epoch, last.height.0 - due);
+            let what = format!("H1: epoch {} ended {} blocks late", last.epoch, last.height.0 - due);
             self.accuse(time, node, what);
         }
     }
@@ -340,7 +358,7 @@ impl Oracle {
         self.versions.get(usize::try_from(epoch.0).ok()?).copied()
     }
 
-    /// P1, P2: what a final block says of its maker, and what comes of all that was said at a cut-off.
+    /// P1, P2: records a finalized block's version signal, and determines the next version at a cut-off.
     fn signal(&mut self, block: &Block) {
         if let Some(maker) = self.schedule.node(block.epoch, block.proposer.0) {
             self.signals.insert(maker, block.signals.0);
@@ -350,7 +368,7 @@ impl Oracle {
             return;
         }
         let mut version = self.versions.last().copied().unwrap_or_default();
-        // Nobody but a liar names versions that do not exist, and liars have no two thirds.
+        // Only Byzantine validators signal nonexistent versions, and they do not have two thirds of the power.
         for candidate in version + 1..=Protocol::LATEST.version().0 {
             let agreed = [ending, ending.next()].into_iter().all(|epoch| {
                 let members = self.schedule.of(epoch);
@@ -368,32 +386,33 @@ impl Oracle {
         self.signals.retain(|node, _| stays.contains(node));
     }
 
-    /// V7: what a final block reports is true, new, and allowed by the version of its epoch.
+    /// V7: checks that a finalized block's reports are valid, new, and allowed by the epoch's version.
     fn reports(&mut self, time: u64, node: usize, block: &Block) {
         let version = self.version(block.epoch).unwrap_or_default();
         if block.signals.0 < version || (version < 2 && !block.contradictions.is_empty()) {
-            self.accuse(time, node, format!("block {} against the rules of version {version}", block.height));
+            self.accuse(time, node, format!("block {} violates the rules of version {version}", block.height));
         }
-        for told in &block.contradictions {
-            self.evidence(time, node, &told.first, &told.second);
-            let epoch = told.first.vote.epoch;
-            let Some(signer) = self.schedule.node(epoch, told.first.signer.0) else { continue };
-            let sound = [told.first, told.second]
+        for report in &block.contradictions {
+            self.evidence(time, node, &report.first, &report.second);
+            let epoch = report.first.vote.epoch;
+            let Some(signer) = self.schedule.node(epoch, report.first.signer.0) else { continue };
+            let sound = [report.first, report.second]
                 .iter()
                 .all(|vote| self.keys.verify(signer, &vote_bytes(self.genesis_hash, &vote.vote), vote.signature));
-            // Who was not punished, because a third of the power would have been, may be reported in a later epoch.
+            // A validator that was spared, because a third of the power would have been punished, may be reported in a
+            // later epoch.
             let named = block.checkpoint.height.0;
             let punished = self.ledger.punished(key_of(signer)).is_some_and(|height| height <= named);
             let new = self.reported.insert((block.epoch.0, signer)) && !punished;
             let in_time = epoch <= block.epoch && epoch.0 + 2 >= block.epoch.0;
-            if !sound || !new || !in_time || told.first.vote == told.second.vote {
-                let what = format!("block {} reports {signer}, signed: {sound}, new: {new}: {told:?}", block.height);
+            if !sound || !new || !in_time || report.first.vote == report.second.vote {
+                let what = format!("block {} reports {signer}, signed: {sound}, new: {new}: {report:?}", block.height);
                 self.accuse(time, node, what);
             }
         }
     }
 
-    /// An honest node goes by this version in an epoch.
+    /// Checks the version that an honest node runs in an epoch.
     pub fn runs(&mut self, time: u64, node: usize, epoch: Epoch, version: Version) {
         if self.version(epoch) != Some(version.0) {
             let decided = self.version(epoch);
@@ -406,7 +425,7 @@ impl Oracle {
         self.versions.last().copied().unwrap_or_default()
     }
 
-    /// The share of its power with which a node takes turns to lead in an epoch, in 1/1024.
+    /// Returns a node's reputation in an epoch, in units of 1/1024.
     pub fn share(&self, epoch: Epoch, node: usize) -> u64 {
         let index = self.schedule.index(epoch, node).map(usize::from);
         let owner = index.and_then(|index| self.schedule.owners(epoch).get(index).copied());
@@ -425,11 +444,11 @@ impl Oracle {
             self.accuse(
                 time,
                 node,
-                format!("executed height {height} after {before}, finalised {}", self.nodes[node].tip),
+                format!("executed height {height} after {before}, finalized {}", self.nodes[node].tip),
             );
         }
         if self.chain.get(height as usize) != Some(&block_digest(block)) {
-            self.accuse(time, node, format!("executed a block at {height} that is not the finalised one"));
+            self.accuse(time, node, format!("executed a block at {height} that is not the finalized one"));
         }
         if height == self.ledger.height() + 1 {
             self.settle(time, node, block, batches);
@@ -439,7 +458,7 @@ impl Oracle {
         }
         for (digest, batch) in block.batches.iter().zip(batches) {
             if *digest != batch_digest(self.genesis_hash, batch) {
-                self.accuse(time, node, format!("executed another batch than {digest:?} at {height}"));
+                self.accuse(time, node, format!("executed a different batch instead of {digest:?} at {height}"));
             }
             if batch.epoch > block.epoch || batch.epoch.next() < block.epoch {
                 self.accuse(time, node, format!("block {height} orders a batch of epoch {}", batch.epoch));
@@ -458,13 +477,13 @@ impl Oracle {
         }
     }
 
-    /// Somebody is the first to execute a block: its money and validators are looked at.
+    /// Audits funds and validators when a block is executed for the first time.
     fn settle(&mut self, time: u64, node: usize, block: &Block, batches: &[Batch]) {
         self.ledger.execute(block_digest(block), block, batches);
         self.ledgers.push(self.ledger.hash());
         let mut found = self.audit.block(&self.ledger);
         let version = self.ledger.version(block.epoch).unwrap_or_default();
-        found.extend(self.purses.block(version, block, batches, &self.ledger));
+        found.extend(self.balances.block(version, block, batches, &self.ledger));
         if let Some(set) = self.ledger.set_at_cutoff(block.height.0) {
             let is_bad = |node: usize| !self.honest.get(node).copied().unwrap_or(false);
             found.extend(self.audit.cutoff(set, &self.ledger, is_bad));
@@ -477,31 +496,27 @@ impl Oracle {
         }
     }
 
-    /// An honest node has executed everything up to this height, and its ledger is this.
+    /// Checks an honest node's ledger against the reference at the same height.
     pub(crate) fn holds(&mut self, time: u64, node: usize, ledger: &Ledger) {
         let height = ledger.height();
         if self.ledgers.get(height as usize).is_some_and(|hash| *hash != ledger.hash()) {
-            self.accuse(time, node, format!("its ledger is another one after height {height}"));
+            self.accuse(time, node, format!("its ledger differs from the reference after height {height}"));
         }
         if let Some(error) = ledger.broken() {
-            self.accuse(time, node, format!("its ledger broke after height {height}: {error}"));
+            self.accuse(time, node, format!("its ledger failed after height {height}: {error}"));
         }
     }
 
-    /// An honest node was told who validates in an epoch.
+    /// Checks the validator set that an honest node read for an epoch.
     pub(crate) fn named(&mut self, time: u64, node: usize, epoch: Epoch, members: &[Member]) {
         let seats = self.schedule.of(epoch);
         let same = |(member, seat): (&Member, &(usize, u64))| (member.key, member.power.0) == (key_of(seat.0), seat.1);
         if members.len() != seats.len() || !members.iter().zip(seats.iter()).all(same) {
-            self.accuse(
-                time,
-                node,
-                format!("E1: takes {members:?} for the validators of epoch {epoch}, not {seats:?}"),
-            );
+            self.accuse(time, node, format!("E1: uses {members:?} as the validators of epoch {epoch}, not {seats:?}"));
         }
     }
 
-    /// The ledger after the last block that anybody has executed.
+    /// Returns the ledger after the last block that any node has executed.
     pub(crate) fn ledger(&self) -> &Ledger {
         &self.ledger
     }
@@ -511,7 +526,7 @@ impl Oracle {
         self.audit.turnover()
     }
 
-    /// True if the origin signed the batch and the application accepts its payload.
+    /// Returns true if the origin signed the batch and the application accepts its payload.
     pub fn accepts(&self, batch: &Batch) -> bool {
         let digest = batch_digest(self.genesis_hash, batch);
         let origin = self.schedule.node(batch.epoch, batch.origin.0);
@@ -524,7 +539,7 @@ impl Oracle {
         if batch.payload.first() != Some(&VALID_PAYLOAD) {
             self.accuse(time, node, format!("executed an invalid payload of {origin} at {height}"));
         }
-        // A Byzantine validator may wrap whatever it likes, also what others wrapped: the ledger skips duplicates.
+        // A Byzantine validator may batch any payload, including those of other origins. The ledger skips duplicates.
         if !self.honest.get(origin).copied().unwrap_or(false) {
             return;
         }
@@ -536,26 +551,27 @@ impl Oracle {
         }
     }
 
-    /// A client hands a payload to a node.
+    /// Records that a client submitted a payload to a node.
     pub fn injected(&mut self, time: u64, payload: Vec<u8>, origin: usize) {
         self.payloads.insert(payload, Injected { origin, since: time, owed: true, executed_at: None });
     }
 
-    /// After a crash of `origin`, it holds these payloads; others of it are not owed any more.
+    /// Records which payloads `origin` still holds after a crash. Its other payloads no longer have to be executed.
     pub fn survived(&mut self, origin: usize, holds: &BTreeSet<Vec<u8>>) {
         for (payload, injected) in &mut self.payloads {
             injected.owed &= injected.origin != origin || holds.contains(payload);
         }
     }
 
-    /// A node has told whoever submitted this payload that it may not order it.
+    /// Records that a node returned this payload to its submitter without ordering it.
     pub fn returned(&mut self, payload: &[u8]) {
         if let Some(injected) = self.payloads.get_mut(payload) {
             injected.owed = false;
         }
     }
 
-    /// Everything a node did until now may have been told to clients. S2: it would survive a power cut, which leaves the height `durable`.
+    /// S2: checks that everything a node has finalized, which clients may have seen, would survive a power failure.
+    /// `durable` is the height that would survive.
     pub fn promised(&mut self, time: u64, node: usize, durable: u64) {
         let tip = self.tip(node);
         if durable < tip {
@@ -564,12 +580,12 @@ impl Oracle {
         self.nodes[node].promised = tip;
     }
 
-    /// A node will start from another volume: what it promised is not to be expected of it.
+    /// Records that a node will start from another volume, so its earlier durable height no longer applies.
     pub fn starts_over(&mut self, node: usize) {
         self.nodes[node].promised = 0;
     }
 
-    /// A node starts from its disk.
+    /// Checks the state from which a node starts.
     pub fn restarted(&mut self, time: u64, node: usize, tip: (u64, Digest), executed: u64) {
         let promised = self.nodes[node].promised;
         if tip.0 < promised {
@@ -579,11 +595,11 @@ impl Oracle {
             self.accuse(time, node, format!("restarted at {} (executed {executed}) off the chain", tip.0));
         }
         self.witnesses[node].restarted(tip.0);
-        // What a killed process wrote and did not sync is there, and may still be lost.
+        // The unsynced writes of a killed process are visible, but may still be lost.
         self.nodes[node] = Watched { tip: tip.0, promised, executed };
     }
 
-    /// An honest node sends a message.
+    /// Checks a message that an honest node sends.
     pub fn sent(&mut self, time: u64, node: usize, message: &PeerMessage) {
         let (vote, signature) = match message {
             PeerMessage::Consensus(Message::Vote(signed))
@@ -599,7 +615,11 @@ impl Oracle {
             PeerMessage::Consensus(Message::Vote(signed))
                 if self.keys.verify(node, &vote_bytes(self.genesis_hash, &signed.vote), signed.signature) =>
             {
-                return self.accuse(time, node, format!("E1: votes in an epoch that is not its own: {signed:?}"));
+                return self.accuse(
+                    time,
+                    node,
+                    format!("E1: votes in an epoch in which it is not that validator: {signed:?}"),
+                );
             }
             _ => return,
         };
@@ -610,7 +630,7 @@ impl Oracle {
         let (repeated, conflict) = (said.repeats(&vote), said.is_contradicted_by(&vote));
         said.note(&vote);
         if conflict {
-            self.accuse(time, node, format!("contradicts itself with {vote:?}"));
+            self.accuse(time, node, format!("equivocates with {vote:?}"));
         }
         let begins = |digest| self.beginnings.contains(&(vote.epoch.0, digest));
         let lack = if repeated { None } else { self.witnesses[node].lacks(&vote, begins) };
@@ -619,23 +639,24 @@ impl Oracle {
         }
     }
 
-    /// S3: an honest node begins to work in an epoch, and must refuse whatever contradicts a vote that it has sent there before.
+    /// S3: checks that an honest node that starts in an epoch would refuse every vote that conflicts with one it sent
+    /// in that epoch.
     pub fn remembers(&mut self, time: u64, node: usize, epoch: Epoch, would_sign: impl Fn(&Vote) -> bool) {
         let views = self.said.range((node, epoch.0, 0)..=(node, epoch.0, u64::MAX));
         let allowed = views.flat_map(|((.., view), said)| said.contradictions(epoch, View(*view))).find(would_sign);
         if let Some(vote) = allowed {
-            self.accuse(time, node, format!("S3: would contradict itself with {vote:?}"));
+            self.accuse(time, node, format!("S3: would equivocate with {vote:?}"));
         }
     }
 
-    /// A node shows evidence.
+    /// Checks evidence that a node reports.
     pub fn evidence(&mut self, time: u64, node: usize, first: &SignedVote, second: &SignedVote) {
         let signer = self.schedule.node(first.vote.epoch, first.signer.0).unwrap_or(usize::MAX);
         if first.signer != second.signer
             || first.vote.epoch != second.vote.epoch
             || self.honest.get(signer).copied().unwrap_or(true)
         {
-            self.accuse(time, node, format!("evidence against the honest {signer}: {first:?} {second:?}"));
+            self.accuse(time, node, format!("evidence against honest node {signer}: {first:?} {second:?}"));
         }
     }
 
@@ -645,8 +666,8 @@ impl Oracle {
         (0..owners).map(|owner| self.leaders.all_turns.get(&owner).copied().unwrap_or_default()).collect()
     }
 
-    /// Mean virtual milliseconds from a payload's arrival until it was executed; of those that arrived some time after this moment, if there
-    /// is one.
+    /// Returns the mean virtual milliseconds from a payload's arrival to its execution. If `after` is given, only
+    /// payloads that arrived at least [`SETTLING`] later count.
     pub fn payload_milliseconds(&self, after: Option<u64>) -> f64 {
         let from = after.map_or(0, |after| after + SETTLING);
         let executed = self.payloads.values().filter_map(|payload| Some((payload.since, payload.executed_at?)));
@@ -654,7 +675,8 @@ impl Oracle {
         waits.iter().sum::<u64>() as f64 / waits.len().max(1) as f64
     }
 
-    /// The honest nodes that have not executed up to `height`, and how many owed payloads nobody has executed.
+    /// Returns the honest nodes that have not executed up to `height`, and the number of required payloads that no node
+    /// has executed.
     pub fn lagging(&self, height: u64) -> (Vec<(usize, u64)>, usize) {
         let honest = |node: &usize| self.honest[*node];
         let nodes = (0..self.nodes.len()).filter(honest).map(|node| (node, self.nodes[node].executed));
@@ -694,7 +716,7 @@ pub fn block_digest(block: &Block) -> Digest {
     bytes.extend((block.batches.len() as u64).to_be_bytes());
     block.batches.iter().for_each(|batch| bytes.extend(batch.0));
     bytes.extend((block.contradictions.len() as u64).to_be_bytes());
-    for signed in block.contradictions.iter().flat_map(|told| [&told.first, &told.second]) {
+    for signed in block.contradictions.iter().flat_map(|report| [&report.first, &report.second]) {
         bytes.extend(signed.signer.0.to_be_bytes());
         bytes.extend(signed.vote.epoch.0.to_be_bytes());
         bytes.extend(signed.vote.view.0.to_be_bytes());

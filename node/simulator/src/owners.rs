@@ -1,6 +1,6 @@
-//! Owners of validators, and what they order: to join, leave, rotate keys, stake more or less, report liars. Every order is a
-//! real transaction; which are possible is read from the ledger as the oracle knows it. Liars stay below a third of the
-//! power whatever part of the orders takes effect, in whatever order.
+//! Validator owners and their requests: to join, leave, rotate a key, change stake or report an equivocation. Every
+//! request is a real transaction, chosen from the state of the oracle's ledger. Byzantine validators stay below a third
+//! of the power, whichever requests take effect and in whichever order.
 
 use std::collections::BTreeMap;
 
@@ -10,29 +10,29 @@ use bizra_transaction::{Equivocation, KeyProof, Operation};
 
 use crate::accounts::{address, operation};
 use crate::ledger::{Ledger, STAKE_PER_POWER, name_of};
-use crate::queue::Happening;
+use crate::queue::Scheduled;
 use crate::random::Random;
 use crate::schedule::key_of;
 use crate::world::World;
 
-/// Orders that owners give in an epoch, on average.
-const ORDERS_PER_EPOCH: u64 = 8;
+/// The average number of owner requests in an epoch.
+const REQUESTS_PER_EPOCH: u64 = 8;
 
-/// Blocks after which an order that was not executed is void.
-const PATIENCE: u64 = 24;
+/// The number of blocks after which an unexecuted request expires.
+const EXPIRY_BLOCKS: u64 = 24;
 
-/// What owners know of their own orders.
+/// The owners' state.
 #[derive(Default)]
 pub(crate) struct Owners {
-    /// Orders on their way, by owner: until which height, with which nonce, and the least power that may come of them.
-    under_way: BTreeMap<usize, (u64, u64, u64)>,
-    /// A contradiction somebody may report.
+    /// The pending request of each owner: its expiry height, its nonce, and the lowest power that may result.
+    pending: BTreeMap<usize, (u64, u64, u64)>,
+    /// An equivocation that an owner may report.
     contradiction: Option<(SignedVote, SignedVote)>,
-    /// Height up to which orders were given.
+    /// The height up to which requests have been generated.
     height: u64,
 }
 
-/// Power of an owner's validator in the set named last, and what its owner wants it to be.
+/// Returns the power of an owner's validator in the latest set, and the power that the owner has requested.
 fn power(ledger: &Ledger, latest: &ValidatorSetRecord, owner: usize) -> (u64, u64) {
     let now = latest.of_owner(&address(owner)).map_or(0, |member| member.power);
     let wanted = ledger
@@ -43,20 +43,20 @@ fn power(ledger: &Ledger, latest: &ValidatorSetRecord, owner: usize) -> (u64, u6
 }
 
 impl World {
-    /// Somebody has executed another block: now and then, an owner gives an order.
+    /// Generates owner requests at random for each newly executed block.
     pub(crate) fn orders(&mut self) {
         let Some(blocks) = self.scenario.schedule.blocks() else { return };
         let height = self.oracle.ledger().height();
         while self.owners.height < height {
             self.owners.height += 1;
-            if self.random.chance(1_000 * ORDERS_PER_EPOCH / blocks) {
+            if self.random.chance(1_000 * REQUESTS_PER_EPOCH / blocks) {
                 let delay = self.random.between(1, 100);
-                self.schedule(delay, Happening::Order);
+                self.schedule(delay, Scheduled::Order);
             }
         }
     }
 
-    /// Votes of a liar that somebody may report.
+    /// Stores conflicting votes that an owner may report.
     pub(crate) fn may_report(&mut self, first: SignedVote, second: SignedVote) {
         self.owners.contradiction = Some((first, second));
     }
@@ -69,17 +69,17 @@ impl World {
         let ledger = self.oracle.ledger();
         let (height, nonce) = (ledger.height(), ledger.account(owner).nonce);
         self.owners
-            .under_way
+            .pending
             .retain(|owner, (until, nonce, _)| height <= *until && ledger.account(*owner).nonce == *nonce);
-        if self.owners.under_way.contains_key(&owner) {
+        if self.owners.pending.contains_key(&owner) {
             return;
         }
         let Some((wanted, least)) = self.choose(owner) else { return };
-        let until = height + PATIENCE;
-        self.owners.under_way.insert(owner, (until, nonce, least));
+        let until = height + EXPIRY_BLOCKS;
+        self.owners.pending.insert(owner, (until, nonce, least));
         self.say(owner, || format!("orders {wanted:?}"));
         let transaction = operation(owner, nonce, until, &wanted);
-        // To somebody who orders batches; a liar may lose it.
+        // Submit to any validator. A Byzantine one may drop the request.
         let validators: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_validator()).collect();
         if !validators.is_empty() {
             let node = self.random.pick(&validators);
@@ -87,7 +87,7 @@ impl World {
         }
     }
 
-    /// An order of an owner, and the least power it may leave it.
+    /// Chooses an owner's request, and returns it with the lowest power that may result.
     fn choose(&mut self, owner: usize) -> Option<(Operation, u64)> {
         let Self { random, oracle, owners, nodes, .. } = self;
         let ledger = oracle.ledger();
@@ -95,8 +95,8 @@ impl World {
         let latest = ledger.latest()?;
         let (now, wanted) = power(ledger, latest, owner);
         let stake = ledger.stake(owner);
-        // What liars may have at most, and what the others have at least.
-        let liars: u64 = (0..nodes.len())
+        // The upper bound of the Byzantine power, and the lower bound of the honest power.
+        let byzantine_power: u64 = (0..nodes.len())
             .filter(|owner| is_bad(*owner))
             .map(|owner| {
                 let (now, wanted) = power(ledger, latest, owner);
@@ -105,12 +105,12 @@ impl World {
             .sum();
         let least = |owner: usize| {
             let (now, wanted) = power(ledger, latest, owner);
-            owners.under_way.get(&owner).map_or(u64::MAX, |(.., least)| *least).min(now).min(wanted)
+            owners.pending.get(&owner).map_or(u64::MAX, |(.., least)| *least).min(now).min(wanted)
         };
         let others: u64 = (0..nodes.len()).filter(|other| !is_bad(*other) && *other != owner).map(least).sum();
-        let is_safe = |left: u64| is_bad(owner) || others + left.min(now) > 2 * liars;
+        let is_safe = |left: u64| is_bad(owner) || others + left.min(now) > 2 * byzantine_power;
         let validator = ledger.validator(owner);
-        // Most of what is asked for fits, sooner or later: what would reach a third of the power waits for ever (E3, E4).
+        // Most requests should fit eventually. One that would reach a third of the power waits forever (E3, E4).
         let total = latest.total();
         let units = |random: &mut Random| match validator {
             None => random.between(total / 6, total / 4).max(1),
@@ -118,7 +118,7 @@ impl World {
             Some(_) => random.between(1, 2),
         };
         let more = |random: &mut Random| Operation::ReserveStake {
-            // A liar's stake is there to be slashed, not to grow its power.
+            // A Byzantine validator stakes only so that it can be slashed, not to gain power.
             amount: if is_bad(owner) { 20_u64.saturating_sub(stake.reserved) } else { units(random) * STAKE_PER_POWER },
         };
         if let Some((first, second)) = owners.contradiction.take_if(|_| random.chance(200)) {
@@ -127,7 +127,7 @@ impl World {
             let (first, second) = ((first.vote, first.signature), (second.vote, second.signature));
             return Some((Operation::ReportEquivocation(Equivocation { public_key, first, second }), now.min(wanted)));
         }
-        // Before it is found out: there must be something to slash.
+        // Stake before the equivocation is detected, so that there is something to slash.
         if is_bad(owner) && stake.reserved == 0 && validator.is_some() {
             return Some((more(random), 0));
         }
@@ -170,7 +170,8 @@ impl World {
         }
     }
 
-    /// A key for an owner's validator: of a node that is honest as its own is, and most likely nobody else's.
+    /// Chooses a key for an owner's validator. It belongs to a node that is honest if the owner's is, and is usually
+    /// unused.
     fn proof(
         random: &mut Random,
         ledger: &Ledger,
@@ -189,7 +190,7 @@ impl World {
                     .any(|known| known.consensus_key == key)
             };
             let free: Vec<usize> = (0..nodes).filter(|node| !is_bad(*node) && !used(node)).collect();
-            // Now and then a key that somebody else has: refused.
+            // Occasionally choose a key that is in use, which the ledger must reject.
             if free.is_empty() || random.chance(30) {
                 (0..nodes).find(|node| !is_bad(*node))?
             } else {

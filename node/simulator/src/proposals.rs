@@ -1,4 +1,4 @@
-//! Proposals of a Byzantine leader: signed well, and against the rules.
+//! Proposals of a Byzantine leader that are correctly signed but break a rule.
 
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::{Digest, Height, ValidatorIndex, View};
@@ -13,24 +13,25 @@ impl Adversary {
     /// A proposal with a valid signature that breaks some rule.
     pub(crate) fn unsound(&mut self, random: &mut Random, proposal: &Proposal) -> Proposal {
         let mut proposal = proposal.clone();
-        let stranger = Digest([random.number() as u8; 32]);
+        let unknown = Digest([random.number() as u8; 32]);
         let block = &mut proposal.block;
         let parent = self.blocks.iter().find(|(digest, _)| *digest == block.parent);
         if parent.is_some_and(|(_, parent)| parent.checkpoint.height < block.checkpoint.height) && random.chance(500) {
-            // The one moment at which a new state is named.
-            block.checkpoint.state = stranger;
+            // This block introduces a new checkpoint, which is the only time that its state is chosen.
+            block.checkpoint.state = unknown;
             return self.signed(proposal);
         }
         if let Some(boundary) = block.boundary.as_mut().filter(|_| random.chance(400)) {
-            // A snapshot that nobody made.
-            boundary.snapshot = stranger;
+            // Use a snapshot that does not exist.
+            boundary.snapshot = unknown;
             return self.signed(proposal);
         }
         match random.below(24) {
             0 => block.height = Height(block.height.0 + random.between(1, 3)),
-            1 => block.batches.push(stranger),
+            1 => block.batches.push(unknown),
             2 | 15..18 => {
-                // What was ordered long ago, or just now; or one batch alone, that who lacks the bodies of others may hold.
+                // Repeat old batches, recent batches, or a single batch that a node may hold while it lacks other
+                // bodies.
                 let last = self.ordered.len().saturating_sub(2);
                 let one = random.index(last.max(1));
                 let (skip, count) = random.pick(&[(0, 4), (last, 4), (one, 1)]);
@@ -44,33 +45,33 @@ impl Adversary {
             3 => proposal.parent_view = View(random.below(proposal.view.0)),
             4 => proposal.justification = None,
             5 => block.time_milliseconds = 0,
-            6 => block.parent = stranger,
-            7 => block.batches.extend([stranger, stranger]),
+            6 => block.parent = unknown,
+            7 => block.batches.extend([unknown, unknown]),
             8 => proposal.view = View(proposal.view.0 + self.nodes as u64),
-            9 => block.checkpoint.state = stranger,
+            9 => block.checkpoint.state = unknown,
             10 => block.checkpoint.height = Height(block.checkpoint.height.0 + CHECKPOINT_INTERVAL),
             11 => block.checkpoint = Checkpoint::default(),
             13 => {
-                // A newer state than the parent's, as it would be named, but not what execution finds.
+                // Use a newer checkpoint with a plausible height but the wrong state.
                 let newest = block.height.0 - 1;
                 block.checkpoint.height = Height(newest - newest % CHECKPOINT_INTERVAL);
-                block.checkpoint.state = stranger;
+                block.checkpoint.state = unknown;
             }
             12 => {
-                let lie = Boundary { validators: stranger, snapshot: stranger, version: Version(9) };
+                let lie = Boundary { validators: unknown, snapshot: unknown, version: Version(9) };
                 block.boundary = block.boundary.xor(Some(lie));
             }
             19 => block.time_milliseconds += 2 * 3_600_000,
             20 => block.signals = Version(0),
             21 => block.proposer = ValidatorIndex(block.proposer.0 ^ 1),
-            // Of a later view, so that others seem to have missed turns; or of an earlier one.
+            // Claim a later view, so that other leaders appear to have missed turns, or an earlier view.
             18 => {
                 let (later, earlier) = (block.view.0 + random.between(1, 3), random.below(block.view.0));
                 block.view = View(random.pick(&[later, earlier]));
             }
-            22 | 23 => block.contradictions = self.told(random, block),
+            22 | 23 => block.contradictions = self.false_reports(random, block),
             _ => {
-                // A batch that everybody can have and nobody may accept.
+                // Use a batch that every node can fetch and that none may accept.
                 let batch = self.invalid_batch();
                 proposal.block.batches.push(batch.digest(self.genesis_hash));
             }
@@ -79,12 +80,12 @@ impl Adversary {
         self.signed(proposal)
     }
 
-    /// Reports of what nobody signed, of an old report once more, or of more than a block may tell.
-    fn told(&self, random: &mut Random, block: &Block) -> Vec<Contradiction> {
-        let told_before: Vec<Contradiction> =
+    /// Returns forged reports, a repeated report, or more reports than a block may carry.
+    fn false_reports(&self, random: &mut Random, block: &Block) -> Vec<Contradiction> {
+        let earlier_reports: Vec<Contradiction> =
             self.blocks.iter().flat_map(|(_, block)| block.contradictions.iter().copied()).collect();
-        if !told_before.is_empty() && random.chance(500) {
-            return vec![random.pick(&told_before)];
+        if !earlier_reports.is_empty() && random.chance(500) {
+            return vec![random.pick(&earlier_reports)];
         }
         let view = View(random.between(1, 50));
         let accused = ValidatorIndex(random.below(self.nodes as u64) as u16);
@@ -96,8 +97,8 @@ impl Adversary {
         vec![forged; random.pick(&[1, 1, 1, bizra_simplex::CONTRADICTIONS_MAX])]
     }
 
-    /// A block on one that was proposed and perhaps never certified: with the certificate of another block, or with a
-    /// notarization that nobody signed.
+    /// Builds on a block that was proposed but perhaps never certified, using another block's certificate or a forged
+    /// notarization.
     pub(crate) fn uncertified(&self, random: &mut Random, proposal: &Proposal) -> Option<Proposal> {
         let mut proposal = proposal.clone();
         let certificate = proposal.justification.as_mut()?;
@@ -109,9 +110,9 @@ impl Adversary {
             .filter(|(_, _, view)| *view < proposal.view)
             .take(4)
             .collect();
-        // A block of a view that was given up since is the one that others still hold and have no certificate of.
-        let given_up = candidates.iter().find(|(.., view)| *view > certificate.view());
-        let (parent, digest, view) = *given_up.or(candidates.get(random.index(candidates.len())))?;
+        // Prefer a block from a skipped view, which other nodes still hold without a certificate.
+        let skipped = candidates.iter().find(|(.., view)| *view > certificate.view());
+        let (parent, digest, view) = *skipped.or(candidates.get(random.index(candidates.len())))?;
         proposal.block.height = parent.height.next();
         proposal.block.parent = digest;
         proposal.block.time_milliseconds = proposal.block.time_milliseconds.max(parent.time_milliseconds);
@@ -122,7 +123,7 @@ impl Adversary {
         Some(self.signed(proposal))
     }
 
-    /// A block on the newest notarized parent but one: it skips a view that may be final. Honest validators must ask for
+    /// Builds on the second-newest notarized parent, skipping a view that may be final. Honest validators must request
     /// a nullification that cannot exist.
     pub(crate) fn fork(&self, proposal: &Proposal) -> Option<Proposal> {
         let newest = proposal.parent_view;

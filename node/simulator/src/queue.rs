@@ -1,4 +1,4 @@
-//! What will happen, ordered by time and then by the order in which it was planned.
+//! The event queue, ordered by time and then by insertion.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,8 +6,8 @@ use bizra_driver::Batch;
 use bizra_simplex::types::{Digest, Epoch};
 use bytes::Bytes;
 
-/// Something that will happen.
-pub(crate) enum Happening {
+/// A scheduled event.
+pub(crate) enum Scheduled {
     Frame { from: usize, to: usize, incarnation: u64, frame: Bytes },
     Wake { node: usize, incarnation: u64 },
     Turn { node: usize },
@@ -21,21 +21,21 @@ pub(crate) enum Happening {
     Reconnect,
     Deafen { node: usize },
     OldVolume { node: usize },
-    Trouble,
+    Disruption,
     Payload,
     Order,
-    Mischief { node: usize },
+    Attack { node: usize },
     Repentance { node: usize },
 }
 
-/// Milliseconds ahead that have a place of their own; nearly everything is planned within them.
+/// The size of the ring in milliseconds. Almost all events are scheduled within this horizon.
 const NEAR: u64 = 2_048;
 
-/// The queue of everything to come: a ring of milliseconds, and an ordered map for what lies beyond it.
+/// A ring with one bucket for each millisecond, and an ordered map for later events.
 pub(crate) struct Queue {
-    near: Vec<VecDeque<Happening>>,
-    far: BTreeMap<u64, VecDeque<Happening>>,
-    /// Everything before has happened; the ring begins here.
+    near: Vec<VecDeque<Scheduled>>,
+    far: BTreeMap<u64, VecDeque<Scheduled>>,
+    /// The start of the ring. All earlier events have been processed.
     now: u64,
 }
 
@@ -46,26 +46,27 @@ impl Default for Queue {
 }
 
 impl Queue {
-    /// Plans something; what is over counts as now.
-    pub(crate) fn push(&mut self, time: u64, happening: Happening) {
+    /// Schedules an event. A time in the past is treated as now.
+    pub(crate) fn push(&mut self, time: u64, scheduled: Scheduled) {
         let time = time.max(self.now);
         if time < self.now + NEAR {
-            self.near[(time % NEAR) as usize].push_back(happening);
+            self.near[(time % NEAR) as usize].push_back(scheduled);
         } else {
-            self.far.entry(time).or_default().push_back(happening);
+            self.far.entry(time).or_default().push_back(scheduled);
         }
     }
 
     /// The next event and its time, if it is due by `end`.
-    pub(crate) fn pop(&mut self, end: u64) -> Option<(u64, Happening)> {
+    pub(crate) fn pop(&mut self, end: u64) -> Option<(u64, Scheduled)> {
         loop {
-            if let Some(happening) = self.near[(self.now % NEAR) as usize].pop_front() {
-                return Some((self.now, happening));
+            if let Some(scheduled) = self.near[(self.now % NEAR) as usize].pop_front() {
+                return Some((self.now, scheduled));
             }
             if self.now >= end {
                 return None;
             }
-            // Nobody has planned for this millisecond since it came near: what was planned before comes first.
+            // This millisecond enters the ring only now, so its bucket is empty and the events scheduled earlier come
+            // first.
             if let Some(entry) = self.far.first_entry().filter(|entry| *entry.key() == self.now + NEAR) {
                 self.near[(self.now % NEAR) as usize] = entry.remove();
             }
@@ -79,19 +80,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_come_by_time_and_then_in_the_order_of_planning() {
+    fn events_are_ordered_by_time_and_then_by_insertion() {
         let mut queue = Queue::default();
         let times = [5, 3, NEAR * 3, 5, NEAR, 3, NEAR * 3, 0];
         for (node, time) in times.into_iter().enumerate() {
-            queue.push(time, Happening::Restart { node });
+            queue.push(time, Scheduled::Restart { node });
         }
         let mut order = Vec::new();
         for end in [2, 5, NEAR * 2, NEAR * 4] {
-            while let Some((time, Happening::Restart { node })) = queue.pop(end) {
+            while let Some((time, Scheduled::Restart { node })) = queue.pop(end) {
                 assert!(time <= end);
-                // Planned late, for the same moment: comes last.
+                // An event scheduled later for the same time comes last.
                 if node == 4 {
-                    queue.push(NEAR * 3, Happening::Restart { node: 9 });
+                    queue.push(NEAR * 3, Scheduled::Restart { node: 9 });
                 }
                 order.push((time, node));
             }

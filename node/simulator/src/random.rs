@@ -1,6 +1,6 @@
-//! The only source of chance: xoshiro256**, seeded through splitmix64 (Blackman and Vigna, 2018).
+//! The only source of randomness: xoshiro256**, seeded through splitmix64 (Blackman and Vigna, 2018).
 
-/// A generator whose whole future is its seed.
+/// A generator whose output is determined by its seed.
 #[derive(Clone, Debug)]
 pub struct Random([u64; 4]);
 
@@ -34,7 +34,7 @@ impl Random {
         ((u128::from(self.number()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A position in something of this length.
+    /// Returns an index below `length`.
     pub fn index(&mut self, length: usize) -> usize {
         self.below(length as u64) as usize
     }
@@ -44,12 +44,12 @@ impl Random {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
 
-    /// True this many times in a thousand.
+    /// Returns true with probability `per_thousand` / 1,000.
     pub fn chance(&mut self, per_thousand: u64) -> bool {
         per_thousand > 0 && self.below(1_000) < per_thousand
     }
 
-    /// One of these.
+    /// Returns a random element.
     pub fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         from[self.index(from.len())]
     }

@@ -1,5 +1,5 @@
-//! Shipped drivers on simulated disks without the [`crate::World`] around them, for runs that choose every event
-//! themselves. The only place outside [`crate::node`] that knows how a driver is made.
+//! Production drivers on simulated disks without a [`crate::World`], for runs that schedule every event themselves.
+//! Only this module and [`crate::node`] construct drivers.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ const WALL_START: u64 = 1_700_000_000_000;
 
 pub(crate) const GENESIS_HASH: Digest = Digest([7; 32]);
 
-/// What all runs of one size share, made once: a signing record is two megabytes to create and to read.
+/// The setup that all runs of one size share. It is built once, because a signing record has two megabytes to create
+/// and read.
 pub(crate) struct Rig {
     settings: Settings,
     schedule: Schedule,
@@ -39,12 +40,12 @@ pub(crate) struct Participant {
 }
 
 impl Rig {
-    /// `validators` of equal power.
+    /// Creates a rig with `validators` of equal power.
     pub(crate) fn new(validators: usize, timing: Timing) -> Result<Self, Halt> {
         Self::of(Schedule::fixed(&vec![1; validators]), timing)
     }
 
-    /// Validators of a schedule that are the same in every epoch.
+    /// Creates a rig for a schedule whose validators are the same in every epoch.
     pub(crate) fn of(schedule: Schedule, timing: Timing) -> Result<Self, Halt> {
         let validators = schedule.of(Epoch(0)).len();
         let nodes = (0..validators).map(|node| (key_of(node), node as u16)).collect();
@@ -78,7 +79,7 @@ impl Rig {
         })
     }
 
-    /// A judge of these validators.
+    /// Returns an oracle for these validators.
     pub(crate) fn oracle(&self, honest: Vec<bool>) -> Oracle {
         Oracle::new(self.schedule.clone(), honest, Arc::clone(&self.book), GENESIS_HASH, &self.genesis)
     }
@@ -88,7 +89,7 @@ impl Rig {
         self.boot_at(validator, Millis(0), skew)
     }
 
-    /// The same at a later time.
+    /// Like [`Self::boot`], at a later time.
     pub(crate) fn boot_at(&self, validator: usize, now: Millis, skew: u64) -> Result<(Participant, Output), Halt> {
         let (written, record) = self.volumes[validator].clone();
         let disk = SimulatedDisk::new(self.genesis.clone(), self.ledger.clone(), self.schedule.blocks(), written);
@@ -102,7 +103,7 @@ impl Rig {
 }
 
 impl Participant {
-    /// One turn; its disk syncs at once, and snapshots take no time.
+    /// Runs one turn. Syncs and snapshots complete instantly.
     pub(crate) fn turn(&mut self, now: u64, inputs: Vec<Input>) -> Result<Output, Halt> {
         let output = self.driver.turn(Millis(now), self.wall + now, inputs)?;
         self.disk.synced();
@@ -112,17 +113,17 @@ impl Participant {
         Ok(output)
     }
 
-    /// What was finalised and executed since this was asked last.
+    /// Takes the changes that were committed since the last call.
     pub(crate) fn take_seen(&self) -> Vec<Change> {
         self.disk.take_seen()
     }
 
-    /// Height of the last finalised block that is synced.
+    /// Height of the last finalized block that is synced.
     pub(crate) fn durable_height(&self) -> u64 {
         self.disk.durable_height()
     }
 
-    /// The view it is in.
+    /// Returns the current view.
     pub(crate) fn view(&self) -> u64 {
         self.driver.core().view().0
     }

@@ -1,5 +1,5 @@
-//! Finality and bytes by network size, with the real messages, the real codec and a fixed matrix of delays. Nodes compute
-//! and sync in no time: what is shown is the protocol's share.
+//! Measures finality latency and traffic by network size, with real messages, the real codec and a fixed delay matrix.
+//! Computation and syncs take no time, so the results show only the protocol's contribution.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -15,8 +15,8 @@ use crate::oracle::{VALID_PAYLOAD, batch_digest};
 use crate::rig::{GENESIS_HASH, Participant, Rig};
 
 /// Round trips in milliseconds between Washington DC, Frankfurt, Tokyo, Sydney and São Paulo: monthly averages that IBM
-/// Cloud published for its regions, 28 September to 27 October 2024 (ibm-cloud-docs/vpc, network-latency.md), rounded up
-/// to even numbers. Within a region 2 ms (its zones: 1.5 to 2.4 ms).
+/// Cloud published for its regions, 28 September to 27 October 2024 (ibm-cloud-docs/vpc, network-latency.md), rounded
+/// up to even numbers. Within a region 2 ms (its zones: 1.5 to 2.4 ms).
 const ROUND_TRIPS: [[u64; 5]; 5] = [
     [2, 92, 170, 214, 120],
     [92, 2, 232, 250, 198],
@@ -25,7 +25,7 @@ const ROUND_TRIPS: [[u64; 5]; 5] = [
     [120, 198, 288, 328, 2],
 ];
 
-/// One more delay in each direction of a slow region, in milliseconds.
+/// The additional delay in each direction for a slow region, in milliseconds.
 const SLOW_MILLISECONDS: u64 = 300;
 
 /// The region that is slow: Tokyo.
@@ -34,20 +34,20 @@ const SLOW_REGION: usize = 2;
 /// A batch: 100 transfers of 256 bytes.
 const BATCH_BYTES: usize = 25_600;
 
-/// Time between two batches, each of the next validator in turn, in milliseconds.
+/// The time between two batches, in milliseconds. The validators take turns as origin.
 const BATCH_INTERVAL: u64 = 50;
 
-/// Virtual time after which a run is given up, in milliseconds.
+/// The virtual time after which a run is aborted, in milliseconds.
 const LONGEST: u64 = 600_000;
 
-/// Where nodes stand and what ails them.
+/// The placement of the nodes and their faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// Every message takes so many milliseconds.
+    /// Every message takes this many milliseconds.
     Equal(u64),
-    /// Five regions, all well.
+    /// Five regions without faults.
     Regions,
-    /// Five regions, and as many validators down as may fail.
+    /// Five regions, with the maximum tolerated number of validators down.
     Down,
     /// Five regions, one of them far slower than usual.
     SlowRegion,
@@ -75,46 +75,47 @@ impl Case {
     }
 }
 
-/// What came of one size and case. Times in virtual milliseconds.
+/// The results for one size and case. Times are in virtual milliseconds.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// Validators.
     pub validators: usize,
     /// The case.
     pub case: Case,
-    /// Blocks that every running validator finalised.
+    /// Blocks that every running validator finalized.
     pub blocks: u64,
     /// From the first sending of a proposal to finality, for every block and validator, ascending.
     pub finality: Vec<u64>,
-    /// From a batch at its origin to the first proposal that names it, ascending: dissemination and waiting for a leader.
+    /// The times from a batch's creation to the first proposal that lists it, in ascending order. They cover
+    /// dissemination and the wait for a leader.
     pub dissemination: Vec<u64>,
     /// Mean delay between two different running validators.
     pub mean_delay: f64,
-    /// Bytes that a validator sends a block, batches left out.
+    /// The bytes that a validator sends per block, excluding batches.
     pub consensus_bytes: u64,
-    /// Bytes that a validator sends a block in batches.
+    /// The bytes of batches that a validator sends per block.
     pub batch_bytes: u64,
 }
 
 impl Row {
-    /// A percentile of ascending numbers; 0 of none.
+    /// Returns a percentile of ascending numbers, or 0 if there are none.
     pub fn percentile(numbers: &[u64], percent: usize) -> u64 {
         numbers.get((numbers.len() * percent / 100).min(numbers.len().saturating_sub(1))).copied().unwrap_or_default()
     }
 }
 
-enum Happening {
+enum Scheduled {
     Frame(usize, Rc<PeerMessage>),
     Wake,
     Client(Bytes),
 }
 
-pub(crate) struct Field {
+pub(crate) struct Testbed {
     case: Case,
     pub(crate) now: u64,
     sequence: u64,
     queue: BinaryHeap<Reverse<(u64, usize, u64)>>,
-    happenings: BTreeMap<u64, Happening>,
+    happenings: BTreeMap<u64, Scheduled>,
     nodes: Vec<Option<Participant>>,
     wakes: Vec<u64>,
     proposed: BTreeMap<Digest, u64>,
@@ -125,9 +126,9 @@ pub(crate) struct Field {
     clients_of: Vec<usize>,
     batches: u64,
     next_batch: u64,
-    /// When each batch came into the world.
+    /// The creation time of each batch.
     pub(crate) births: BTreeMap<Digest, u64>,
-    /// What the first running validator finalised, and when.
+    /// What the first running validator finalized, and when.
     pub(crate) finals: Vec<(Block, u64)>,
 }
 
@@ -138,8 +139,8 @@ fn wire_bytes(message: &PeerMessage) -> u64 {
     length + 1 + varint + 5 + 9
 }
 
-impl Field {
-    /// These validators run, from time 0.
+impl Testbed {
+    /// Starts the `running` validators at time 0.
     pub(crate) fn new(rig: &Rig, validators: usize, case: Case, running: Vec<usize>) -> Result<Self, Halt> {
         let mut field = Self {
             case,
@@ -180,7 +181,7 @@ impl Field {
         Ok(field)
     }
 
-    /// One more validator starts now, on an empty disk. Clients do not know of it.
+    /// Starts another validator on an empty disk. Clients do not send to it.
     pub(crate) fn boot(&mut self, rig: &Rig, node: usize) -> Result<(), Halt> {
         let (participant, output) = rig.boot_at(node, Millis(self.now), 0)?;
         self.nodes[node] = Some(participant);
@@ -188,7 +189,7 @@ impl Field {
         Ok(())
     }
 
-    /// The next turn of any validator. False once nothing happens any more, or for too long.
+    /// Runs the next turn of any validator. Returns false if no events remain or the time limit is reached.
     pub(crate) fn step(&mut self) -> bool {
         if self.now >= LONGEST || !self.advance() {
             return false;
@@ -200,14 +201,14 @@ impl Field {
             let mut payload = vec![VALID_PAYLOAD; BATCH_BYTES];
             payload[1..9].copy_from_slice(&self.batches.to_be_bytes());
             let at = self.now + 1;
-            self.push(at, node, Happening::Client(payload.into()));
+            self.push(at, node, Scheduled::Client(payload.into()));
         }
         true
     }
 
-    fn push(&mut self, time: u64, node: usize, happening: Happening) {
+    fn push(&mut self, time: u64, node: usize, scheduled: Scheduled) {
         self.sequence += 1;
-        self.happenings.insert(self.sequence, happening);
+        self.happenings.insert(self.sequence, scheduled);
         self.queue.push(Reverse((time, node, self.sequence)));
     }
 
@@ -259,14 +260,14 @@ impl Field {
             let message = Rc::new(message);
             for to in running {
                 let at = self.now + self.case.delay(node, to);
-                self.push(at, to, Happening::Frame(node, Rc::clone(&message)));
+                self.push(at, to, Scheduled::Frame(node, Rc::clone(&message)));
             }
         }
         if let Some(wake) = output.wake {
             let at = wake.0.max(self.now + 1);
             if self.wakes[node] <= self.now || at < self.wakes[node] {
                 self.wakes[node] = at;
-                self.push(at, node, Happening::Wake);
+                self.push(at, node, Scheduled::Wake);
             }
         }
     }
@@ -288,10 +289,10 @@ impl Field {
         {
             self.queue.pop();
             match self.happenings.remove(&sequence) {
-                Some(Happening::Frame(from, message)) => inputs.push(Input::Message(from as u16, (*message).clone())),
-                Some(Happening::Wake) if !inputs.contains(&Input::Tick) => inputs.push(Input::Tick),
-                Some(Happening::Client(payload)) => inputs.push(Input::Payload(payload)),
-                Some(Happening::Wake) | None => {}
+                Some(Scheduled::Frame(from, message)) => inputs.push(Input::Message(from as u16, (*message).clone())),
+                Some(Scheduled::Wake) if !inputs.contains(&Input::Tick) => inputs.push(Input::Tick),
+                Some(Scheduled::Client(payload)) => inputs.push(Input::Payload(payload)),
+                Some(Scheduled::Wake) | None => {}
             }
         }
         self.turn(node, inputs);
@@ -299,22 +300,22 @@ impl Field {
     }
 }
 
-/// Runs `validators` until each has finalised `blocks`.
+/// Runs `validators` until each has finalized `blocks` blocks.
 ///
 /// # Errors
-/// If a driver does not start.
+/// Fails if a driver does not start.
 pub fn run(validators: usize, case: Case, blocks: u64) -> Result<Row, Halt> {
     let rig = Rig::new(validators, Timing::default())?;
     let down = if case == Case::Down { (validators - 1) / 3 } else { 0 };
-    // Spread over the regions and the rotation.
+    // Spread the failed validators over the regions and the rotation.
     let is_down = |node: usize| down > 0 && node % 3 == 1 && node / 3 < down;
     let running: Vec<usize> = (0..validators).filter(|node| !is_down(*node)).collect();
     let pairs =
         running.iter().flat_map(|from| running.iter().map(move |to| (*from, *to))).filter(|(from, to)| from != to);
     let delays: Vec<u64> = pairs.map(|(from, to)| case.delay(from, to)).collect();
     let mean_delay = delays.iter().sum::<u64>() as f64 / delays.len().max(1) as f64;
-    let mut field = Field::new(&rig, validators, case, running.clone())?;
-    let least = |field: &Field| running.iter().map(|node| field.heights[*node]).min().unwrap_or_default();
+    let mut field = Testbed::new(&rig, validators, case, running.clone())?;
+    let least = |field: &Testbed| running.iter().map(|node| field.heights[*node]).min().unwrap_or_default();
     while least(&field) < blocks && field.step() {}
     let mut row = field.row;
     row.mean_delay = mean_delay;

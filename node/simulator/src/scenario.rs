@@ -1,22 +1,23 @@
-//! What one seed means: who takes part, which faults may happen, and when they end.
+//! The scenario that a seed defines: the participants, the possible faults, and when the faults end.
 
-use crate::adversary::Behaviour;
-use crate::network::{Order, Weather};
+use crate::adversary::Behavior;
+use crate::network::{Conditions, Order};
 use crate::random::Random;
 use crate::schedule::Schedule;
 use crate::world::LIVENESS_BOUND;
 use bizra_simplex::Protocol;
 
-/// Something that chance does to the nodes and links while faults last.
+/// A random event that affects nodes or links during the fault phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Disruption {
     /// One node loses power.
     Crash,
-    /// One node loses power inside its next commits.
+    /// One node loses power during one of its next commits.
     CrashInCommit,
-    /// One node loses power in the middle of its next sending.
+    /// One node loses power during its next send.
     CrashInSend,
-    /// One process is killed, its machine goes on; half of the time that loses power soon after.
+    /// One process is killed while its machine keeps running. In half of the cases, the machine loses power soon
+    /// afterward.
     Kill,
     /// All nodes lose power.
     CrashOfAll,
@@ -26,13 +27,13 @@ pub enum Trouble {
     WriteError,
     /// One of the next reads of a node fails.
     ReadError,
-    /// The wall clock of one node is set.
+    /// The wall clock of one node jumps.
     ClockStep,
-    /// One node stands still.
+    /// One node pauses.
     Pause,
-    /// The network falls into two parts.
+    /// The network splits into two parts.
     Partition,
-    /// One node is heard by nobody, or hears nobody.
+    /// One node can either not send or not receive.
     OneWayPartition,
     /// One node loses its database and keeps its signing record.
     LoseDatabase,
@@ -42,62 +43,63 @@ pub enum Trouble {
     Reconnect,
 }
 
-const TROUBLES: [Trouble; 15] = [
-    Trouble::Crash,
-    Trouble::CrashInCommit,
-    Trouble::CrashInSend,
-    Trouble::Kill,
-    Trouble::CrashOfAll,
-    Trouble::SlowDisk,
-    Trouble::WriteError,
-    Trouble::ReadError,
-    Trouble::ClockStep,
-    Trouble::Pause,
-    Trouble::Partition,
-    Trouble::OneWayPartition,
-    Trouble::LoseDatabase,
-    Trouble::OldVolume,
-    Trouble::Reconnect,
+const DISRUPTIONS: [Disruption; 15] = [
+    Disruption::Crash,
+    Disruption::CrashInCommit,
+    Disruption::CrashInSend,
+    Disruption::Kill,
+    Disruption::CrashOfAll,
+    Disruption::SlowDisk,
+    Disruption::WriteError,
+    Disruption::ReadError,
+    Disruption::ClockStep,
+    Disruption::Pause,
+    Disruption::Partition,
+    Disruption::OneWayPartition,
+    Disruption::LoseDatabase,
+    Disruption::OldVolume,
+    Disruption::Reconnect,
 ];
 
-/// A run before it runs.
+/// The parameters of one run.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The seed it came from.
     pub seed: u64,
     /// Power of each validator.
     pub powers: Vec<u64>,
-    /// What each Byzantine validator does, by index; together below a third of the power.
-    pub byzantine: Vec<(usize, Vec<Behaviour>)>,
-    /// Nodes without a vote at the start.
+    /// The strategies of each Byzantine validator, by index. Together they hold less than a third of the power.
+    pub byzantine: Vec<(usize, Vec<Behavior>)>,
+    /// The number of nodes that are not validators at the start.
     pub full_nodes: usize,
-    /// Who validates when.
+    /// The validators of each epoch.
     pub schedule: Schedule,
-    /// When each node gets the binary of the latest version, in virtual milliseconds; `None` if it has it from the start.
+    /// When each node gets the binary of the latest version, in virtual milliseconds; `None` if it has it from the
+    /// start.
     pub upgrades: Vec<Option<u64>>,
-    /// The network while faults last.
-    pub weather: Weather,
-    /// The network afterwards.
-    pub calm: Weather,
-    /// What may happen, and how often: mean milliseconds between two troubles.
-    pub troubles: Vec<Trouble>,
-    /// Mean time between two troubles, in milliseconds.
-    pub trouble_interval: u64,
+    /// The network conditions during the fault phase.
+    pub conditions: Conditions,
+    /// The network conditions after the fault phase.
+    pub calm: Conditions,
+    /// The disruptions that may occur.
+    pub disruptions: Vec<Disruption>,
+    /// The mean time between two disruptions, in milliseconds.
+    pub disruption_interval: u64,
     /// Mean time between two payloads while clients are busy, in milliseconds.
     pub payload_interval: u64,
-    /// Clients pause now and then.
+    /// Whether clients pause occasionally.
     pub clients_pause: bool,
     /// Wall clock error of each node, in milliseconds.
     pub skews: Vec<i64>,
-    /// How much too fast each node's clocks run, in millionths.
+    /// The rate error of each node's clocks, in parts per million.
     pub drifts: Vec<i64>,
     /// When faults end, in virtual milliseconds.
     pub heal_at: u64,
-    /// A node that is nearer to everybody than they are to each other.
-    pub swift: Option<usize>,
-    /// When the liars begin to say the truth.
-    pub repent_at: Option<u64>,
-    /// Virtual milliseconds after the end of faults within which everything owed must have happened.
+    /// A node with a lower latency to all others than they have to each other.
+    pub low_latency_node: Option<usize>,
+    /// The time from which the Byzantine validators behave honestly.
+    pub honest_from: Option<u64>,
+    /// The virtual milliseconds after the fault phase within which all pending work must be complete.
     pub liveness_bound: u64,
 }
 
@@ -107,22 +109,23 @@ impl Scenario {
         Self::draw(seed, 500)
     }
 
-    /// The same without the long runs with few faults: most errors show sooner where much goes wrong.
-    pub fn restless(seed: u64) -> Self {
+    /// Like [`Self::new`], but never a long run with few faults. Most bugs appear sooner when faults are frequent.
+    pub fn with_frequent_faults(seed: u64) -> Self {
         Self::draw(seed, 0)
     }
 
     fn draw(seed: u64, steady_per_thousand: u64) -> Self {
         let random = &mut Random::new(seed ^ 0x5ce0_a210);
-        // Some networks run for long with few faults: an error that needs many views to show has time to.
+        // Some networks run for a long time with few faults, to expose bugs that need many views.
         let steady = random.chance(steady_per_thousand);
-        // Messages grow with the square of the nodes: the long runs are mostly small.
+        // The number of messages is quadratic in the number of nodes, so most long runs are small.
         let count = if steady && random.chance(950) { 4 } else { random.pick(&[4, 4, 4, 4, 5, 6, 7]) };
         let equal = random.chance(750);
         let powers: Vec<u64> = (0..count).map(|_| if equal { 10 } else { random.between(5, 15) }).collect();
         let byzantine = byzantine(random, seed, &powers, steady);
         let full_nodes = usize::from(random.chance(if steady { 20 } else { 150 }));
-        // Short epochs, in which owners change who validates, or none at all. Who joins later is a full node until then.
+        // Use either short epochs, in which owners change the validators, or no epochs. A node that joins later is a
+        // full node until then.
         let epoch_blocks = if random.chance(500) { Some(random.pick(&[16, 32, 32, 64])) } else { None };
         let more = if steady && random.chance(700) { 1 } else { 2 };
         let full_nodes = full_nodes + if epoch_blocks.is_some() { more } else { 0 };
@@ -131,8 +134,8 @@ impl Scenario {
             None => Schedule::fixed(&powers),
         };
         let heal_at = if steady { random.between(300_000, 1_200_000) } else { random.between(20_000, 60_000) };
-        // Half of the networks with epochs begin with old rules and are upgraded while they run, one node after the
-        // other; the last one may be late.
+        // Half of the networks with epochs start with an old version and are upgraded one node at a time. The last node
+        // may be late.
         let old = schedule.blocks().is_some() && random.chance(500);
         let late = random.chance(700).then(|| random.index(count));
         let upgrade = |random: &mut Random, node: usize| {
@@ -142,10 +145,10 @@ impl Scenario {
         };
         let upgrades = (0..count + full_nodes).map(|node| upgrade(random, node)).collect();
         let schedule = if old { schedule.beginning_with(Protocol::V1) } else { schedule };
-        // Some networks are local: views follow each other fast, and hundreds of slots of a signing record wrap around.
+        // Some networks are local, so views are fast and the hundreds of slots in a signing record wrap around.
         let local = random.chance(120);
         let distant = !local && random.chance(100);
-        // A few are slower than the first timeout: only one that backs off ever sees a proposal in time.
+        // A few networks are slower than the base timeout, so proposals arrive in time only after a backoff.
         let remote = !steady && !local && !distant && random.chance(60);
         let delay_min = if remote {
             1_100
@@ -163,22 +166,23 @@ impl Scenario {
                 random.between(1, 60)
             };
         let order = if random.chance(600) { Order::Mixed } else { Order::Kept };
-        let calm = Weather { delay_min, delay_max, loss: 0, duplication: 0, spikes: 0, spike_max: delay_max, order };
+        let calm = Conditions { delay_min, delay_max, loss: 0, duplication: 0, spikes: 0, spike_max: delay_max, order };
         let sometimes = |random: &mut Random, most: u64| if random.chance(400) { random.between(1, most) } else { 0 };
-        let weather = Weather {
+        let conditions = Conditions {
             loss: sometimes(random, 200),
             duplication: sometimes(random, 100),
             spikes: sometimes(random, 50),
             spike_max: delay_max + random.between(50, 3_000),
             ..calm
         };
-        // Each seed leaves some kinds of trouble out: rare combinations come up that a uniform mix would drown.
-        let troubles: Vec<Trouble> = TROUBLES.into_iter().filter(|_| random.chance(600)).collect();
+        // Each seed omits some kinds of disruption. This produces rare combinations that a uniform mix would hide.
+        let disruptions: Vec<Disruption> = DISRUPTIONS.into_iter().filter(|_| random.chance(600)).collect();
         let wrong_clocks = random.chance(200);
         let skew =
             |random: &mut Random| if wrong_clocks { random.between(0, 600_000).cast_signed() - 300_000 } else { 0 };
         let skews = (0..count + full_nodes).map(|_| skew(random)).collect();
-        // Quartz is off by hundreds of millionths at the worst, virtual machines now and then by far more.
+        // Quartz clocks are off by at most hundreds of parts per million, but virtual machines are sometimes off by far
+        // more.
         let drift = if random.chance(250) { random.pick(&[500, 500, 50_000]) } else { 0 };
         let drifts =
             (0..count + full_nodes).map(|_| random.between(0, 2 * drift).cast_signed() - drift.cast_signed()).collect();
@@ -189,10 +193,10 @@ impl Scenario {
             full_nodes,
             schedule,
             upgrades,
-            weather,
+            conditions,
             calm,
-            troubles,
-            trouble_interval: random.pick(if local {
+            disruptions,
+            disruption_interval: random.pick(if local {
                 &[4_000, 10_000, 20_000]
             } else {
                 &[300, 1_500, 4_000, 10_000, 20_000]
@@ -202,23 +206,23 @@ impl Scenario {
             skews,
             drifts,
             heal_at,
-            swift: None,
-            repent_at: None,
+            low_latency_node: None,
+            honest_from: None,
             liveness_bound: if remote { 10 * LIVENESS_BOUND } else { LIVENESS_BOUND },
         };
         if steady {
-            scenario.settle_down(random);
+            scenario.make_long_running(random);
         }
         scenario
     }
 
-    /// Few faults for many minutes.
-    fn settle_down(&mut self, random: &mut Random) {
-        let weather = &mut self.weather;
-        weather.loss = weather.loss.min(3);
-        weather.duplication = weather.duplication.min(3);
-        weather.spikes = weather.spikes.min(3);
-        self.trouble_interval = random.pick(&[15_000, 30_000, 60_000]);
+    /// Converts the scenario to a long run with few faults.
+    fn make_long_running(&mut self, random: &mut Random) {
+        let conditions = &mut self.conditions;
+        conditions.loss = conditions.loss.min(3);
+        conditions.duplication = conditions.duplication.min(3);
+        conditions.spikes = conditions.spikes.min(3);
+        self.disruption_interval = random.pick(&[15_000, 30_000, 60_000]);
         self.payload_interval = random.pick(&[200, 400]);
     }
 
@@ -227,21 +231,21 @@ impl Scenario {
         self.powers.len() + self.full_nodes
     }
 
-    /// What a node does if it is Byzantine.
-    pub fn behaviours(&self, node: usize) -> Option<&[Behaviour]> {
-        self.byzantine.iter().find(|(index, _)| *index == node).map(|(_, behaviours)| &behaviours[..])
+    /// Returns a node's strategies if it is Byzantine.
+    pub fn behaviors(&self, node: usize) -> Option<&[Behavior]> {
+        self.byzantine.iter().find(|(index, _)| *index == node).map(|(_, behaviors)| &behaviors[..])
     }
 }
 
 /// Chooses Byzantine validators below a third of the power.
-fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Vec<(usize, Vec<Behaviour>)> {
+fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Vec<(usize, Vec<Behavior>)> {
     let total: u64 = powers.iter().sum();
-    let mut chosen: Vec<(usize, Vec<Behaviour>)> = Vec::new();
-    // Without any, the network goes on while a node is away, which then has much to catch up.
+    let mut chosen: Vec<(usize, Vec<Behavior>)> = Vec::new();
+    // Without Byzantine validators, the chain continues while a node is down, which then has a lot to catch up on.
     if random.chance(400) {
         return chosen;
     }
-    // Drawn apart, so that a seed of which a test tells keeps its meaning.
+    // Use separate generators, so that the seeds that tests refer to keep their meaning.
     let later = &mut Random::new(seed ^ 0x57a2_7e00);
     let latest = &mut Random::new(seed ^ 0x1a7e_5700);
     let mut power = 0;
@@ -250,19 +254,19 @@ fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Ve
         let node = (first + step) % powers.len();
         if 3 * (power + powers[node]) < total {
             power += powers[node];
-            let mut has = |behaviour: &Behaviour| match behaviour {
-                Behaviour::Starve => later.chance(450),
-                Behaviour::Twist
-                | Behaviour::Copy
-                | Behaviour::InventBatches
-                | Behaviour::InventBranches
-                | Behaviour::Tease => {
-                    // They talk much: a long run would never end.
+            let mut has = |behavior: &Behavior| match behavior {
+                Behavior::Starve => later.chance(450),
+                Behavior::Twist
+                | Behavior::Copy
+                | Behavior::InventBatches
+                | Behavior::InventBranches
+                | Behavior::Tease => {
+                    // These strategies send so many messages that a long run would take too long.
                     !steady && latest.chance(100)
                 }
                 _ => random.chance(450),
             };
-            chosen.push((node, Behaviour::ALL.iter().copied().filter(|behaviour| has(behaviour)).collect()));
+            chosen.push((node, Behavior::ALL.iter().copied().filter(|behavior| has(behavior)).collect()));
         }
     }
     chosen

@@ -1,5 +1,5 @@
-//! Who validates in which epoch: what the finalised chain has named so far, for whoever looks at a run from outside. The
-//! nodes compute it for themselves, with the shipped rules, in [`crate::ledger`].
+//! The validators of each epoch, as far as the finalized chain has determined them, for observers of a run. The nodes
+//! compute the sets themselves with the production rules, in [`crate::ledger`].
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,10 +13,10 @@ use crate::accounts::account_of;
 /// Validators of an epoch, as (node, power); the position is the index.
 pub type Seats = Arc<Vec<(usize, u64)>>;
 
-/// The sets named so far, each with the accounts that own its validators.
+/// The sets determined so far, each with the accounts that own its validators.
 type Named = Vec<(Seats, Arc<Vec<usize>>)>;
 
-/// Validators of each epoch. Copies share what the chain names.
+/// The validators of each epoch. Clones share the list of sets.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     blocks: Option<u64>,
@@ -35,26 +35,27 @@ pub(crate) fn node_of(key: [u8; 32]) -> usize {
 }
 
 impl Schedule {
-    /// The same validators for ever: nodes 0, 1, … with these powers, each of the account of the same number.
+    /// Returns a schedule that never changes: nodes 0, 1, … with these powers, each owned by the account with the same
+    /// number.
     pub fn fixed(powers: &[u64]) -> Self {
         let seats = (Arc::new(powers.iter().copied().enumerate().collect()), Arc::new((0..powers.len()).collect()));
         Self { blocks: None, named: Arc::new(Mutex::new(vec![seats])), first: Protocol::LATEST }
     }
 
-    /// These validators first, `blocks` from one cut-off height to the next.
+    /// Returns a schedule with these initial validators and `blocks` blocks between cut-off heights.
     pub fn repeated(blocks: u64, powers: &[u64]) -> Self {
         Self { blocks: Some(blocks), ..Self::fixed(powers) }
     }
 
-    /// The same, beginning with this version of the protocol.
+    /// Sets the protocol version of the first epoch.
     #[must_use]
     pub fn beginning_with(self, first: Protocol) -> Self {
         Self { first, ..self }
     }
 
-    /// The same before anything was named, for a run of its own.
+    /// Returns an independent copy that has only the first set, for a new run.
     #[must_use]
-    pub fn anew(&self) -> Self {
+    pub fn fresh_copy(&self) -> Self {
         let first = self.named().first().cloned();
         Self { named: Arc::new(Mutex::new(first.into_iter().collect())), ..self.clone() }
     }
@@ -63,7 +64,7 @@ impl Schedule {
         self.named.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The chain has named the next epoch's validators.
+    /// Appends the next epoch's validators.
     pub(crate) fn name(&self, set: &ValidatorSetRecord) {
         let seats = set.members.iter().map(|member| (node_of(member.consensus_key), member.power)).collect();
         let owners = set.members.iter().map(|member| account_of(member.owner).unwrap_or(usize::MAX)).collect();
@@ -85,14 +86,14 @@ impl Schedule {
         Height(self.blocks.map_or(u64::MAX, |blocks| blocks.saturating_mul(epoch.0.saturating_add(1))))
     }
 
-    /// Validators of an epoch; of one that the chain has not named yet, the last that it has.
+    /// Returns the validators of an epoch, or the last known set if the chain has not determined that epoch yet.
     pub fn of(&self, epoch: Epoch) -> Seats {
         let named = self.named();
         let last = named.len() - 1;
         Arc::clone(&named[last.min(usize::try_from(epoch.0).unwrap_or(last))].0)
     }
 
-    /// The accounts that own them.
+    /// Returns the accounts that own an epoch's validators.
     pub(crate) fn owners(&self, epoch: Epoch) -> Arc<Vec<usize>> {
         let named = self.named();
         let last = named.len() - 1;
@@ -109,7 +110,7 @@ impl Schedule {
         self.of(epoch).iter().position(|(member, _)| *member == node).map(|position| position as u16)
     }
 
-    /// True if the node may come to validate.
+    /// Returns true if the node can ever be a validator.
     pub fn ever(&self, node: usize) -> bool {
         self.blocks.is_some() || self.of(Epoch(0)).iter().any(|(member, _)| *member == node)
     }

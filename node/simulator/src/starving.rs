@@ -1,6 +1,5 @@
-//! Attacks on what a node has and has not executed: one validator is kept from bodies of a block, so that it stands at a
-//! final block that it cannot execute, and is asked to order once more what it still holds; and finality is claimed with
-//! signatures that nobody made.
+//! Attacks on execution. One denies a validator the bodies of a block, so that it stalls at a finalized block, and then
+//! proposes batches that it still holds a second time. Another claims finality with forged signatures.
 
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{Batch, Destination};
@@ -21,14 +20,14 @@ const WAITING_BLOCKS: usize = 6;
 const FORGED_BLOCKS: usize = 4;
 
 impl Adversary {
-    /// Chooses whom to starve from now on.
+    /// Chooses a new victim.
     pub(crate) fn choose_victim(&mut self, random: &mut Random) {
         let others: Vec<usize> = self.others().collect();
         self.victim = others.get(random.index(others.len())).copied();
         self.withheld.clear();
     }
 
-    /// Hands a batch to everybody who is to have it but the victim.
+    /// Sends a batch to all its recipients except the victim.
     pub(crate) fn starve(&mut self, faults: &mut Faults, to: Destination, batch: &Batch, sends: &mut Sends) {
         let is_meant = |node: &usize| match to {
             Destination::All => true,
@@ -55,7 +54,8 @@ impl Adversary {
         }
     }
 
-    /// D3: orders once more what is final and what the victim, which waits for a body below, has not executed yet.
+    /// D3: returns a proposal that repeats finalized batches that the victim has not executed, because it waits for an
+    /// earlier body.
     pub(crate) fn again(&self, random: &mut Random, proposal: &Proposal) -> Option<Proposal> {
         let waiting = self.chain(self.finalized?.digest, WAITING_BLOCKS);
         let is_withheld = |batch: &Digest| self.withheld.contains(batch);
@@ -71,7 +71,7 @@ impl Adversary {
         Some(self.signed(again))
     }
 
-    /// A range up to a block that was just proposed, with the finalize votes of everybody, none signed by them.
+    /// Returns a range up to a newly proposed block, with forged finalize votes from all validators.
     pub(crate) fn forged_range(&self, proposal: &Proposal) -> PeerMessage {
         let vote = Vote { kind: VoteKind::Finalize, ..proposal.vote() };
         let signature = self.sign(&vote.signed_bytes(self.genesis_hash));
@@ -80,7 +80,7 @@ impl Adversary {
         PeerMessage::Range(self.chain(vote.digest, FORGED_BLOCKS), Certificate { vote, signatures })
     }
 
-    /// The remembered blocks from at most `most` below up to this one, lowest first.
+    /// Returns at most `most` remembered blocks that end at `digest`, lowest first.
     fn chain(&self, digest: Digest, most: usize) -> Vec<Block> {
         let mut blocks = Vec::new();
         let mut next = digest;

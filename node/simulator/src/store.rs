@@ -1,4 +1,4 @@
-//! What a database and a signing record contain.
+//! The contents of a simulated database and signing record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::ledger::Ledger;
 
-/// A change as all copies of a volume share it.
+/// A change, in a form that all copies of a volume can share.
 #[derive(Debug)]
 pub(crate) enum Written {
     Block(Digest, Rc<Block>),
@@ -24,7 +24,7 @@ pub(crate) enum Written {
     Forget(Vec<Digest>),
     Evidence(PublicKey, Contradiction),
     HighestVote(PublicKey, SignedVote),
-    /// A process has ended with the effects since the last checkpoint in its memory.
+    /// A process exited while the effects since the last checkpoint were only in memory.
     EffectsLost,
 }
 
@@ -61,16 +61,16 @@ pub(crate) struct Store {
     pub(crate) batches: BTreeMap<Digest, Batch>,
     ordered: BTreeSet<Digest>,
     executed: Height,
-    /// What execution has come to: a hash over the executed chain.
+    /// The execution state: a hash over the executed chain.
     state: Digest,
     checkpoints: BTreeMap<Height, Checkpoint>,
-    /// Roots by epoch.
+    /// Snapshot roots by epoch.
     snapshots: BTreeMap<Epoch, Digest>,
     /// Accounts, stakes, validators.
     pub(crate) ledger: Ledger,
-    /// The same at the last checkpoint, and the state there.
+    /// The ledger and the execution state at the last checkpoint.
     sealed: (Rc<Ledger>, Digest),
-    /// The same before the first block.
+    /// The ledger at the genesis.
     origin: Rc<Ledger>,
     /// Blocks from one cut-off to the next.
     epoch_blocks: Option<u64>,
@@ -108,7 +108,7 @@ impl Store {
         }
     }
 
-    /// Everything but the signing record is gone; a ledger starts from its genesis.
+    /// Deletes everything except the signing record, and resets the ledger to the genesis.
     pub(crate) fn lose_database(&mut self) {
         let signing = std::mem::take(&mut self.signing);
         let fresh = Self::new(self.genesis.clone(), Ledger::clone(&self.origin), self.epoch_blocks);
@@ -161,8 +161,8 @@ impl Store {
                 self.executed = Height(self.ledger.height());
             }
             Written::Forget(digests) => digests.iter().for_each(|digest| drop(self.batches.remove(digest))),
-            Written::Evidence(key, told) => {
-                self.evidence.insert((*key, told.first.vote.epoch), *told);
+            Written::Evidence(key, report) => {
+                self.evidence.insert((*key, report.first.vote.epoch), *report);
             }
             Written::HighestVote(key, vote) => {
                 self.highest_votes.insert(*key, *vote);
@@ -191,7 +191,7 @@ impl Store {
             batches: unordered.map(|(_, batch)| batch.clone()).collect(),
             executed: self.executed,
             highest_votes: self.highest_votes.iter().map(|(key, vote)| (*key, *vote)).collect(),
-            evidence: self.evidence.iter().map(|((key, _), told)| (*key, *told)).collect(),
+            evidence: self.evidence.iter().map(|((key, _), report)| (*key, *report)).collect(),
         }
     }
 
@@ -231,14 +231,15 @@ impl Store {
         self.snapshots.get(&epoch).copied()
     }
 
-    /// Epochs from the one before the running one on whose cut-offs are executed and have no snapshot.
+    /// Returns the epochs, starting with the previous one, whose cut-off is executed but has no snapshot.
     pub(crate) fn snapshots_to_make(&self) -> Vec<Epoch> {
         let first = self.anchor.block.epoch.0.saturating_sub(1);
         let executed = (first..).map(Epoch).take_while(|epoch| self.cutoff(*epoch) <= self.executed);
         executed.filter(|epoch| !self.snapshots.contains_key(epoch)).collect()
     }
 
-    /// V2, S4: a finalize vote recorded after `since`, above the last finalised block, whose notarization is not here.
+    /// V2, S4: returns a finalize vote that was recorded after `since`, is above the last finalized block, and has no
+    /// stored notarization.
     pub(crate) fn unfounded(&self, record: &SigningRecord, since: Moment) -> Option<Vote> {
         let last = &self.anchor.block;
         let (epoch, above) =
@@ -253,12 +254,12 @@ impl Store {
             })
     }
 
-    /// The latest vote of a key that is kept here.
+    /// Returns the epoch and view of the highest stored vote of a key.
     pub(crate) fn highest_vote(&self, key: PublicKey) -> Option<Moment> {
         self.highest_votes.get(&key).map(|signed| (signed.vote.epoch, signed.vote.view))
     }
 
-    /// Last finalised block: its height, its digest as stored, and the height executed.
+    /// Last finalized block: its height, its digest as stored, and the height executed.
     pub(crate) fn tip(&self) -> (Height, Digest, Height) {
         (self.anchor.height(), self.anchor.digest, self.executed)
     }
@@ -288,7 +289,7 @@ mod tests {
     use crate::schedule::{Schedule, key_of};
     use bizra_driver::signing_record::Binding;
 
-    /// V2, S4: what `finalize_before_notarization` breaks, and what the loss of a database excuses.
+    /// V2, S4: the invariant that `finalize_before_notarization` breaks, and its exception for a lost database.
     #[test]
     fn a_recorded_finalize_vote_without_its_notarization_is_found() {
         let genesis = Block::genesis(Digest([7; 32]), 0);
@@ -307,7 +308,7 @@ mod tests {
         let finalize = vote(2, VoteKind::Finalize);
         record.reserve(&[vote(2, VoteKind::Notarize), vote(1, VoteKind::Nullify), finalize]).unwrap();
         let since = Moment::default();
-        // The notarization of another view, or of another block of this one, is none.
+        // A notarization of another view, or of another block in this view, does not count.
         store.apply(&certified(vote(1, VoteKind::Notarize)));
         store.apply(&certified(Vote { digest: Digest([9; 32]), ..vote(2, VoteKind::Notarize) }));
         assert_eq!(store.unfounded(&record, since), Some(finalize));

@@ -1,12 +1,14 @@
-//! Twins (Bano et al., 2020): a Byzantine validator is two honest processes with one key that do not know of each other.
-//! What equivocation, amnesia and double voting can do to the network, some split of it between twins does; and the
-//! splits can be enumerated.
+//! Twins (Bano et al., 2020): a Byzantine validator is modeled as two honest processes that share a key and are unaware
+//! of each other. Partitioning the network between the twins reproduces equivocation, amnesia and double voting, and
+//! the partitions can be enumerated.
 //!
-//! A plan says which validators have twins and, for each of the first [`VIEWS`] views, which processes hear each other.
-//! Leaders take turns, so a rotation that begins `offset` validators later is the usual one with the twin moved by as
-//! many. The split of a view holds for messages of that view, until the network leaves the view, but at most for [`HOLD`]:
-//! without an end, no view would follow one in which neither side has a quorum. Then everything is healed, and every
-//! honest validator must finalise [`LIVENESS_BLOCKS`] more blocks within [`LIVENESS_BOUND`].
+//! A plan specifies which validators have twins and, for each of the first [`VIEWS`] views, which processes can
+//! communicate. Leaders take turns, so starting the rotation `offset` validators later is equivalent to moving the twin
+//! by that many.
+//!
+//! A view's partition applies to the messages of that view until the network leaves the view, but at most for [`HOLD`].
+//! Without that limit, a view in which neither side has a quorum would never end. Afterward the network is healed, and
+//! every honest validator must finalize [`LIVENESS_BLOCKS`] more blocks within [`LIVENESS_BOUND`].
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,7 +24,7 @@ use crate::oracle::Oracle;
 use crate::random::Random;
 use crate::rig::{Participant, Rig};
 
-/// Views with a split of their own.
+/// The number of views that have their own partition.
 pub const VIEWS: usize = 4;
 
 /// Longest time that a view's split lasts, in virtual milliseconds: two timeouts and a resend.
@@ -31,13 +33,13 @@ const HOLD: u64 = 100;
 /// Virtual milliseconds after which the network is healed whatever view it is in.
 const LONGEST: u64 = 2 * VIEWS as u64 * HOLD;
 
-/// Virtual milliseconds after the last split within which honest validators must finalise again.
+/// Virtual milliseconds after the last split within which honest validators must finalize again.
 const LIVENESS_BOUND: u64 = 10_000;
 
-/// Blocks that they must finalise by then.
+/// Blocks that they must finalize by then.
 const LIVENESS_BLOCKS: u64 = 2;
 
-/// Every message takes one millisecond; the rest is scaled to that.
+/// The protocol durations, scaled to a message delay of one millisecond.
 const TIMING: Timing = Timing {
     base_milliseconds: 20,
     cap_milliseconds: 160,
@@ -76,8 +78,8 @@ impl Plan {
         process >= 2 * self.twins
     }
 
-    /// True if exchanging every validator with its twin does not give a plan that comes earlier in the enumeration.
-    fn is_first_of_its_kind(&self) -> bool {
+    /// Returns true unless swapping every validator with its twin gives a plan that comes earlier in the enumeration.
+    fn is_canonical(&self) -> bool {
         let mask = (1 << self.twins) - 1;
         let swapped = self.splits.map(|split| {
             let (first, second) = (split & mask, split >> self.twins & mask);
@@ -90,53 +92,54 @@ impl Plan {
 /// Which plans to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// Every plan with one twin; of two that differ by exchanging the twins, one.
+    /// Every plan with one twin, except for those that differ from another only by swapping the twins.
     All,
-    /// So many, drawn from the seed.
+    /// A random sample of plans.
     Sample {
-        /// How many.
+        /// The number of plans.
         count: u64,
         /// The seed.
         seed: u64,
     },
 }
 
-/// What came of one plan.
+/// The result of one plan.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// Broken promises.
+    /// The violated invariants.
     pub violations: Vec<String>,
-    /// Validators that evidence names.
+    /// The validators that evidence identifies.
     pub accused: BTreeSet<usize>,
-    /// Highest finalised block.
+    /// Highest finalized block.
     pub blocks: u64,
 }
 
 impl Outcome {
-    /// True if two honest validators finalised different blocks at one height.
+    /// Returns true if two honest validators finalized different blocks at one height.
     pub fn is_forked(&self) -> bool {
         self.violations.iter().any(|what| what.contains("agreement:"))
     }
 }
 
-/// What came of many plans.
+/// The combined results of many plans.
 #[derive(Debug)]
 pub struct Summary {
-    /// Plans there are before twins are exchanged.
+    /// The number of plans, including symmetric ones.
     pub total: u64,
     /// Plans run.
     pub scenarios: u64,
     /// Plans in which evidence was found.
     pub with_evidence: u64,
-    /// Blocks finalised, summed.
+    /// Blocks finalized, summed.
     pub blocks: u64,
-    /// Plans that broke a promise, with the first promise broken.
+    /// The plans with a violation, each with its first one.
     pub violations: Vec<(Plan, String)>,
-    /// Plans in which honest validators finalised different blocks, and whom evidence named in each.
+    /// The plans in which honest validators finalized different blocks, each with the validators that evidence
+    /// identified.
     pub forks: Vec<(Plan, BTreeSet<usize>)>,
-    /// Real time.
+    /// Wall-clock time.
     pub elapsed: Duration,
-    /// Processor time of all threads.
+    /// The CPU time of all threads.
     pub busy: Duration,
 }
 
@@ -159,7 +162,7 @@ impl Run<'_> {
             PeerMessage::Consensus(Message::Proposal(proposal)) => proposal.view.0,
             PeerMessage::Consensus(Message::Vote(vote)) => vote.vote.view.0,
             PeerMessage::Consensus(Message::Certificate(certificate)) => certificate.view().0,
-            // Asked once at the start (S5), before there are views to speak of.
+            // The startup query (S5) belongs to no view.
             PeerMessage::FetchHighestVote(_) | PeerMessage::HighestVote(..) => return true,
             _ => self.processes[from].view(),
         };
@@ -214,7 +217,7 @@ impl Run<'_> {
         }
     }
 
-    /// Lets the next moment happen; false if nothing will ever happen again.
+    /// Advances to the next event time. Returns false if no events remain.
     fn advance(&mut self) -> bool {
         self.now = if self.arriving.iter().any(|inputs| !inputs.is_empty()) {
             self.now + 1
@@ -240,14 +243,14 @@ impl Run<'_> {
     fn play(&mut self, within_bounds: bool) {
         let over =
             |run: &Self| (2 * run.plan.twins..run.processes.len()).all(|at| run.processes[at].view() > VIEWS as u64);
-        // Beyond the bound a broken promise is expected, and evidence of who broke it waited for.
+        // Beyond the fault bound, a violation is expected, and the run continues until evidence identifies a culprit.
         let goes_on =
             |run: &Self| run.oracle.violations().is_empty() || (!within_bounds && run.outcome.accused.is_empty());
         while goes_on(self) && !over(self) && self.now < LONGEST && self.advance() {}
         self.healed = true;
         let healed_at = self.now;
         let target = self.oracle.height() + LIVENESS_BLOCKS;
-        // Once there are two chains, nothing is owed any more but evidence.
+        // After a fork, only evidence is required, not liveness.
         let bound = if within_bounds { LIVENESS_BOUND } else { 4 * HOLD };
         while goes_on(self) && self.now < healed_at + bound {
             if (within_bounds && self.oracle.lagging(target).0.is_empty()) || !self.advance() {
@@ -277,7 +280,7 @@ fn play(rig: &Rig, plan: &Plan) -> Result<Outcome, Halt> {
     };
     let mut outputs = Vec::new();
     for process in 0..plan.processes() {
-        // A clock of its own, so that twins propose different blocks.
+        // Each process has a different clock, so that twins propose different blocks.
         let (participant, output) = rig.boot(plan.validator(process), process as u64)?;
         run.processes.push(participant);
         outputs.push(output);
@@ -344,7 +347,7 @@ pub fn run(validators: usize, twins: usize, selection: Selection, jobs: u64) -> 
                         break;
                     }
                     let plan = plan(number);
-                    if selection == Selection::All && !plan.is_first_of_its_kind() {
+                    if selection == Selection::All && !plan.is_canonical() {
                         continue;
                     }
                     let outcome = play_caught(&rig, &plan);
@@ -356,7 +359,7 @@ pub fn run(validators: usize, twins: usize, selection: Selection, jobs: u64) -> 
                         results.push((number, plan, outcome));
                     }
                 }
-                busy.fetch_add(crate::campaign::processor_nanoseconds().unwrap_or_default(), Ordering::Relaxed);
+                busy.fetch_add(crate::campaign::cpu_nanoseconds().unwrap_or_default(), Ordering::Relaxed);
             });
         }
     });

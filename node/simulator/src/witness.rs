@@ -1,5 +1,5 @@
-//! What one honest node held when it voted: an independent reading of R1, V2, V4, D2 and D3. It sees what the node commits
-//! to its disk, and asks of every new vote whether that was there before.
+//! Checks what an honest node held when it voted, as an independent implementation of R1, V2, V4, D2 and D3. It
+//! observes the node's commits, and checks that every new vote's preconditions were committed first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,33 +9,33 @@ use bizra_simplex::{Block, Certificate, Record, Vote, VoteKind};
 
 use crate::oracle::block_digest;
 
-/// Everything a node has ever committed. A vote that is recorded and sent only after a restart rests on the same commit
-/// as before, so nothing is taken away in a crash.
+/// Everything that a node has ever committed. A crash removes nothing, because a vote that is recorded before a restart
+/// and sent after it depends on the earlier commit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Witness {
     /// Digests certified, by (epoch, view, kind).
     certified: BTreeMap<(u64, u64, VoteKind), Digest>,
     blocks: BTreeMap<Digest, Block>,
     batches: BTreeSet<Digest>,
-    /// Height at which its finalised chain orders a batch, by the turns before the present one.
+    /// The height at which the finalized chain orders each batch, as of the previous turn.
     ordered: BTreeMap<Digest, u64>,
-    /// The same, by the present turn: its votes may have been decided on before.
+    /// The batches ordered in the current turn, whose votes may have been decided earlier.
     ordered_now: Vec<(Digest, u64)>,
 }
 
 impl Witness {
-    /// Another turn, or a start: what was committed before is known in it.
+    /// Starts a new turn or process, which knows everything committed before.
     pub(crate) fn turn(&mut self) {
         self.ordered.extend(self.ordered_now.drain(..));
     }
 
-    /// It starts with this many finalised blocks: what was ordered above them is lost, and not known any more.
+    /// Records a restart at height `tip`. The ordering above that height is lost.
     pub(crate) fn restarted(&mut self, tip: u64) {
         self.turn();
         self.ordered.retain(|_, height| *height <= tip);
     }
 
-    /// Notes a change, and hands back the certificate in it, which must prove itself.
+    /// Records a change, and returns its certificate if that must be verified.
     pub(crate) fn committed<'a>(&mut self, change: &'a Change) -> Option<&'a Certificate> {
         match change {
             Change::Record(Record::Block(block)) => {
@@ -46,7 +46,7 @@ impl Witness {
                 self.certified(certificate);
                 Some(certificate)
             }
-            // Its signatures are judged where the chain is.
+            // The oracle verifies this certificate together with the chain.
             Change::Finalize(blocks, certificate) => {
                 self.certified(certificate);
                 let orders = |block: &'a Block| block.batches.iter().map(|batch| (*batch, block.height.0));
@@ -74,15 +74,15 @@ impl Witness {
         self.certified.get(&(vote.epoch.0, view, kind)).copied()
     }
 
-    /// E2: nothing of the same epoch comes after its last block.
+    /// E2: no block of an epoch follows its last block.
     fn past_boundary(&self, vote: &Vote) -> Option<String> {
         let parent = self.blocks.get(&self.blocks.get(&vote.digest)?.parent)?;
         let past = parent.epoch == vote.epoch && parent.boundary.is_some();
         past.then(|| "E2: builds past the last block of its epoch".into())
     }
 
-    /// What a new vote lacks; `None` if it was right to give it. `begins` says whether a block is the one the epoch of
-    /// the vote begins after.
+    /// Returns the precondition that a new vote violates, or `None` if the vote is justified. `begins` returns whether
+    /// the vote's epoch starts from a given block.
     pub(crate) fn lacks(&self, vote: &Vote, begins: impl Fn(Digest) -> bool) -> Option<String> {
         let view = vote.view.0;
         match vote.kind {
@@ -101,7 +101,7 @@ impl Witness {
         }
         let ordered_below = |batch: &Digest| self.ordered.get(batch).is_some_and(|height| *height < block.height.0);
         if block.batches.iter().any(ordered_below) {
-            return Some("D3: votes for a batch that its finalised chain orders already".into());
+            return Some("D3: votes for a batch that its finalized chain orders already".into());
         }
         if vote.kind == VoteKind::Finalize {
             return None;
@@ -109,14 +109,14 @@ impl Witness {
         if let Some(what) = self.past_boundary(vote) {
             return Some(what);
         }
-        // V4, E2: on its parent, or the same block again.
+        // V4, E2: the certificate must be for the parent, or for the same block.
         let certifies = |below: u64| {
             [VoteKind::Notarize, VoteKind::Finalize]
                 .into_iter()
                 .filter_map(|kind| self.holds(vote, kind, below))
                 .any(|digest| digest == block.parent || digest == vote.digest)
         };
-        // Down from the view to the parent's, over nullified views only.
+        // Walk down to the parent's view, passing only nullified views.
         let mut below = view;
         while below > 1 {
             below -= 1;

@@ -1,4 +1,4 @@
-//! The loop: takes the earliest event, lets it happen, and writes down what follows from it.
+//! The simulation loop: takes the earliest event, runs it, and schedules its consequences.
 
 use std::sync::Arc;
 
@@ -19,56 +19,56 @@ use crate::network::{Network, Order};
 use crate::node::{Clocks, Node};
 use crate::oracle::{Oracle, Violation};
 use crate::owners::Owners;
-use crate::queue::{Happening, Queue};
+use crate::queue::{Queue, Scheduled};
 use crate::random::{Random, fold, fold_bytes};
 use crate::scenario::Scenario;
 use crate::store::Store;
 
-/// Of a thousand snapshots so many are slow.
+/// The number of slow snapshots per thousand.
 const SLOW_SNAPSHOTS: u64 = 100;
 
-/// Virtual milliseconds after the end of faults within which everything owed must have happened. Long enough for some
-/// capped timeouts (8 s each) of Byzantine leaders in a row.
+/// The virtual milliseconds after the fault phase within which all pending work must be complete. It allows for several
+/// consecutive Byzantine leaders at the capped timeout of 8 s.
 pub const LIVENESS_BOUND: u64 = 60_000;
 
-/// Blocks that every honest node must finalise and execute after the end of faults.
+/// Blocks that every honest node must finalize and execute after the end of faults.
 pub const LIVENESS_BLOCKS: u64 = 5;
 
-/// Views ahead of its own of which a node keeps votes at most, by the specification (R4).
+/// The maximum number of future views for which the specification lets a node keep votes (R4).
 const FUTURE_VIEWS_KEPT: u64 = 64;
 
-/// Turns after which a run is given up: honest nodes that talk without end are a violation too.
+/// The number of turns after which a run is aborted. Endless messaging between honest nodes is a violation.
 const STEPS_MAX: u64 = 2_000_000;
 
 /// Whether events are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trace {
-    /// Only hashed.
+    /// Events are only hashed.
     Off,
-    /// One line each on standard output.
+    /// Each event is printed as one line on standard output.
     Print,
 }
 
-/// What came of one run.
+/// The result of one run.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The seed.
     pub seed: u64,
-    /// Broken promises.
+    /// The violated invariants.
     pub violations: Vec<Violation>,
     /// Hash over every event.
     pub hash: u64,
     /// Turns of drivers.
     pub steps: u64,
-    /// Blocks finalised.
+    /// Blocks finalized.
     pub blocks: u64,
-    /// Those of them that order something.
+    /// Finalized blocks that order batches.
     pub loaded_blocks: u64,
     /// Epochs ended.
     pub epochs: u64,
     /// Payloads of clients executed.
     pub payloads: u64,
-    /// Contradictions of Byzantine validators that were found.
+    /// Equivocations of Byzantine validators that were detected.
     pub evidence: u64,
     /// Byzantine validators that final blocks report.
     pub reported: u64,
@@ -78,15 +78,15 @@ pub struct Report {
     pub turnover: Turnover,
     /// Virtual milliseconds.
     pub virtual_milliseconds: u64,
-    /// Virtual milliseconds from the end of faults until everything owed had happened.
+    /// Virtual milliseconds from the end of the fault phase until all pending work was complete.
     pub recovery_milliseconds: u64,
     /// Frames that honest nodes sent.
     pub frames: u64,
-    /// A liar stopped voting, because its record and what it had signed do not agree.
+    /// A Byzantine validator's driver halted, because its signing record disagreed with what it had signed.
     pub exposed: bool,
-    /// Signatures that they checked.
+    /// Signatures that honest nodes verified.
     pub checks: u64,
-    /// The most blocks above the last final one that any of them holds in the end.
+    /// The largest number of unfinalized blocks that an honest node holds at the end.
     pub blocks_kept: u64,
     /// Turns of each owner's validator.
     pub turns: Vec<Turns>,
@@ -96,7 +96,7 @@ pub struct Report {
     pub faults: Faults,
 }
 
-/// Everything there is in one run.
+/// The complete state of one run.
 pub struct World {
     pub(crate) scenario: Scenario,
     pub(crate) random: Random,
@@ -113,23 +113,23 @@ pub struct World {
     frames: u64,
     exposed: bool,
     pub(crate) payloads: u64,
-    /// Clients send until then, pause, and go on.
+    /// Whether clients are currently sending. They alternate between sending and pausing.
     pub(crate) clients_busy: bool,
     pub(crate) healed: bool,
-    /// The node that starts next with old knowledge.
+    /// The node that will next start with stale state.
     pub(crate) behind: Option<usize>,
-    /// The node that hears nothing for a while as soon as it may sign.
+    /// The node whose incoming messages are blocked for a while as soon as it may sign.
     pub(crate) deafens: Option<usize>,
-    /// The node of whose volume there is a copy.
+    /// The node whose volume has been copied.
     pub(crate) copied: Option<usize>,
-    /// Who orders changes of validators.
+    /// The owners, which request validator changes.
     pub(crate) owners: Owners,
 }
 
 impl World {
-    /// Sets the scene; nothing has happened yet.
+    /// Creates the initial state of a run.
     pub fn new(mut scenario: Scenario, trace: Trace) -> Self {
-        scenario.schedule = scenario.schedule.anew();
+        scenario.schedule = scenario.schedule.fresh_copy();
         let mut random = Random::new(scenario.seed);
         let book = KeyBook::new(&mut random, scenario.nodes());
         let genesis_hash = Digest([(scenario.seed % 251) as u8; 32]);
@@ -145,20 +145,20 @@ impl World {
                 upgrades.push((index, binary));
             }
             node.adversary = scenario
-                .behaviours(index)
-                .map(|behaviours| Adversary::new(index, count, book, schedule.clone(), genesis_hash, behaviours));
+                .behaviors(index)
+                .map(|behaviors| Adversary::new(index, count, book, schedule.clone(), genesis_hash, behaviors));
             nodes.push(node);
         }
         let honest = nodes.iter().map(|node| node.adversary.is_none()).collect();
         let oracle = Oracle::new(scenario.schedule.clone(), honest, book, genesis_hash, &genesis);
-        let mut network = Network::new(count, scenario.weather);
-        network.swift = scenario.swift;
+        let mut network = Network::new(count, scenario.conditions);
+        network.low_latency_node = scenario.low_latency_node;
         let mut faults = Faults::default();
         scenario.skews.iter().filter(|skew| **skew != 0).for_each(|_| faults.count(Fault::ClockSkew));
         scenario.drifts.iter().filter(|drift| **drift != 0).for_each(|_| faults.count(Fault::ClockDrift));
         let mut queue = Queue::default();
         for (node, at) in upgrades {
-            queue.push(at, Happening::Upgrade { node });
+            queue.push(at, Scheduled::Upgrade { node });
         }
         Self {
             scenario,
@@ -185,21 +185,21 @@ impl World {
         }
     }
 
-    /// Plays the scenario to its end.
+    /// Runs the scenario to its end.
     pub fn run(mut self) -> Report {
         for node in 0..self.nodes.len() {
             let delay = self.random.below(300);
-            self.schedule(delay, Happening::Restart { node });
+            self.schedule(delay, Scheduled::Restart { node });
             if self.nodes[node].adversary.is_some() {
-                self.schedule(delay, Happening::Mischief { node });
-                if let Some(at) = self.scenario.repent_at {
-                    self.schedule_at(at, Happening::Repentance { node });
+                self.schedule(delay, Scheduled::Attack { node });
+                if let Some(at) = self.scenario.honest_from {
+                    self.schedule_at(at, Scheduled::Repentance { node });
                 }
             }
         }
-        self.schedule(500, Happening::Payload);
-        if !self.scenario.troubles.is_empty() {
-            self.schedule(1_000, Happening::Trouble);
+        self.schedule(500, Scheduled::Payload);
+        if !self.scenario.disruptions.is_empty() {
+            self.schedule(1_000, Scheduled::Disruption);
         }
         self.run_until(self.scenario.heal_at);
         self.heal();
@@ -209,16 +209,16 @@ impl World {
         while !converged && self.now < healed_at + self.scenario.liveness_bound && self.oracle.violations().is_empty() {
             self.run_until(self.now + 250);
             let (lagging, owed) = self.oracle.lagging(target);
-            converged = lagging.is_empty() && owed == 0 && self.untold().is_none();
+            converged = lagging.is_empty() && owed == 0 && self.unreported().is_none();
         }
         if !converged && self.oracle.violations().is_empty() {
             let (lagging, owed) = self.oracle.lagging(target);
             for (node, executed) in lagging {
                 let tip = self.oracle.tip(node);
-                let what = format!("liveness: finalised {tip}, executed {executed}, but {target} was due");
+                let what = format!("liveness: finalized {tip}, executed {executed}, but {target} was due");
                 self.oracle.accuse(self.now, node, what);
             }
-            if let Some((node, what)) = self.untold() {
+            if let Some((node, what)) = self.unreported() {
                 self.oracle.accuse(self.now, node, what);
             }
             if owed > 0 {
@@ -233,7 +233,7 @@ impl World {
             checks: honest().map(Node::signatures_checked).sum(),
             blocks_kept: kept.max().unwrap_or_default(),
             turns: self.oracle.turns(),
-            payload_milliseconds: self.oracle.payload_milliseconds(self.scenario.repent_at),
+            payload_milliseconds: self.oracle.payload_milliseconds(self.scenario.honest_from),
             seed: self.scenario.seed,
             violations: self.oracle.violations().to_vec(),
             hash: fold(self.hash, self.oracle.height()),
@@ -252,8 +252,8 @@ impl World {
         }
     }
 
-    /// V7: an honest validator that knows of a contradiction which the chain has not been told.
-    fn untold(&self) -> Option<(usize, String)> {
+    /// V7: returns an honest validator that holds an equivocation that the chain does not report.
+    fn unreported(&self) -> Option<(usize, String)> {
         let knowing = |(index, node): (usize, &Node)| {
             let driver = node.driver.as_ref().filter(|_| node.adversary.is_none() && node.is_validator())?;
             let now = driver.core().config().epoch;
@@ -261,17 +261,17 @@ impl World {
             let (key, epoch) = driver
                 .evidence()
                 .find(|(key, _)| tells && !node.disk.with(|store| store.ledger.is_reported(*key, now)))?;
-            Some((index, format!("liveness: the contradiction of {key:?} in epoch {epoch} was never reported")))
+            Some((index, format!("liveness: the equivocation of {key:?} in epoch {epoch} was never reported")))
         };
         self.nodes.iter().enumerate().find_map(knowing)
     }
 
-    pub(crate) fn schedule(&mut self, delay: u64, happening: Happening) {
-        self.schedule_at(self.now + delay, happening);
+    pub(crate) fn schedule(&mut self, delay: u64, scheduled: Scheduled) {
+        self.schedule_at(self.now + delay, scheduled);
     }
 
-    fn schedule_at(&mut self, time: u64, happening: Happening) {
-        self.queue.push(time, happening);
+    fn schedule_at(&mut self, time: u64, scheduled: Scheduled) {
+        self.queue.push(time, scheduled);
     }
 
     pub(crate) fn note(&mut self, code: u64, node: usize, detail: u64) {
@@ -288,21 +288,22 @@ impl World {
 
     fn run_until(&mut self, end: u64) {
         while self.oracle.violations().is_empty()
-            && let Some((time, happening)) = self.queue.pop(end)
+            && let Some((time, scheduled)) = self.queue.pop(end)
         {
             self.now = time;
-            self.happen(happening);
+            self.happen(scheduled);
         }
         self.now = self.now.max(end);
     }
 
-    fn happen(&mut self, happening: Happening) {
-        match happening {
-            // What waited for one connection goes on over the next one, in its order. Over many it is lost with theirs.
-            Happening::Frame { to, incarnation, .. }
-                if self.network.weather.order == Order::Mixed && self.nodes[to].incarnation != incarnation => {}
-            Happening::Frame { from, to, frame, .. } => self.deliver(from, to, &frame),
-            Happening::Wake { node, incarnation } => {
+    fn happen(&mut self, scheduled: Scheduled) {
+        match scheduled {
+            // With a single connection, queued frames are sent in order over the next connection. With many
+            // connections, they are lost.
+            Scheduled::Frame { to, incarnation, .. }
+                if self.network.conditions.order == Order::Mixed && self.nodes[to].incarnation != incarnation => {}
+            Scheduled::Frame { from, to, frame, .. } => self.deliver(from, to, &frame),
+            Scheduled::Wake { node, incarnation } => {
                 let sleeper = &mut self.nodes[node];
                 if sleeper.incarnation == incarnation && sleeper.wake == Some(self.now) {
                     sleeper.wake = None;
@@ -310,11 +311,11 @@ impl World {
                     self.give(node, Input::Tick);
                 }
             }
-            Happening::Turn { node } => {
-                self.nodes[node].is_called = false;
+            Scheduled::Turn { node } => {
+                self.nodes[node].turn_scheduled = false;
                 self.turn(node);
             }
-            Happening::Release { node } => {
+            Scheduled::Release { node } => {
                 if self.nodes[node].busy == Some(self.now) {
                     self.nodes[node].busy = None;
                     self.nodes[node].disk.synced();
@@ -323,47 +324,47 @@ impl World {
                     self.turn(node);
                 }
             }
-            Happening::Verified { node, incarnation, digest, batch } => {
-                // What the shipped verifier checks: the origin's signature and the transactions.
+            Scheduled::Verified { node, incarnation, digest, batch } => {
+                // Check what the production verifier checks: the origin's signature and the transactions.
                 if self.nodes[node].incarnation == incarnation {
                     let valid = self.oracle.accepts(&batch);
                     self.give(node, Input::BatchVerified(digest, batch, valid));
                 }
             }
-            Happening::Snapshot { node, incarnation, epoch } => {
+            Scheduled::Snapshot { node, incarnation, epoch } => {
                 if self.nodes[node].incarnation == incarnation && self.nodes[node].is_up() {
                     self.note(10, node, epoch.0);
                     self.nodes[node].disk.make_snapshot(epoch);
                     self.give(node, Input::Tick);
                 }
             }
-            Happening::Restart { node } => self.start(node),
-            Happening::PowerLoss { node } => self.crash(node),
-            Happening::Kill { node } => self.kill(node),
-            Happening::Upgrade { node } => self.upgrade(node),
-            Happening::Reconnect => self.network.reconnect(),
-            Happening::Deafen { node } => self.deafen(node),
-            Happening::OldVolume { node } if self.copied == Some(node) && !self.healed => self.old_volume(node),
-            Happening::OldVolume { .. } => {}
-            Happening::Trouble => self.trouble(),
-            Happening::Payload => self.inject(),
-            Happening::Order => self.order(),
-            Happening::Repentance { node } => {
+            Scheduled::Restart { node } => self.start(node),
+            Scheduled::PowerLoss { node } => self.crash(node),
+            Scheduled::Kill { node } => self.kill(node),
+            Scheduled::Upgrade { node } => self.upgrade(node),
+            Scheduled::Reconnect => self.network.reconnect(),
+            Scheduled::Deafen { node } => self.deafen(node),
+            Scheduled::OldVolume { node } if self.copied == Some(node) && !self.healed => self.old_volume(node),
+            Scheduled::OldVolume { .. } => {}
+            Scheduled::Disruption => self.disrupt(),
+            Scheduled::Payload => self.inject(),
+            Scheduled::Order => self.order(),
+            Scheduled::Repentance { node } => {
                 if let Some(adversary) = &mut self.nodes[node].adversary {
-                    adversary.repent();
+                    adversary.become_honest();
                 }
             }
-            Happening::Mischief { node } => {
+            Scheduled::Attack { node } => {
                 if self.nodes[node].adversary.as_ref().is_some_and(|adversary| adversary.forgets(&mut self.random)) {
                     self.faults.count(Fault::Amnesia);
                     self.nodes[node].forget_everything();
-                    self.schedule(10, Happening::Restart { node });
+                    self.schedule(10, Scheduled::Restart { node });
                 }
                 if let Some(adversary) = &mut self.nodes[node].adversary {
                     let sends = adversary.act(&mut self.random, &mut self.faults);
                     self.transmit(node, sends);
                     let delay = self.random.between(50, 500);
-                    self.schedule(delay, Happening::Mischief { node });
+                    self.schedule(delay, Scheduled::Attack { node });
                 }
             }
         }
@@ -381,10 +382,10 @@ impl World {
             message = adversary.hears(message);
             self.transmit(to, sends);
         }
-        // What arrives together is handled together, as by the shipped runtime.
+        // Messages that arrive together are handled in one turn, as in the production runtime.
         self.nodes[to].inbox.push(Input::Message(from as u16, message));
-        if !std::mem::replace(&mut self.nodes[to].is_called, true) {
-            self.schedule(0, Happening::Turn { node: to });
+        if !std::mem::replace(&mut self.nodes[to].turn_scheduled, true) {
+            self.schedule(0, Scheduled::Turn { node: to });
         }
     }
 
@@ -393,7 +394,7 @@ impl World {
         self.turn(node);
     }
 
-    /// Lets a node handle what waits for it, unless it is busy.
+    /// Runs a turn for a node's waiting inputs, unless the node is busy.
     fn turn(&mut self, node: usize) {
         if self.nodes[node].busy.is_some() || self.nodes[node].inbox.is_empty() {
             return;
@@ -401,7 +402,7 @@ impl World {
         if let Some(result) = self.nodes[node].turn(self.now) {
             self.steps += 1;
             if self.steps == STEPS_MAX {
-                self.oracle.accuse(self.now, node, format!("liveness: {STEPS_MAX} turns without an end"));
+                self.oracle.accuse(self.now, node, format!("liveness: {STEPS_MAX} turns without completing the run"));
             }
             self.after_turn(node, result);
         }
@@ -417,13 +418,13 @@ impl World {
         if self.nodes[node].adversary.is_none() {
             self.oracle.restarted(self.now, node, (height.0, digest), executed.0);
             if let Some(vote) = self.nodes[node].unfounded_vote() {
-                self.oracle.accuse(self.now, node, format!("V2: recorded {vote:?} and lost what it rests on"));
+                self.oracle.accuse(self.now, node, format!("V2: recorded {vote:?} but lost its notarization"));
             }
         }
         if self.behind.take_if(|behind| *behind == node).is_some() && self.random.chance(700) {
             let delay = self.random.between(0, 700);
             if delay.is_multiple_of(2) {
-                self.schedule(delay, Happening::Deafen { node });
+                self.schedule(delay, Scheduled::Deafen { node });
             } else {
                 self.deafens = Some(node);
             }
@@ -470,7 +471,7 @@ impl World {
                 let longest = if slow { self.nodes[node].slow_milliseconds } else { 2 };
                 let delay: u64 = (0..syncs).map(|_| self.random.between(0, longest)).sum();
                 if delay == 0 {
-                    // Without a sync of its own, a turn may rest on what a killed process has left unsynced.
+                    // A turn without a sync may depend on unsynced writes of a killed process.
                     if syncs > 0 {
                         self.nodes[node].disk.synced();
                     }
@@ -481,7 +482,7 @@ impl World {
                 }
             }
             Err(Halt::Disk(DiskError::Failed(_))) => {
-                // What was in flight when a write failed is there or not, as after a crash (S2).
+                // After a failed write, the data in flight may or may not be on disk, as after a crash (S2).
                 self.faults.count(match self.nodes[node].disk.take_failure() {
                     Some(Failure::Write) => Fault::WriteError,
                     Some(Failure::Read) => Fault::ReadError,
@@ -490,20 +491,24 @@ impl World {
                 self.lose_power(node);
             }
             Err(Halt::SignedElsewhere(..)) if self.nodes[node].disk.put_back() => {
-                // S5 at work: peers have seen what the old copy does not know. Its own volume comes back.
+                // S5 detected the old copy, because peers have seen a vote that it lacks. The real volume is restored.
                 self.nodes[node].stop();
-                // What it finalised and what clients gave it meanwhile is on the copy that was thrown away.
+                // The blocks and payloads that it received in the meantime were on the discarded copy.
                 self.oracle.starts_over(node);
                 self.note_held(node);
-                self.schedule(500, Happening::Restart { node });
+                self.schedule(500, Scheduled::Restart { node });
             }
             Err(Halt::UpgradeRequired { epoch, needed, supported }) if honest => {
-                // P3 at work: it waits for its upgrade. What it was given last may never leave its disk.
+                // P3: the node waits for its upgrade. The payloads that it received last may never be sent.
                 self.faults.count(Fault::OldBinary);
                 self.note(9, node, epoch.0);
-                self.say(node, || format!("stops: epoch {epoch} needs {needed}, knows {supported}"));
+                self.say(node, || format!("stops: epoch {epoch} needs version {needed}, supports {supported}"));
                 if supported >= needed || supported != self.nodes[node].supported().version() {
-                    self.oracle.accuse(self.now, node, format!("stopped at version {needed} and knows {supported}"));
+                    self.oracle.accuse(
+                        self.now,
+                        node,
+                        format!("stopped at version {needed} although it supports {supported}"),
+                    );
                 }
                 self.oracle.runs(self.now, node, epoch, needed);
                 self.nodes[node].stop();
@@ -513,7 +518,7 @@ impl World {
                 self.oracle.accuse(self.now, node, format!("an honest node stopped: {halt}"));
                 self.nodes[node].stop();
             }
-            // Its own lies caught up with it; the mischief goes on without a driver.
+            // The Byzantine validator's driver halted because of its own faults. The adversary continues without it.
             Err(_) => {
                 self.exposed = true;
                 self.nodes[node].stop();
@@ -521,7 +526,7 @@ impl World {
         }
     }
 
-    /// Lets a liar act on the certificates of its driver's turn.
+    /// Lets an adversary react to the certificates of its driver's turn.
     fn misuse_certificates(&mut self, node: usize, changes: &[Change]) {
         for change in changes {
             if let Change::Record(Record::Certificate(certificate)) = change
@@ -533,17 +538,17 @@ impl World {
         }
     }
 
-    /// Begins the snapshots of cut-offs that were executed since. A large state takes everybody long.
+    /// Starts the snapshots of newly executed cut-offs. A slow snapshot models a large state and is slow on all nodes.
     fn make_snapshots(&mut self, node: usize) {
         let begun = self.nodes[node].snapshots;
         let wanted = self.nodes[node].disk.with(Store::snapshots_to_make);
         for epoch in wanted.into_iter().filter(|epoch| Some(*epoch) > begun) {
             self.nodes[node].snapshots = Some(epoch);
-            // Drawn apart, so that all nodes draw alike.
+            // Use a separate generator, so that all nodes draw the same values.
             let random = &mut Random::new(self.scenario.seed ^ (epoch.0 << 32) ^ 0x5a4b_5107);
             let slow = !self.healed && random.chance(SLOW_SNAPSHOTS);
-            // Older rules forget validators who still vote when several cut-offs pass: within the blocks that may name an old checkpoint
-            // there are as many in the shortest epochs.
+            // Older versions drop validators that still vote when several cut-offs pass. With the shortest epochs, that
+            // many cut-offs fit within the allowed checkpoint lag.
             let version = self.nodes[node].disk.with(|store| store.ledger.version(epoch.next())).unwrap_or_default();
             let is_new = version >= Protocol::V3.version();
             let slow = slow && (is_new || self.scenario.schedule.blocks() >= Some(CHECKPOINT_LAG_MAX));
@@ -553,17 +558,17 @@ impl World {
                 self.faults.count(Fault::SlowSnapshot);
             }
             let incarnation = self.nodes[node].incarnation;
-            self.schedule(delay, Happening::Snapshot { node, incarnation, epoch });
+            self.schedule(delay, Scheduled::Snapshot { node, incarnation, epoch });
         }
     }
 
     pub(crate) fn busy_until(&mut self, node: usize, time: u64) {
         let until = self.nodes[node].busy.map_or(time, |busy| busy.max(time));
         self.nodes[node].busy = Some(until);
-        self.schedule_at(until, Happening::Release { node });
+        self.schedule_at(until, Scheduled::Release { node });
     }
 
-    /// Lets out what a turn decided, now that it is durable.
+    /// Releases a turn's output, now that it is durable.
     fn release(&mut self, node: usize, output: Output) {
         let Output { sends, verify, wake, returned, evidence, blamed } = output;
         if self.nodes[node].adversary.is_none() {
@@ -582,7 +587,11 @@ impl World {
             }
             for culprit in blamed.into_iter().map(usize::from) {
                 if self.nodes[culprit].adversary.is_none() {
-                    self.oracle.accuse(self.now, node, format!("blames honest node {culprit} for what is invalid"));
+                    self.oracle.accuse(
+                        self.now,
+                        node,
+                        format!("blames honest node {culprit} for an invalid batch or signature"),
+                    );
                 }
             }
         }
@@ -603,17 +612,17 @@ impl World {
         let incarnation = self.nodes[node].incarnation;
         for (digest, batch) in verify {
             let delay = self.random.between(0, 5);
-            self.schedule(delay, Happening::Verified { node, incarnation, digest, batch });
+            self.schedule(delay, Scheduled::Verified { node, incarnation, digest, batch });
         }
         if let Some(wake) = wake {
             let at = self.nodes[node].moment(wake.0).max(self.now + 1);
             if self.nodes[node].wake.replace(at) != Some(at) {
-                self.schedule_at(at, Happening::Wake { node, incarnation });
+                self.schedule_at(at, Scheduled::Wake { node, incarnation });
             }
         }
     }
 
-    /// R4: nobody can make a node keep votes of views without end.
+    /// R4: checks that a node keeps votes only for a bounded number of future views.
     fn check_bounds(&mut self, node: usize) {
         let Some(core) = self.nodes[node].driver.as_ref().map(Driver::core) else { return };
         let (view, kept) = (core.view().0, core.highest_view_kept().0);
@@ -622,17 +631,18 @@ impl World {
         }
     }
 
-    /// S3: a core that was made from the signing record is asked at once. Chance would seldom lead it into a view that it has voted in.
+    /// S3: checks a core as soon as it is restored from the signing record. A random run would rarely bring it back to
+    /// a view in which it has voted.
     fn check_memory(&mut self, node: usize) {
         let Node { driver: Some(driver), disk, examined, .. } = &mut self.nodes[node] else { return };
         let epoch = driver.core().config().epoch;
-        // What an old copy does not know, its peers tell it (S5).
+        // An old copy is exempt, because it learns of its later votes from peers (S5).
         if examined.replace(epoch) != Some(epoch) && !disk.is_old() {
             self.oracle.remembers(self.now, node, epoch, |vote| driver.core().safety().may_sign(vote));
         }
     }
 
-    /// D2: who votes for a block has all its bodies on disk, synced.
+    /// D2: checks that a node that votes for a block has all its bodies synced to disk.
     fn check_bodies(&mut self, node: usize, message: &PeerMessage) {
         let PeerMessage::Consensus(Message::Vote(signed)) = message else { return };
         let Some(driver) = &self.nodes[node].driver else { return };
@@ -669,7 +679,7 @@ impl World {
             let arrivals = self.network.route(&mut self.random, &mut self.faults, self.now, from, to);
             for arrival in arrivals.into_iter().flatten() {
                 let incarnation = self.nodes[to].incarnation;
-                self.schedule_at(arrival, Happening::Frame { from, to, incarnation, frame: frame.clone() });
+                self.schedule_at(arrival, Scheduled::Frame { from, to, incarnation, frame: frame.clone() });
             }
         }
     }

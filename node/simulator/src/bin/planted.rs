@@ -1,65 +1,72 @@
-//! `bizra-planted`: plants one bug after the other into core and driver, and shows how soon the oracles find it.
+//! `bizra-planted`: injects bugs into the core and the driver, one at a time, and reports how soon the oracles find
+//! each.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bizra_simplex::planted::{Bug, plant};
-use bizra_simulator::campaign::{processor_nanoseconds, run_scenario};
+use bizra_simulator::campaign::{cpu_nanoseconds, run_scenario};
 use bizra_simulator::{Scenario, Trace, pace};
 use clap::Parser;
 
-/// Bugs planted into core and driver; each must be found.
+const EXAMPLES: &str = "\
+Examples:
+  bizra-planted --seeds 400         Try up to 400 seeds for each bug
+  bizra-planted --bug wrong_quorum  Search for one bug";
+
+/// Inject known bugs one at a time, and fail unless the simulator finds every one.
 #[derive(Debug, Parser)]
-#[command(name = "bizra-planted", version)]
+#[command(name = "bizra-planted", version, after_help = EXAMPLES)]
 struct Arguments {
-    /// Longest search for one bug, in seconds of the processor, all threads together.
+    /// Search for each bug for at most this many CPU seconds, summed over all threads.
     #[arg(long, default_value_t = 120)]
     seconds: u64,
-    /// Try so many seeds for one bug instead, however long they take: then every machine gives the same verdict.
+    /// Try this many seeds for each bug, without a time limit, so that every machine gives the same result.
     #[arg(long, conflicts_with = "seconds")]
     seeds: Option<u64>,
-    /// Search for these bugs alone; all without.
-    #[arg(long = "bug", value_name = "NAME", value_parser = bug_of)]
+    /// Search only for this bug. Repeat the option for several bugs; the default is all.
+    #[arg(long = "bug", value_name = "NAME", value_parser = parse_bug)]
     bugs: Vec<Bug>,
-    /// The first seed.
+    /// Start at this seed.
     #[arg(long, default_value_t = 1)]
     start: u64,
-    /// Threads.
+    /// Use this many threads.
     #[arg(long, default_value_t = 2)]
     jobs: u32,
 }
 
-fn bug_of(name: &str) -> Result<Bug, String> {
+fn parse_bug(name: &str) -> Result<Bug, String> {
     let names = || Bug::ALL.iter().map(|bug| bug.name()).collect::<Vec<_>>().join(", ");
-    Bug::ALL.iter().copied().find(|bug| bug.name() == name).ok_or_else(|| format!("one of: {}", names()))
+    Bug::ALL.iter().copied().find(|bug| bug.name() == name).ok_or_else(|| format!("expected one of: {}", names()))
 }
 
 struct Found {
     bug: Bug,
     seeds: u64,
-    /// Of the processor, all threads together, where the system tells: other work on the machine does not count.
+    /// The CPU time of all threads, if the system reports it. It excludes other load on the machine.
     spent: Duration,
     real: Duration,
-    /// The first seed that shows the bug, and how.
+    /// The first seed that exposes the bug, and the violation.
     violation: Option<(u64, String)>,
-    /// What the same seed shows without the bug: nothing, or it was not the bug that was found.
+    /// The violation of the same seed without the bug. If there is one, the search did not find the injected bug.
     without: Option<String>,
 }
 
-/// What a seed shows. Some bugs need many views, some only cost others more than they should.
+/// Returns the first violation of a seed. The seeds mix scenario types, because some bugs need many views and others
+/// only cause excess work.
 fn violation_of(seed: u64) -> Option<String> {
     let violations = match seed % 16 {
         0 => run_scenario(Scenario::new(seed), Trace::Off).violations,
-        // One habit of a liar after the other.
-        8 => return pace::compare(seed / 16).complaints().into_iter().next(),
-        _ => run_scenario(Scenario::restless(seed), Trace::Off).violations,
+        // Cycle through the attack strategies.
+        8 => return pace::compare(seed / 16).violations().into_iter().next(),
+        _ => run_scenario(Scenario::with_frequent_faults(seed), Trace::Off).violations,
     };
     violations.into_iter().next().map(|found| found.what)
 }
 
-/// Runs seeds on all threads until one shows the bug. Which one is found does not depend on their number: seeds are handed
-/// out in order, and none that was begun is given up.
+/// Runs seeds on all threads until one exposes the bug. The result does not depend on the number of threads, because
+/// seeds are assigned in order and every started seed is completed.
 fn search(bug: Bug, arguments: &Arguments) -> Found {
     let (start, jobs) = (arguments.start, arguments.jobs.max(1));
     let limit = Duration::from_secs(arguments.seconds) / jobs;
@@ -67,8 +74,8 @@ fn search(bug: Bug, arguments: &Arguments) -> Found {
     let (next, shown) = (AtomicU64::new(start), AtomicBool::new(false));
     let work = || {
         plant(Some(bug));
-        let (began, spent) = (Instant::now(), processor_nanoseconds());
-        let elapsed = || match (spent, processor_nanoseconds()) {
+        let (began, spent) = (Instant::now(), cpu_nanoseconds());
+        let elapsed = || match (spent, cpu_nanoseconds()) {
             (Some(before), Some(now)) => Duration::from_nanos(now.saturating_sub(before)),
             _ => began.elapsed(),
         };
@@ -96,7 +103,7 @@ fn search(bug: Bug, arguments: &Arguments) -> Found {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let bugs = if arguments.bugs.is_empty() { Bug::ALL } else { &arguments.bugs };
-    // A panic is an oracle too; its message is in the violation.
+    // A panic counts as a violation, which includes its message.
     std::panic::set_hook(Box::new(|_| {}));
     println!("{:<32} {:>6} {:>8} {:>8}  found by", "planted bug", "seed", "seconds", "real");
     let mut found = Vec::new();

@@ -1,9 +1,9 @@
-//! The model check of the shipped core, on bounds that fit a test.
+//! The model check of the production core, with bounds small enough for a test.
 
 use bizra_simulator::model::{Bounds, check};
 
 #[test]
-fn no_order_of_messages_timeouts_and_restarts_breaks_a_promise() {
+fn no_order_of_messages_timeouts_and_restarts_violates_an_invariant() {
     for (views, byzantine, crashes, depth) in [(2, 1, 0, 9), (2, 0, 1, 9)] {
         let summary = check(Bounds { views, byzantine, crashes, depth }, 2, None).unwrap();
         println!("{views} views, {byzantine} Byzantine, {crashes} crashes: {summary:?}");

@@ -1,12 +1,12 @@
-//! One liar, whatever it does, leaves the others a fifth of their pace and costs them little more.
+//! With any strategy, one Byzantine validator leaves the chain a fifth of its block rate and causes little extra work.
 
-use bizra_simulator::{Behaviour, pace};
+use bizra_simulator::{Behavior, pace};
 
 #[test]
 fn no_habit_of_a_liar_stops_the_others_or_makes_them_work_without_end() {
     std::thread::scope(|scope| {
         for first in 0..2 {
-            scope.spawn(move || (first..Behaviour::ALL.len() as u64).step_by(2).for_each(check));
+            scope.spawn(move || (first..Behavior::ALL.len() as u64).step_by(2).for_each(check));
         }
     });
 }
@@ -16,12 +16,12 @@ fn check(seed: u64) {
     let (sent, checked) = pace.efforts();
     println!(
         "{:<24} {:>5.2} of the pace, {sent:>5.2} times the frames, {checked:>5.2} times the checks, {} blocks kept, \
-         {:.2} of a leader's turns lost, afterwards payloads wait {:.1} times as long",
-        format!("{:?}", pace.behaviours),
+         {:.2} of a leader's turns lost, after the attack, payloads wait {:.1} times as long",
+        format!("{:?}", pace.behaviors),
         pace.share(),
-        pace.lied.blocks_kept,
+        pace.attacked.blocks_kept,
         pace.missed(),
         pace.waits,
     );
-    assert_eq!(pace.complaints(), Vec::<String>::new(), "seed {seed}");
+    assert_eq!(pace.violations(), Vec::<String>::new(), "seed {seed}");
 }

@@ -1,4 +1,4 @@
-//! The happy path: three network delays from a proposal to finality, at every validator, whatever their number.
+//! Without faults, finality takes three network delays from the proposal, at every validator and for any network size.
 
 use bizra_simulator::absence;
 use bizra_simulator::scale::{self, Case};
@@ -24,18 +24,18 @@ fn validators_that_are_down_and_a_slow_region_delay_finality_and_stop_nothing() 
     }
 }
 
-/// T2: who is away gets fewer turns, and all of them back soon after it is.
+/// T2: a validator that is down gets fewer turns, and regains them soon after it returns.
 #[test]
 fn an_absent_validator_costs_less_from_epoch_to_epoch_and_has_its_turns_again_when_it_is_back() {
     const WHOLE: u64 = 1024;
     let spans = absence::run(4, 20, 256, (4, 5)).unwrap();
     let [first, .., last] = spans[..4] else { panic!("{spans:?}") };
     assert_eq!((first.share, last.share), (WHOLE, WHOLE / 8), "{spans:?}");
-    // A quarter of the views at first, a twenty-fifth in the end.
-    assert!(first.given_up > 5 * last.given_up, "{spans:?}");
+    // It costs a quarter of the views at first, and 1/25 in the end.
+    assert!(first.skipped > 5 * last.skipped, "{spans:?}");
     assert!(last.latency < first.latency, "{spans:?}");
     let back = spans.last().unwrap();
-    assert_eq!((back.share, back.given_up), (WHOLE, 0), "{spans:?}");
+    assert_eq!((back.share, back.skipped), (WHOLE, 0), "{spans:?}");
     assert!(back.latency < first.latency, "{spans:?}");
     println!("{spans:#?}");
 }

@@ -1,4 +1,4 @@
-//! Twins: no split of a network with one Byzantine validator breaks anything; with two of four, forks are found.
+//! Twins: with one Byzantine validator, no partition causes a violation. With two of four, forks are found.
 
 use bizra_simulator::twins::{self, Selection};
 

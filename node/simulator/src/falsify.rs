@@ -1,4 +1,4 @@
-//! Messages as a liar would put them: damaged, but most of them well-formed.
+//! Falsified messages for Byzantine validators. Most of them are still well formed.
 
 use bizra_driver::Batch;
 use bizra_driver::wire::PeerMessage;
@@ -7,7 +7,7 @@ use bizra_simplex::{Message, VoteKind};
 
 use crate::random::Random;
 
-/// The message as a liar would put it; what is nothing to lie about stays.
+/// Returns a falsified version of the message, or the message itself if there is nothing to falsify.
 pub(crate) fn lie(random: &mut Random, message: PeerMessage) -> PeerMessage {
     match message {
         PeerMessage::Status(_) => PeerMessage::Status(Height(random.pick(&[0, 1_000, u64::MAX]))),
@@ -15,7 +15,7 @@ pub(crate) fn lie(random: &mut Random, message: PeerMessage) -> PeerMessage {
             if random.chance(500) {
                 return PeerMessage::HighestVote(validator, None);
             }
-            // A claim without a valid signature counts for nothing.
+            // The changed vote no longer has a valid signature, so the receiver must ignore it.
             vote.vote.view = View(vote.vote.view.0 + 1_000);
             PeerMessage::HighestVote(validator, Some(vote))
         }
@@ -52,7 +52,7 @@ pub(crate) fn lie(random: &mut Random, message: PeerMessage) -> PeerMessage {
     }
 }
 
-/// The batch with another payload or a broken signature.
+/// Returns the batch with a different payload or an invalid signature.
 pub(crate) fn forged(random: &mut Random, batch: &Batch) -> Batch {
     let mut batch = batch.clone();
     if random.chance(500) {

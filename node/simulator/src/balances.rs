@@ -1,4 +1,5 @@
-//! What the clients own, by rules written a second time: nobody but clients pays clients, and they only transfer.
+//! An independent implementation of the transfer rules for client accounts. Clients only send transfers, and are paid
+//! only by other clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +11,21 @@ use crate::accounts::{CLIENTS, address};
 use crate::ledger::{Ledger, PAYLOAD_HEADER};
 use crate::oracle::VALID_PAYLOAD;
 
-/// See the module.
-pub(crate) struct Purses {
-    /// Money and nonce of every client.
-    purses: BTreeMap<Address, (u64, u64)>,
-    /// What was ordered under versions 1 and 2: the same bytes never count again.
+/// The expected state of the client accounts.
+pub(crate) struct Balances {
+    /// The balance and nonce of every client.
+    balances: BTreeMap<Address, (u64, u64)>,
+    /// The transactions ordered under versions 1 and 2, in which the same bytes never take effect again.
     seen: BTreeSet<Vec<u8>>,
 }
 
-impl Purses {
+impl Balances {
     pub(crate) fn new(ledger: &Ledger) -> Self {
         let purse = |number| (address(number), (ledger.account(number).balance, ledger.account(number).nonce));
-        Self { purses: CLIENTS.map(purse).collect(), seen: BTreeSet::new() }
+        Self { balances: CLIENTS.map(purse).collect(), seen: BTreeSet::new() }
     }
 
-    /// Pays what a block orders, and says whose account in the ledger is another one (D1).
+    /// Applies a block's transfers, and returns a violation for each account that differs in the ledger (D1).
     pub(crate) fn block(&mut self, version: Version, block: &Block, batches: &[Batch], ledger: &Ledger) -> Vec<String> {
         for batch in batches {
             let bytes = batch.payload.get(PAYLOAD_HEADER..).unwrap_or_default();
@@ -40,10 +41,10 @@ impl Purses {
         }
         let differs = |number: &usize| {
             let account = ledger.account(*number);
-            self.purses.get(&address(*number)) != Some(&(account.balance, account.nonce))
+            self.balances.get(&address(*number)) != Some(&(account.balance, account.nonce))
         };
         let tell = |number: usize| {
-            let (has, owed) = (ledger.account(number), self.purses.get(&address(number)));
+            let (has, owed) = (ledger.account(number), self.balances.get(&address(number)));
             format!("D1: client {number} has {has:?} after height {}, and should have {owed:?}", block.height)
         };
         CLIENTS.filter(differs).map(tell).collect()
@@ -52,15 +53,15 @@ impl Purses {
     fn pay(&mut self, version: Version, height: u64, transaction: &Transaction<'_>) {
         let Action::Transfer { recipient, amount, .. } = transaction.action else { return };
         let (sender, terms) = (transaction.sender, &transaction.terms);
-        let Some(&(money, nonce)) = self.purses.get(&sender) else { return };
+        let Some(&(money, nonce)) = self.balances.get(&sender) else { return };
         if height > terms.expiry_height || nonce != terms.nonce || money < terms.fee {
             return;
         }
         let pays = money - terms.fee >= amount;
         if pays || version >= Version(3) {
-            self.purses.insert(sender, (money - terms.fee - if pays { amount } else { 0 }, nonce + 1));
+            self.balances.insert(sender, (money - terms.fee - if pays { amount } else { 0 }, nonce + 1));
         }
-        if pays && let Some(purse) = self.purses.get_mut(&recipient) {
+        if pays && let Some(purse) = self.balances.get_mut(&recipient) {
             purse.0 += amount;
         }
     }

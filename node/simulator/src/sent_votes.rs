@@ -1,21 +1,22 @@
-//! What an honest key has said of one view, and what it may not say after that: an independent reading of V1 to V3.
+//! The votes that an honest key has sent in one view, and those that would conflict with them. This is an independent
+//! implementation of V1 to V3.
 
 use bizra_simplex::types::{Digest, Epoch, View};
 use bizra_simplex::{Vote, VoteKind};
 
-/// No block has it.
-const STRANGER: Digest = Digest([0xff; 32]);
+/// A digest that no block has.
+const UNKNOWN_DIGEST: Digest = Digest([0xff; 32]);
 
 /// The votes of one key in one view.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Said {
+pub(crate) struct SentVotes {
     proposed: Option<Digest>,
     notarized: Option<Digest>,
     nullified: bool,
     finalized: Option<Digest>,
 }
 
-impl Said {
+impl SentVotes {
     pub(crate) fn note(&mut self, vote: &Vote) {
         match vote.kind {
             VoteKind::Propose => self.proposed = Some(vote.digest),
@@ -25,7 +26,7 @@ impl Said {
         }
     }
 
-    /// True if the vote was said before.
+    /// Returns true if the vote was sent before.
     pub(crate) fn repeats(&self, vote: &Vote) -> bool {
         match vote.kind {
             VoteKind::Propose => self.proposed == Some(vote.digest),
@@ -45,13 +46,13 @@ impl Said {
         }
     }
 
-    /// One vote of each kind that would be a contradiction.
+    /// Returns one conflicting vote of each kind for which one exists.
     pub(crate) fn contradictions(&self, epoch: Epoch, view: View) -> impl Iterator<Item = Vote> {
         let rivals = [
-            (VoteKind::Propose, STRANGER),
-            (VoteKind::Notarize, STRANGER),
+            (VoteKind::Propose, UNKNOWN_DIGEST),
+            (VoteKind::Notarize, UNKNOWN_DIGEST),
             (VoteKind::Nullify, Digest::default()),
-            (VoteKind::Finalize, STRANGER),
+            (VoteKind::Finalize, UNKNOWN_DIGEST),
         ];
         let rivals = rivals.map(|(kind, digest)| Vote { epoch, view, kind, digest });
         rivals.into_iter().filter(|vote| self.is_contradicted_by(vote))

@@ -1,4 +1,4 @@
-//! What chance does to the nodes and links: crashes, slow disks, pauses, partitions; and what clients do.
+//! Random disruptions of nodes and links (crashes, slow disks, pauses and partitions), and the client workload.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::faults::Fault;
 use crate::ledger::PAYLOAD_HEADER;
 use crate::node::Node;
 use crate::oracle::VALID_PAYLOAD;
-use crate::queue::Happening;
-use crate::scenario::Trouble;
+use crate::queue::Scheduled;
+use crate::scenario::Disruption;
 use crate::schedule::key_of;
 use crate::world::World;
 
@@ -24,7 +24,7 @@ impl World {
         }
     }
 
-    /// The same while the node starts, when there is no process yet.
+    /// Cuts a node's power. This also works during startup, when there is no process yet.
     pub(crate) fn lose_power(&mut self, node: usize) {
         self.note(4, node, 0);
         self.say(node, || "loses power".into());
@@ -38,7 +38,7 @@ impl World {
         self.restart_later(node);
     }
 
-    /// The process ends, the machine goes on; half of the time that loses power soon after.
+    /// Kills the process while the machine keeps running. In half of the cases, the machine loses power soon afterward.
     pub(crate) fn kill(&mut self, node: usize) {
         if self.healed || !self.nodes[node].is_up() {
             return;
@@ -49,14 +49,15 @@ impl World {
         self.lose_effects(node);
         self.note_held(node);
         let delay = self.random.between(1, 40);
-        self.schedule(delay, Happening::Restart { node });
+        self.schedule(delay, Scheduled::Restart { node });
         if self.random.chance(500) {
             let delay = self.random.between(1, 200);
-            self.schedule(delay, Happening::PowerLoss { node });
+            self.schedule(delay, Scheduled::PowerLoss { node });
         }
     }
 
-    /// Mostly: the turn of a checkpoint writes the effects of its later blocks, too, and so does a node that is stopped.
+    /// Usually discards the unwritten effects. They can survive, because a checkpoint's turn also writes the effects of
+    /// its later blocks, and so does a node that shuts down.
     fn lose_effects(&mut self, node: usize) {
         if self.random.chance(800) && self.nodes[node].disk.lose_effects() {
             self.faults.count(Fault::LostEffects);
@@ -64,13 +65,13 @@ impl World {
     }
 
     fn restart_later(&mut self, node: usize) {
-        // Now and then long enough to miss more than one range of blocks.
+        // The downtime is sometimes long enough to miss more than one range of blocks.
         let longest = self.random.pick(&[300, 3_000, 6_000, 60_000]);
         let down = self.random.between(10, longest);
-        self.schedule(down, Happening::Restart { node });
+        self.schedule(down, Scheduled::Restart { node });
     }
 
-    /// A new binary is installed: the process stops after its turn and starts anew.
+    /// Installs a new binary. The process stops after its turn and restarts.
     pub(crate) fn upgrade(&mut self, node: usize) {
         if self.nodes[node].supported() == Protocol::LATEST {
             return;
@@ -84,7 +85,7 @@ impl World {
         }
     }
 
-    /// Tells the oracle which payloads of its own a node still holds: only those are owed.
+    /// Reports to the oracle which of its own payloads a node still holds. Only those must be executed.
     pub(crate) fn note_held(&mut self, node: usize) {
         let schedule = &self.scenario.schedule;
         let holds: BTreeSet<Vec<u8>> = self.nodes[node].disk.with(|store| {
@@ -94,41 +95,42 @@ impl World {
         self.oracle.survived(node, &holds);
     }
 
-    pub(crate) fn trouble(&mut self) {
+    pub(crate) fn disrupt(&mut self) {
         if self.healed {
             return;
         }
-        let trouble = self.random.pick(&self.scenario.troubles);
+        let disruption = self.random.pick(&self.scenario.disruptions);
         let node = self.random.index(self.nodes.len());
         let longest = self.random.pick(&[1_000, 4_000, 12_000]);
         let long = self.random.between(100, longest);
-        self.note(5, node, trouble as u64);
-        self.say(node, || format!("{trouble:?} {long}"));
-        match trouble {
-            Trouble::Crash => {
+        self.note(5, node, disruption as u64);
+        self.say(node, || format!("{disruption:?} {long}"));
+        match disruption {
+            Disruption::Crash => {
                 self.faults.count(Fault::Crash);
                 self.crash(node);
             }
-            Trouble::CrashInCommit => self.nodes[node].disk.fail(Failure::Power, self.random.below(8)),
-            Trouble::WriteError => self.nodes[node].disk.fail(Failure::Write, self.random.below(8)),
-            Trouble::ReadError => self.nodes[node].disk.fail(Failure::Read, self.random.below(8)),
-            Trouble::CrashInSend => self.nodes[node].dies_sending = self.nodes[node].is_up(),
-            // Half of the time on a slow disk, most likely between a write and the end of its sync: the next process then
-            // reads what may not last.
-            Trouble::Kill if self.nodes[node].is_up() && self.random.chance(500) => self.kill(node),
-            Trouble::Kill if self.nodes[node].is_up() => {
+            Disruption::CrashInCommit => self.nodes[node].disk.fail(Failure::Power, self.random.below(8)),
+            Disruption::WriteError => self.nodes[node].disk.fail(Failure::Write, self.random.below(8)),
+            Disruption::ReadError => self.nodes[node].disk.fail(Failure::Read, self.random.below(8)),
+            Disruption::CrashInSend => self.nodes[node].dies_sending = self.nodes[node].is_up(),
+            // Half of the kills happen on a slow disk, probably between a write and the end of its sync. The next
+            // process then reads data that is not durable.
+            Disruption::Kill if self.nodes[node].is_up() && self.random.chance(500) => self.kill(node),
+            Disruption::Kill if self.nodes[node].is_up() => {
                 self.nodes[node].slow_until = self.now + 4_000;
                 self.nodes[node].slow_milliseconds = self.random.between(100, 800);
                 let delay = self.random.between(100, 2_000);
-                self.schedule(delay, Happening::Kill { node });
+                self.schedule(delay, Scheduled::Kill { node });
             }
-            Trouble::ClockStep => {
+            Disruption::ClockStep => {
                 self.faults.count(Fault::ClockStep);
                 self.nodes[node].clocks.skew = self.random.between(0, 600_000).cast_signed() - 300_000;
             }
-            Trouble::CrashOfAll => {
+            Disruption::CrashOfAll => {
                 self.faults.count(Fault::CrashOfAll);
-                // Half of the time inside their commits: signing records may be ahead of databases everywhere.
+                // In half of the cases the nodes fail during a commit, so every signing record may be ahead of its
+                // database.
                 let in_commit = self.random.chance(500);
                 for node in 0..self.nodes.len() {
                     if in_commit {
@@ -138,45 +140,45 @@ impl World {
                     }
                 }
             }
-            Trouble::SlowDisk => {
+            Disruption::SlowDisk => {
                 self.faults.count(Fault::SlowDisk);
                 self.nodes[node].slow_until = self.now + long;
                 self.nodes[node].slow_milliseconds = self.random.between(20, 800);
             }
-            Trouble::Pause if self.nodes[node].is_up() => {
+            Disruption::Pause if self.nodes[node].is_up() => {
                 self.faults.count(Fault::Pause);
                 self.busy_until(node, self.now + long / 2);
             }
-            Trouble::Partition => {
+            Disruption::Partition => {
                 self.faults.count(Fault::Partition);
                 let part = self.random.between(1, (1 << self.nodes.len()) - 2);
                 self.network.split(part);
-                self.schedule(long, Happening::Reconnect);
+                self.schedule(long, Scheduled::Reconnect);
             }
-            Trouble::OneWayPartition => {
+            Disruption::OneWayPartition => {
                 self.faults.count(Fault::OneWayPartition);
                 let deaf = self.random.chance(500);
                 for other in (0..self.nodes.len()).filter(|other| *other != node) {
                     let (from, to) = if deaf { (other, node) } else { (node, other) };
                     self.network.block(from, to);
                 }
-                self.schedule(long, Happening::Reconnect);
+                self.schedule(long, Scheduled::Reconnect);
             }
-            Trouble::LoseDatabase if self.healthy() => {
+            Disruption::LoseDatabase if self.healthy() => {
                 self.faults.count(Fault::DatabaseLost);
                 self.crash(node);
                 self.nodes[node].lose_database();
                 self.starts_over(node);
             }
-            Trouble::OldVolume if self.healthy() => self.old_volume(node),
-            Trouble::Kill | Trouble::Pause | Trouble::LoseDatabase | Trouble::OldVolume => {}
-            Trouble::Reconnect => self.network.reconnect(),
+            Disruption::OldVolume if self.healthy() => self.old_volume(node),
+            Disruption::Kill | Disruption::Pause | Disruption::LoseDatabase | Disruption::OldVolume => {}
+            Disruption::Reconnect => self.network.reconnect(),
         }
-        let delay = self.random.between(1, 2 * self.scenario.trouble_interval);
-        self.schedule(delay, Happening::Trouble);
+        let delay = self.random.between(1, 2 * self.scenario.disruption_interval);
+        self.schedule(delay, Scheduled::Disruption);
     }
 
-    /// A node that has just started with old knowledge soon hears nothing for a while: it acts on what it knows.
+    /// Blocks incoming messages for a node that has just started with stale state, so that it acts on that state.
     pub(crate) fn deafen(&mut self, node: usize) {
         if self.healed {
             return;
@@ -187,10 +189,10 @@ impl World {
             self.network.block(other, node);
         }
         let long = self.random.between(2_500, 9_000);
-        self.schedule(long, Happening::Reconnect);
+        self.schedule(long, Scheduled::Reconnect);
     }
 
-    /// The first time a copy is made, the second time it is used.
+    /// Copies a volume on the first call, and starts the node from that copy on the second.
     pub(crate) fn old_volume(&mut self, node: usize) {
         let Some(copied) = self.copied else {
             if self.nodes[node].adversary.is_none() {
@@ -198,7 +200,7 @@ impl World {
                 self.copied = Some(node);
                 self.note(8, node, height.0);
                 let delay = self.random.between(100, 4_000);
-                self.schedule(delay, Happening::OldVolume { node });
+                self.schedule(delay, Scheduled::OldVolume { node });
             }
             return;
         };
@@ -211,8 +213,8 @@ impl World {
         }
     }
 
-    /// S5 finds an old copy out if no quorum goes without an honest validator that keeps a later vote of the key than the
-    /// copy's record knows. Of votes that fewer have seen it promises nothing.
+    /// Returns true if S5 must detect the old copy: every quorum contains an honest validator that stores a later vote
+    /// of the key than the copy's record has. S5 gives no guarantee for votes that fewer validators have seen.
     fn is_witnessed(&self, node: usize) -> bool {
         let Some(copied) = self.nodes[node].copied_until() else { return false };
         let knows = |other: usize| {
@@ -226,7 +228,8 @@ impl World {
         })
     }
 
-    /// G4: a database is rebuilt only while all others are in sync. Who has not executed what is final may need its bodies.
+    /// G4: a database is rebuilt only while all other nodes are in sync. A node that has not executed a finalized block
+    /// may need its bodies.
     fn healthy(&self) -> bool {
         let tips: Vec<u64> = self.nodes.iter().map(|node| node.disk.with(crate::store::Store::tip).2.0).collect();
         let newest = tips.iter().max().copied().unwrap_or_default();
@@ -234,14 +237,14 @@ impl World {
         self.nodes.iter().zip(&tips).filter(|(node, _)| node.adversary.is_none()).all(is_well)
     }
 
-    /// What a node had promised is on another volume than the one it starts from.
+    /// Records that a node starts from a different volume than the one that holds its durable state.
     fn starts_over(&mut self, node: usize) {
         self.oracle.starts_over(node);
         self.behind = Some(node);
         self.note_held(node);
     }
 
-    /// Clients: some time busy, some time not; one last payload a node after the end of faults.
+    /// Runs the clients, which alternate between busy and idle. After the fault phase, each node gets one last payload.
     pub(crate) fn inject(&mut self) {
         if self.healed {
             return;
@@ -255,10 +258,10 @@ impl World {
             self.inject_at(node, &transfer);
         }
         let delay = self.random.between(1, 2 * self.scenario.payload_interval);
-        self.schedule(delay, Happening::Payload);
+        self.schedule(delay, Scheduled::Payload);
     }
 
-    /// A transaction for every third payload: most blocks move money, and few bytes are hashed.
+    /// Returns a transaction for every third payload, so that most blocks move funds while few bytes are hashed.
     fn transfer(&self) -> Vec<u8> {
         if !self.payloads.is_multiple_of(3) {
             return Vec::new();
@@ -266,12 +269,12 @@ impl World {
         let client = CLIENTS.start + (self.payloads / 3) as usize % CLIENTS.len();
         let other = CLIENTS.start + (self.payloads / 24) as usize % CLIENTS.len();
         let ledger = self.oracle.ledger();
-        // One in eight is more than anybody has.
+        // One transfer in eight exceeds any balance.
         let amount = if self.payloads.is_multiple_of(8) { u64::from(u32::MAX) } else { self.payloads % 7 };
         transfer(client, other, ledger.account(client).nonce, ledger.height() + 100, amount)
     }
 
-    /// A client hands a payload to a node, with this transaction or none.
+    /// Submits a payload to a node. `transaction` may be empty.
     pub(crate) fn inject_at(&mut self, node: usize, transaction: &[u8]) {
         if !self.nodes[node].is_validator() {
             return;
@@ -292,12 +295,12 @@ impl World {
         self.give(node, Input::Payload(payload.into()));
     }
 
-    /// Faults end: all nodes up, all links calm.
+    /// Ends the fault phase: all nodes are started and all links become reliable.
     pub(crate) fn heal(&mut self) {
         self.healed = true;
         self.say(0, || "faults end".into());
         self.network.reconnect();
-        self.network.weather = self.scenario.calm;
+        self.network.conditions = self.scenario.calm;
         for node in 0..self.nodes.len() {
             self.nodes[node].slow_until = 0;
             self.nodes[node].dies_sending = false;
