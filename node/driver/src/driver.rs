@@ -149,7 +149,9 @@ pub enum Halt {
         supported: Version,
     },
     /// H1: a quorum finalized a state that differs from the one this node computed.
-    #[error("the state at height {0} differs from the one that a quorum finalized: rebuild the database from peers")]
+    #[error(
+        "a quorum vouches for another state at height {0} than the one executed here: rebuild the database from peers"
+    )]
     Diverged(Height),
 }
 

@@ -114,8 +114,8 @@ pub trait Disk {
     /// Returns true if a finalized block orders this batch.
     fn is_ordered(&self, batch: Digest) -> Result<bool, DiskError>;
 
-    /// The checkpoint at an executed height divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if that is
-    /// not executed and committed, or pruned.
+    /// The checkpoint at an executed height divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]; `None` if that
+    /// is not executed and committed, or pruned.
     fn checkpoint(&self, height: Height) -> Result<Option<Checkpoint>, DiskError>;
 
     /// Returns the validators of an epoch. For epoch 0 they come from the genesis. Otherwise they come from the state

@@ -58,7 +58,7 @@ pub enum PeerMessage {
     Status(Height),
     /// Two conflicting votes of one validator (V6).
     Evidence(SignedVote, SignedVote),
-    /// Asks which of these batches a validator holds (D4).
+    /// Requests the subset of these batches that the receiver holds (D4).
     FetchHeld(Vec<Digest>),
     /// The response to [`PeerMessage::FetchHeld`]: the batches that the sender holds.
     Held(Vec<Digest>),
