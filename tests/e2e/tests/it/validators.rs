@@ -8,10 +8,7 @@ use bizra_e2e::{
     scene::{Scene, SceneError, from_root, small_network},
     stage::{NETWORK, Stage, VALIDATORS},
 };
-use bizra_node::{
-    identity::SignerFolder,
-    transaction::{ChainId, Equivocation, Operation, Terms},
-};
+use bizra_node::identity::SignerFolder;
 use bizra_operator::{
     api::{BizraNode, HostSpread, Network, SagaStep, Validator, ValidatorStatus, condition},
     domain::conditions::{find, is_true},
@@ -21,6 +18,7 @@ use bizra_simplex::{
     Vote, VoteKind,
     types::{Digest, Epoch, Signature, View},
 };
+use bizra_transaction::{ChainId, Equivocation, Operation, Terms};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use k8s_openapi::api::{
     core::v1::{PersistentVolumeClaim, Secret},
