@@ -1,13 +1,13 @@
-//! The operator's rights against what it used of them, by the API server's audit log.
+//! Compares the operator's RBAC permissions with the requests that it made, according to the API server's audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::rbac::v1::PolicyRule;
 use serde::{Deserialize, Serialize};
 
-/// Verbs that lead to more rights than they are.
+/// Verbs that allow privilege escalation.
 const VERBS_FORBIDDEN: [&str; 3] = ["escalate", "bind", "impersonate"];
-/// Resources that are a way into pods, or to somebody else's identity.
+/// Resources that give access to pods or to another identity.
 const RESOURCES_FORBIDDEN: [&str; 7] = [
     "pods/exec",
     "pods/attach",
@@ -18,23 +18,24 @@ const RESOURCES_FORBIDDEN: [&str; 7] = [
     "serviceaccounts/token",
 ];
 
-/// HTTP status of a request that made an object.
+/// HTTP status of a request that created an object.
 const CREATED: u16 = 201;
 
-/// One thing that may be done, and where.
+/// A single permission: one verb on one resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Grant {
-    /// Namespace; everywhere, if there is none.
+    /// Namespace, or `None` for all namespaces.
     pub namespace: Option<String>,
-    /// API group; empty for the core.
+    /// API group; empty for the core group.
     pub group: String,
-    /// Resource, and its subresource after a slash.
+    /// Resource, followed by a slash and the subresource if there is one.
     pub resource: String,
     /// Verb.
     pub verb: String,
 }
 
-/// What rules grant, one by one. Rules for names or for paths are not taken apart: the operator has none.
+/// Expands rules into single permissions. Ignores resource names and non-resource URLs, which the operator's rules do
+/// not use.
 pub fn grants(namespace: Option<&str>, rules: &[PolicyRule]) -> BTreeSet<Grant> {
     let mut all = BTreeSet::new();
     for rule in rules {
@@ -54,7 +55,7 @@ pub fn grants(namespace: Option<&str>, rules: &[PolicyRule]) -> BTreeSet<Grant> 
     all
 }
 
-/// A line of the audit log, as far as it matters here.
+/// The relevant fields of an audit log entry.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Event {
@@ -87,65 +88,68 @@ struct Object {
     api_group: Option<String>,
 }
 
-/// What was asked for, how often, and what of it was refused for lack of a right.
+/// Request counts from the audit log. The namespace in each key is that of the request.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Use {
-    /// By what was asked; the namespace is that of the request.
+pub struct Usage {
+    /// Requests that RBAC allowed.
     pub allowed: BTreeMap<Grant, u64>,
-    /// The same.
+    /// Requests that RBAC denied.
     pub refused: BTreeMap<Grant, u64>,
 }
 
-impl Use {
-    /// Adds a line of the log if it is this user's. Requests for no object, such as discovery, need no rule.
+impl Usage {
+    /// Counts a log entry if it belongs to `user`. Skips requests without an object, such as discovery, which need no
+    /// rule.
     pub fn add(&mut self, line: &str, user: &str) -> Result<(), serde_json::Error> {
         let event: Event = serde_json::from_str(line)?;
         let Some(object) = event.object_ref.filter(|_| event.user.username == user) else { return Ok(()) };
         let resource = object.resource.unwrap_or_default();
-        let asked = Grant {
+        let request = Grant {
             namespace: object.namespace,
             group: object.api_group.unwrap_or_default(),
             resource: object.subresource.map_or_else(|| resource.clone(), |sub| format!("{resource}/{sub}")),
             verb: event.verb,
         };
-        let refused = event.annotations.get("authorization.k8s.io/decision").is_some_and(|word| word == "forbid");
-        // An apply that made the object needed the right to create it as well.
-        if asked.verb == "patch" && event.response_status.code == CREATED {
-            *self.allowed.entry(Grant { verb: "create".to_owned(), ..asked.clone() }).or_default() += 1;
+        let refused = event.annotations.get("authorization.k8s.io/decision").is_some_and(|value| value == "forbid");
+        // A server-side apply that created the object also needed the `create` permission.
+        if request.verb == "patch" && event.response_status.code == CREATED {
+            *self.allowed.entry(Grant { verb: "create".to_owned(), ..request.clone() }).or_default() += 1;
         }
-        *if refused { &mut self.refused } else { &mut self.allowed }.entry(asked).or_default() += 1;
+        *if refused { &mut self.refused } else { &mut self.allowed }.entry(request).or_default() += 1;
         Ok(())
     }
 }
 
-/// What the comparison found.
+/// The result of the comparison.
 #[derive(Debug, Serialize)]
 pub struct Verdict {
-    /// Rights, and how often each was used.
+    /// Permissions that were used, with their request counts.
     pub used: Vec<(Grant, u64)>,
-    /// Rights that no request needed here, and why they are needed all the same.
+    /// Permissions that no request used but that are still required, with the reason.
     pub needed: Vec<(Grant, &'static str)>,
-    /// Rights that were not used.
+    /// Permissions that were not used.
     pub unused: Vec<Grant>,
-    /// Rights that nobody should have, and why.
+    /// Permissions that the operator must never have, with the reason.
     pub forbidden: Vec<(Grant, &'static str)>,
-    /// What was asked for without a right.
+    /// Requests that were denied for lack of a permission.
     pub refused: Vec<(Grant, u64)>,
 }
 
 impl Verdict {
-    /// Compares. `own` is the operator's namespace, the only one whose Secrets it may touch.
-    pub fn of(granted: &BTreeSet<Grant>, done: &Use, own: &str) -> Self {
+    /// Compares granted and used permissions. `own` is the operator's namespace, the only one in which it may access
+    /// Secrets.
+    pub fn of(granted: &BTreeSet<Grant>, usage: &Usage, own: &str) -> Self {
         let mut verdict = Self {
             used: Vec::new(),
             needed: Vec::new(),
             unused: Vec::new(),
             forbidden: Vec::new(),
-            // Owners' Secrets are asked for where somebody wants a Validator; without the right that is what its status says.
-            refused: done
+            // The operator tries to read an owner's Secret wherever a Validator exists. A denial is expected, and the
+            // Validator's status reports it.
+            refused: usage
                 .refused
                 .iter()
-                .filter(|(asked, _)| (asked.resource.as_str(), asked.verb.as_str()) != ("secrets", "get"))
+                .filter(|(request, _)| (request.resource.as_str(), request.verb.as_str()) != ("secrets", "get"))
                 .map(|(grant, &times)| (grant.clone(), times))
                 .collect(),
         };
@@ -154,14 +158,15 @@ impl Verdict {
                 verdict.forbidden.push((grant.clone(), why));
             }
             let times: u64 =
-                done.allowed.iter().filter(|(asked, _)| covers(grant, asked)).map(|(_, &times)| times).sum();
+                usage.allowed.iter().filter(|(request, _)| covers(grant, request)).map(|(_, &times)| times).sum();
             if times > 0 {
                 verdict.used.push((grant.clone(), times));
             } else if grant.verb == "update" && grant.resource.ends_with("/finalizers") {
-                // OwnerReferencesPermissionEnforcement asks for it when an owner reference blocks the owner's deletion.
+                // OwnerReferencesPermissionEnforcement requires it when an owner reference blocks the owner's deletion.
                 verdict.needed.push((grant.clone(), "by admission"));
-            } else if grant.verb == "list" && watches(done, grant) {
-                // `operator/src/runtime/follow.rs`: a watch begins with a list where the API server cannot stream it.
+            } else if grant.verb == "list" && watches(usage, grant) {
+                // A watch begins with a list if the API server has no streaming lists
+                // (`operator/src/runtime/follow.rs`).
                 verdict.needed.push((grant.clone(), "without streaming lists"));
             } else {
                 verdict.unused.push(grant.clone());
@@ -170,25 +175,25 @@ impl Verdict {
         verdict
     }
 
-    /// True if every right was used, none is one that nobody should have, and none was missing.
+    /// True if no permission is unused, forbidden or missing.
     pub fn is_clean(&self) -> bool {
         self.unused.is_empty() && self.forbidden.is_empty() && self.refused.is_empty()
     }
 }
 
-/// True if the same objects were watched.
-fn watches(done: &Use, grant: &Grant) -> bool {
+/// True if the operator watched the resource of this grant.
+fn watches(usage: &Usage, grant: &Grant) -> bool {
     let watch = Grant { verb: "watch".to_owned(), ..grant.clone() };
-    done.allowed.keys().any(|asked| covers(&watch, asked))
+    usage.allowed.keys().any(|request| covers(&watch, request))
 }
 
-fn covers(grant: &Grant, asked: &Grant) -> bool {
-    let same_place = grant.namespace.is_none() || grant.namespace == asked.namespace;
-    same_place && (&grant.group, &grant.resource, &grant.verb) == (&asked.group, &asked.resource, &asked.verb)
+fn covers(grant: &Grant, request: &Grant) -> bool {
+    let same_place = grant.namespace.is_none() || grant.namespace == request.namespace;
+    same_place && (&grant.group, &grant.resource, &grant.verb) == (&request.group, &request.resource, &request.verb)
 }
 
 fn forbidden(grant: &Grant, own: &str) -> Option<&'static str> {
-    if [&grant.group, &grant.resource, &grant.verb].into_iter().any(|word| word.contains('*')) {
+    if [&grant.group, &grant.resource, &grant.verb].into_iter().any(|value| value.contains('*')) {
         return Some("a wildcard");
     }
     if VERBS_FORBIDDEN.contains(&grant.verb.as_str()) || RESOURCES_FORBIDDEN.contains(&grant.resource.as_str()) {

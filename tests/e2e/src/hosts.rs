@@ -1,11 +1,12 @@
-//! Faults of hosts: power, links, the way to the API server. They need the embedded cluster, whose hosts are on this machine.
+//! Injects faults into hosts (Kubernetes nodes): power loss, link loss and loss of the API server. Requires the
+//! embedded cluster, whose hosts run on this machine.
 
 use std::path::PathBuf;
 
 use kube::Config;
 use tokio::process::Command;
 
-use crate::scene::SceneError;
+use crate::scenario::ScenarioError;
 
 /// The hosts of the embedded cluster.
 #[derive(Clone, Debug)]
@@ -13,7 +14,7 @@ pub struct Hosts {
     cluster: PathBuf,
 }
 
-/// A fault that lasts until it is healed, at the latest when this is dropped: a test that fails leaves no broken host behind.
+/// A fault that lasts until it is healed or dropped, so that a failed test leaves no broken host behind.
 #[must_use = "the fault is healed as soon as this is dropped"]
 #[derive(Debug)]
 pub struct Fault {
@@ -21,8 +22,8 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Ends the fault.
-    pub async fn heal(mut self) -> Result<(), SceneError> {
+    /// Heals the fault.
+    pub async fn heal(mut self) -> Result<(), ScenarioError> {
         match self.undo.take() {
             Some(undo) => run(&undo).await.map(drop),
             None => Ok(()),
@@ -33,22 +34,22 @@ impl Fault {
 impl Drop for Fault {
     fn drop(&mut self) {
         if let Some((program, arguments)) = self.undo.take().as_deref().and_then(<[String]>::split_first) {
-            // The test has failed already; what goes wrong here shows in the next one.
+            // The test has already failed. If the cleanup fails too, the next test shows it.
             let _ = std::process::Command::new(program).args(arguments).output();
         }
     }
 }
 
 impl Hosts {
-    /// The embedded cluster of `BIZRA_CLUSTER_BIN`.
-    pub fn embedded() -> Result<Self, SceneError> {
-        let folder = std::env::var_os("BIZRA_CLUSTER_BIN").ok_or_else(|| {
-            SceneError::Unexpected(
-                "BIZRA_CLUSTER_BIN is not set: faults of hosts need the embedded cluster; run `make e2e` without KUBECONFIG"
+    /// Locates the embedded cluster through `BIZRA_CLUSTER_BIN`.
+    pub fn embedded() -> Result<Self, ScenarioError> {
+        let directory = std::env::var_os("BIZRA_CLUSTER_BIN").ok_or_else(|| {
+            ScenarioError::Unexpected(
+                "BIZRA_CLUSTER_BIN is not set: host faults need the embedded cluster; run `make e2e` without KUBECONFIG"
                     .to_owned(),
             )
         })?;
-        Ok(Self { cluster: PathBuf::from(folder).join("cluster") })
+        Ok(Self { cluster: PathBuf::from(directory).join("cluster") })
     }
 
     fn line(&self, arguments: &[&str]) -> Vec<String> {
@@ -56,21 +57,21 @@ impl Hosts {
         std::iter::once(program).chain(arguments.iter().map(|&argument| argument.to_owned())).collect()
     }
 
-    /// Runs a command inside of a host and returns what it says.
-    pub async fn exec(&self, host: &str, command: &[&str]) -> Result<String, SceneError> {
+    /// Runs a command on a host and returns its standard output.
+    pub async fn exec(&self, host: &str, command: &[&str]) -> Result<String, ScenarioError> {
         run(&self.line(&[&["node-exec", index(host)?], command].concat())).await
     }
 
-    /// Takes the power of a host. Its disk stays.
-    pub async fn power_off(&self, host: &str) -> Result<Fault, SceneError> {
+    /// Powers a host off. Its disk is preserved.
+    pub async fn power_off(&self, host: &str) -> Result<Fault, ScenarioError> {
         let index = index(host)?;
         let fault = Fault { undo: Some(self.line(&["node-on", index])) };
         run(&self.line(&["node-off", index])).await?;
         Ok(fault)
     }
 
-    /// Cuts the link of a host: nothing reaches it or leaves it, and all that runs on it goes on.
-    pub async fn cut_link(&self, host: &str) -> Result<Fault, SceneError> {
+    /// Cuts a host's network link in both directions. Its processes keep running.
+    pub async fn cut_link(&self, host: &str) -> Result<Fault, ScenarioError> {
         let link = format!("bizra-v{}", index(host)?);
         let set = |state: &str| ["ip", "link", "set", &link, state].map(str::to_owned).to_vec();
         let fault = Fault { undo: Some(set("up")) };
@@ -78,10 +79,11 @@ impl Hosts {
         Ok(fault)
     }
 
-    /// Takes the API server from a host's own programs, the kubelet first of all; its pods reach everything as before.
-    pub async fn hide_api_server(&self, host: &str) -> Result<Fault, SceneError> {
-        let config = Config::infer().await.map_err(|error| SceneError::Unexpected(error.to_string()))?;
-        let unexpected = || SceneError::Unexpected(format!("no address and port in {}", config.cluster_url));
+    /// Blocks traffic to the API server from the host's own processes, in particular the kubelet. Pods are not
+    /// affected.
+    pub async fn block_api_server(&self, host: &str) -> Result<Fault, ScenarioError> {
+        let config = Config::infer().await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
+        let unexpected = || ScenarioError::Unexpected(format!("no address and port in {}", config.cluster_url));
         let address = config.cluster_url.host().ok_or_else(unexpected)?.to_owned();
         let port = config.cluster_url.port_u16().ok_or_else(unexpected)?.to_string();
         let index = index(host)?;
@@ -94,8 +96,8 @@ impl Hosts {
         Ok(fault)
     }
 
-    /// Gives an image that is on every host another name there.
-    pub async fn name_image(&self, hosts: &[String], from: &str, to: &str) -> Result<(), SceneError> {
+    /// Adds a tag to an image that is present on each of these hosts.
+    pub async fn tag_image(&self, hosts: &[String], from: &str, to: &str) -> Result<(), ScenarioError> {
         let ctr = self.cluster.with_file_name("ctr").to_string_lossy().into_owned();
         for host in hosts {
             self.exec(host, &[&ctr, "--namespace", "k8s.io", "images", "tag", "--force", from, to]).await?;
@@ -104,40 +106,40 @@ impl Hosts {
     }
 }
 
-/// The number of a host of the embedded cluster.
-fn index(host: &str) -> Result<&str, SceneError> {
+/// Returns the index of a host of the embedded cluster.
+fn index(host: &str) -> Result<&str, ScenarioError> {
     host.strip_prefix("node")
         .filter(|index| index.parse::<u8>().is_ok())
-        .ok_or_else(|| SceneError::Unexpected(format!("{host} is no host of the embedded cluster")))
+        .ok_or_else(|| ScenarioError::Unexpected(format!("{host} is not a host of the embedded cluster")))
 }
 
-/// Runs a program to its end and returns what it prints.
-pub async fn run(line: &[String]) -> Result<String, SceneError> {
-    let failed = |why: String| SceneError::Unexpected(format!("`{}`: {why}", line.join(" ")));
-    let (program, arguments) = line.split_first().ok_or_else(|| failed("nothing to run".to_owned()))?;
+/// Runs a command to completion and returns its standard output.
+pub async fn run(line: &[String]) -> Result<String, ScenarioError> {
+    let failed = |why: String| ScenarioError::Unexpected(format!("`{}`: {why}", line.join(" ")));
+    let (program, arguments) = line.split_first().ok_or_else(|| failed("the command is empty".to_owned()))?;
     let output = Command::new(program).args(arguments).output().await.map_err(|error| failed(error.to_string()))?;
     let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if output.status.success() { Ok(out.into_owned()) } else { Err(failed(format!("{} {error}{out}", output.status))) }
 }
 
-/// A host that gets no new pods, until this is dropped.
+/// Keeps a host cordoned until this value is dropped.
 pub struct Cordon(String);
 
 impl Cordon {
-    /// Closes a host.
+    /// Cordons a host.
     pub fn of(host: &str) -> Self {
         let cordon = Self(host.to_owned());
-        cordon.order("cordon");
+        cordon.kubectl("cordon");
         cordon
     }
 
-    fn order(&self, order: &str) {
-        let _ = std::process::Command::new("kubectl").args([order, &self.0]).output();
+    fn kubectl(&self, verb: &str) {
+        let _ = std::process::Command::new("kubectl").args([verb, &self.0]).output();
     }
 }
 
 impl Drop for Cordon {
     fn drop(&mut self) {
-        self.order("uncordon");
+        self.kubectl("uncordon");
     }
 }

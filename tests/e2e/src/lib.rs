@@ -1,10 +1,13 @@
-//! What the end-to-end tests share: a namespace of their own on a real cluster, patience, and the nodes' own word.
+//! Support code for the end-to-end tests: a dedicated namespace per test, polling, node queries, client load and fault
+//! injection.
 //!
-//! The cluster is the one of `KUBECONFIG`, with the operator installed; `tests/e2e/test.sh` sees to both.
+//! The tests use the cluster of `KUBECONFIG`, in which the operator must be installed. `tests/e2e/test.sh` sets up
+//! both.
 
 pub mod audit;
 pub mod hosts;
 pub mod load;
+pub mod monitor;
 pub mod node;
 pub mod operator;
 pub mod outages;
@@ -12,10 +15,9 @@ pub mod owned;
 pub mod payments;
 pub mod process;
 pub mod reach;
-pub mod scene;
+pub mod scenario;
 pub mod shell;
-pub mod stage;
+pub mod testbed;
 pub mod traffic;
 pub mod volume;
 pub mod watch;
-pub mod witness;

@@ -1,4 +1,4 @@
-//! The operator as it is installed on the cluster.
+//! Inspects, scales and kills the operator that is installed in the cluster.
 
 use k8s_openapi::{
     api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod},
@@ -10,41 +10,41 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::scene::{Scene, SceneError};
+use crate::scenario::{Scenario, ScenarioError};
 
-/// Where the operator is.
+/// The operator's namespace.
 pub const NAMESPACE: &str = "bizra-system";
-/// Label of its pods, and name of its lease.
+/// The name label of the operator's pods, and the name of its Lease.
 const NAME: &str = "bizra-operator";
 
-/// The operator's pods.
+/// Returns the pod API for the operator's namespace.
 pub fn pods(client: &Client) -> Api<Pod> {
     Api::namespaced(client.clone(), NAMESPACE)
 }
 
-/// Which pods are the operator's.
+/// Selects the operator's pods.
 pub fn selector() -> ListParams {
     ListParams::default().labels(&format!("app.kubernetes.io/name={NAME}"))
 }
 
-/// Kills all of them at once.
-pub async fn kill(client: &Client) -> Result<(), SceneError> {
+/// Deletes all operator pods without a grace period.
+pub async fn kill(client: &Client) -> Result<(), ScenarioError> {
     let now = DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() };
     pods(client).delete_collection(&now, &selector()).await?;
     Ok(())
 }
 
-/// Sets the number of replicas and waits until so many are ready, and no others are left.
-pub async fn scale(scene: &Scene, replicas: usize) -> Result<(), SceneError> {
-    let deployments: Api<Deployment> = Api::namespaced(scene.client.clone(), NAMESPACE);
+/// Scales the operator and waits until exactly that many pods exist and are ready.
+pub async fn scale(scenario: &Scenario, replicas: usize) -> Result<(), ScenarioError> {
+    let deployments: Api<Deployment> = Api::namespaced(scenario.client.clone(), NAMESPACE);
     let patch = Patch::Merge(json!({ "spec": { "replicas": replicas } }));
-    // Its name is that of the release.
+    // The Deployment is named after the Helm release, so find it by label.
     let found = deployments.list(&selector()).await?.items.into_iter().next();
-    let found = found.ok_or_else(|| SceneError::Unexpected(format!("no operator is installed in {NAMESPACE}")))?;
+    let found = found.ok_or_else(|| ScenarioError::Unexpected(format!("no operator is installed in {NAMESPACE}")))?;
     deployments.patch_scale(&found.name_any(), &PatchParams::default(), &patch).await?;
-    scene
+    scenario
         .wait(&format!("{replicas} operators are ready"), 60, || async {
-            let pods = pods(&scene.client).list(&selector()).await?.items;
+            let pods = pods(&scenario.client).list(&selector()).await?.items;
             let ready = pods.iter().filter(|pod| is_ready(pod)).count();
             let all = pods.len() == replicas && ready == replicas;
             Ok(if all { Ok(()) } else { Err(format!("{} pods, {ready} ready", pods.len())) })
@@ -52,47 +52,51 @@ pub async fn scale(scene: &Scene, replicas: usize) -> Result<(), SceneError> {
         .await
 }
 
-/// Whether a pod says that it is ready.
+/// True if the pod's Ready condition is true.
 pub fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
     conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// Name of the pod that leads; empty if none does.
-pub async fn leader(client: &Client) -> Result<String, SceneError> {
+/// Returns the name of the leader's pod, or an empty string if there is no leader.
+pub async fn leader(client: &Client) -> Result<String, ScenarioError> {
     let lease = Api::<Lease>::namespaced(client.clone(), NAMESPACE).get(NAME).await?;
     Ok(lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default())
 }
 
-/// Waits until a pod leads that `wanted` is content with, and returns its name.
-pub async fn wait_leader(scene: &Scene, wanted: impl Fn(&str) -> bool, seconds: u64) -> Result<String, SceneError> {
-    scene
+/// Waits for a leader whose pod name satisfies `wanted`, and returns that name.
+pub async fn wait_leader(
+    scenario: &Scenario,
+    wanted: impl Fn(&str) -> bool,
+    seconds: u64,
+) -> Result<String, ScenarioError> {
+    scenario
         .wait("another operator leads", seconds, || async {
-            let leader = leader(&scene.client).await?;
+            let leader = leader(&scenario.client).await?;
             Ok(if !leader.is_empty() && wanted(&leader) { Ok(()) } else { Err(format!("{leader:?} leads")) })
         })
         .await?;
-    leader(&scene.client).await
+    leader(&scenario.client).await
 }
 
-/// How often the operator's container in this pod was started again.
-pub async fn restarts(client: &Client, pod: &str) -> Result<i32, SceneError> {
+/// Returns the container restart count of an operator pod.
+pub async fn restarts(client: &Client, pod: &str) -> Result<i32, ScenarioError> {
     let pod = pods(client).get(pod).await?;
     let statuses = pod.status.and_then(|status| status.container_statuses).unwrap_or_default();
     Ok(statuses.iter().map(|status| status.restart_count).sum())
 }
 
-/// Uid of one of the operator's pods.
-pub async fn pod_uid(client: &Client, pod: &str) -> Result<String, SceneError> {
+/// Returns the UID of an operator pod.
+pub async fn pod_uid(client: &Client, pod: &str) -> Result<String, ScenarioError> {
     Ok(pods(client).get(pod).await?.uid().unwrap_or_default())
 }
 
-/// What the container before the present one said.
-pub async fn last_words(client: &Client, pod: &str) -> Result<String, SceneError> {
+/// Returns the log of the pod's previous container.
+pub async fn previous_log(client: &Client, pod: &str) -> Result<String, ScenarioError> {
     Ok(pods(client).logs(pod, &LogParams { previous: true, ..LogParams::default() }).await?)
 }
 
-/// The writes an operator's log tells of, at or after a time.
+/// Returns the writes that an operator's log records at or after `since`.
 pub fn writes_since(log: &str, since: Timestamp) -> Vec<String> {
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     lines

@@ -1,4 +1,4 @@
-//! Finds the moments at which several validators were down together, from the order of pod events rather than from a clock.
+//! Detects validators that were down at the same time. Uses the order of pod events rather than a clock.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +13,7 @@ use kube::{
 };
 use tokio::task::JoinHandle;
 
-use crate::scene::Scene;
+use crate::scenario::Scenario;
 
 #[derive(Default)]
 struct Record {
@@ -43,10 +43,10 @@ pub struct Outages {
 
 impl Outages {
     /// Starts to watch the pods with these names.
-    pub fn watch(scene: &Scene, validators: &'static [&str]) -> Self {
+    pub fn watch(scenario: &Scenario, validators: &'static [&str]) -> Self {
         let record = Arc::new(Mutex::new(Record::default()));
         let shared = Arc::clone(&record);
-        let mut events = watcher(scene.api::<Pod>(), watcher::Config::default()).default_backoff().boxed();
+        let mut events = watcher(scenario.api::<Pod>(), watcher::Config::default()).default_backoff().boxed();
         let task = tokio::spawn(async move {
             while let Some(event) = events.next().await {
                 let (name, is_running) = match event {

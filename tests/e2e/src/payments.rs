@@ -1,4 +1,5 @@
-//! Payments at a fixed rate over REST, as wallets behind a gateway make them: each is sent, always as the same bytes, until it is taken.
+//! Sends payments over REST at a fixed rate, like wallets behind a gateway. Each payment is retried with identical
+//! bytes until it is accepted.
 
 use std::{
     net::SocketAddr,
@@ -13,41 +14,41 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use crate::scene::{Scene, SceneError};
+use crate::scenario::{Scenario, ScenarioError};
 
-/// Accounts that pay, each one payment after the other.
+/// Number of paying accounts. Each sends one payment at a time.
 const PAYERS: u16 = 50;
-/// Whom all of them pay, and nobody else does.
+/// The recipient of all payments. It receives no other funds.
 const RECIPIENT: Address = Address([0xee; 32]);
-/// What each payer has: enough for hours.
+/// Each payer's genesis balance, which lasts for hours.
 const BALANCE: u64 = 100_000_000;
-/// Payments may be ordered up to there. The chain is new.
+/// Expiry height of all payments. It can be fixed because the chain is new.
 const EXPIRY_HEIGHT: u64 = 90_000;
-/// Pause after an answer that may be another one in a moment.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Time between two questions.
-const QUESTIONS: Duration = Duration::from_millis(100);
+/// Delay before a retry.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Interval between queries.
+const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What payers and readers have met.
+/// Statistics of the payers and the reader.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    /// Payments that were answered with 202.
-    pub taken: u64,
-    /// Attempts that had to be repeated.
-    pub repeated: u64,
-    /// Answers that no payer deserves; each ends one.
-    pub refused: Vec<String>,
+    /// Payments that were accepted with status 202.
+    pub accepted: u64,
+    /// Attempts that had to be retried.
+    pub retries: u64,
+    /// Permanent rejections, which must not occur. Each one stops its payer.
+    pub rejected: Vec<String>,
     /// Queries that got a response.
     pub queries_served: u64,
     /// Queries that failed or timed out.
     pub queries_failed: u64,
-    /// Longest time in which no question was answered.
-    pub blind: Duration,
+    /// Longest time without a successful query.
+    pub longest_gap: Duration,
     /// Longest time from the first attempt to 202.
     pub longest: Duration,
 }
 
-/// Payers and a reader at work until this is dropped.
+/// Handles to the running payers and the reader.
 pub struct Payments {
     tally: Arc<Mutex<Tally>>,
     payers: Vec<JoinHandle<()>>,
@@ -68,9 +69,10 @@ pub fn accounts() -> Value {
 }
 
 impl Payments {
-    /// Begins to pay so many times a second, through these addresses in turn.
-    pub fn start(chain_id: &str, addresses: &[SocketAddr], rate: u32) -> Result<Self, SceneError> {
-        let chain = ChainId::new(chain_id).ok_or_else(|| SceneError::Unexpected(format!("{chain_id} is no chain")))?;
+    /// Starts to send `rate` payments per second, with the payers distributed over these addresses.
+    pub fn start(chain_id: &str, addresses: &[SocketAddr], rate: u32) -> Result<Self, ScenarioError> {
+        let chain = ChainId::new(chain_id)
+            .ok_or_else(|| ScenarioError::Unexpected(format!("{chain_id} is not a valid chain ID")))?;
         let tally = Arc::new(Mutex::new(Tally::default()));
         let (stop, stopped) = tokio::sync::watch::channel(false);
         let pace = Duration::from_secs(1) * PAYERS.into() / rate;
@@ -85,27 +87,28 @@ impl Payments {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Payments taken so far.
-    pub fn taken(&self) -> u64 {
-        self.tally().taken
+    /// Number of payments accepted so far.
+    pub fn accepted(&self) -> u64 {
+        self.tally().accepted
     }
 
-    /// Ends the payers after the payment that each is at, and checks with this node that every payment is final, once.
-    pub async fn finish(self, scene: &Scene, node: &str) -> Result<Tally, SceneError> {
+    /// Stops each payer after its current payment, and checks on this node that every payment was finalized exactly
+    /// once.
+    pub async fn finish(self, scenario: &Scenario, node: &str) -> Result<Tally, ScenarioError> {
         self.stop.send_replace(true);
         for payer in self.payers {
-            payer.await.map_err(|error| SceneError::Unexpected(error.to_string()))?;
+            payer.await.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
         }
         self.reader.abort();
         let tally = self.tally.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if !tally.refused.is_empty() {
-            return Err(SceneError::Unexpected(format!("refused: {}", tally.refused.join("; "))));
+        if !tally.rejected.is_empty() {
+            return Err(ScenarioError::Unexpected(format!("payments were rejected: {}", tally.rejected.join("; "))));
         }
-        scene
-            .wait("every payment that was taken is final, once", 30, || async {
-                let account = scene.ask(node, &format!("/v1/accounts/{RECIPIENT}")).await?;
-                let all = account["balance"].as_str() == Some(&tally.taken.to_string());
-                Ok(if all { Ok(()) } else { Err(format!("{} were taken: {account}", tally.taken)) })
+        scenario
+            .wait("every accepted payment is finalized exactly once", 30, || async {
+                let account = scenario.query(node, &format!("/v1/accounts/{RECIPIENT}")).await?;
+                let all = account["balance"].as_str() == Some(&tally.accepted.to_string());
+                Ok(if all { Ok(()) } else { Err(format!("{} were accepted: {account}", tally.accepted)) })
             })
             .await?;
         Ok(tally)
@@ -133,43 +136,43 @@ async fn pay(
         let payment =
             Transfer { chain, nonce, fee: 1, expiry_height: EXPIRY_HEIGHT, recipient: RECIPIENT, amount: 1, memo: &[] };
         let Ok(payment) = payment.sign(&key) else { return };
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let headers = [("content-type", "application/octet-stream")];
             match client.ask(Method::POST, "/v1/transactions", &headers, payment.clone()).await {
-                Ok(answer) if answer.status == 202 => break,
-                // What may be another answer in a moment says so, and a connection that ends says nothing at all.
-                Ok(answer) if answer.json()["retry"] != json!(true) => {
-                    note(&|tally| tally.refused.push(format!("nonce {nonce} of payer {payer}: {}", answer.body)));
+                Ok(response) if response.status == 202 => break,
+                // Retry if the response is marked as retryable or the connection failed.
+                Ok(response) if response.json()["retry"] != json!(true) => {
+                    note(&|tally| tally.rejected.push(format!("nonce {nonce} of payer {payer}: {}", response.body)));
                     return;
                 }
-                Ok(_) | Err(_) => note(&|tally| tally.repeated += 1),
+                Ok(_) | Err(_) => note(&|tally| tally.retries += 1),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         note(&|tally| {
-            tally.taken += 1;
-            tally.longest = tally.longest.max(begun.elapsed());
+            tally.accepted += 1;
+            tally.longest = tally.longest.max(started.elapsed());
         });
     }
 }
 
 async fn read(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
     let mut client = Client::new(address, None);
-    let mut answered = Instant::now();
+    let mut last_success = Instant::now();
     loop {
-        let question = client.ask(Method::GET, "/v1/chain", &[], "");
-        let answer = tokio::time::timeout(Duration::from_secs(5), question).await;
-        let is_answered = matches!(answer, Ok(Ok(answer)) if answer.status == 200);
-        if is_answered {
-            answered = Instant::now();
+        let query = client.ask(Method::GET, "/v1/chain", &[], "");
+        let response = tokio::time::timeout(Duration::from_secs(5), query).await;
+        let is_success = matches!(response, Ok(Ok(response)) if response.status == 200);
+        if is_success {
+            last_success = Instant::now();
             tally.lock().unwrap_or_else(PoisonError::into_inner).queries_served += 1;
         } else {
             let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
             tally.queries_failed += 1;
-            tally.blind = tally.blind.max(answered.elapsed());
+            tally.longest_gap = tally.longest_gap.max(last_success.elapsed());
             client = Client::new(address, None);
         }
-        tokio::time::sleep(QUESTIONS).await;
+        tokio::time::sleep(QUERY_INTERVAL).await;
     }
 }

@@ -1,10 +1,10 @@
-//! Processes of containers as this machine sees them: they are killed and stopped from the host, behind Kubernetes' back.
+//! Kills and pauses container processes from this machine, bypassing Kubernetes.
 
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::scene::SceneError;
+use crate::scenario::ScenarioError;
 
 /// A process of a pod.
 #[derive(Debug)]
@@ -14,14 +14,14 @@ pub struct Process {
 }
 
 impl Process {
-    /// The one process of this program in the pod with this uid. The machine knows it by its control group.
-    pub fn of_pod(pod_uid: &str, program: &str) -> Result<Self, SceneError> {
-        let failed = |why: String| SceneError::Unexpected(format!("{program} of pod {pod_uid}: {why}"));
+    /// Finds the only process of this binary in the pod with this UID. The pod is identified by its cgroup.
+    pub fn of_pod(pod_uid: &str, program: &str) -> Result<Self, ScenarioError> {
+        let failed = |why: String| ScenarioError::Unexpected(format!("{program} of pod {pod_uid}: {why}"));
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc").map_err(|error| failed(error.to_string()))? {
             let Ok(entry) = entry else { continue };
             let pid = entry.file_name().to_str().and_then(|name| name.parse().ok()).and_then(Pid::from_raw);
-            // Processes come and go while the list is read.
+            // A process may exit while the list is being read.
             let read = |file: &str| std::fs::read_to_string(Path::new(&entry.path()).join(file)).unwrap_or_default();
             if let Some(pid) = pid
                 && read("comm").trim_end() == program
@@ -32,34 +32,37 @@ impl Process {
         }
         match found[..] {
             [pid] => Ok(Self { pid, paused: false }),
-            _ => Err(failed(format!("{} processes; is the cluster on this machine, and is this root?", found.len()))),
+            _ => Err(failed(format!(
+                "{} processes; is the cluster on this machine, and does the test run as root?",
+                found.len()
+            ))),
         }
     }
 
-    fn signal(&self, signal: Signal) -> Result<(), SceneError> {
+    fn signal(&self, signal: Signal) -> Result<(), ScenarioError> {
         kill_process(self.pid, signal)
-            .map_err(|error| SceneError::Unexpected(format!("signal {signal:?} to process {:?}: {error}", self.pid)))
+            .map_err(|error| ScenarioError::Unexpected(format!("signal {signal:?} to process {:?}: {error}", self.pid)))
     }
 
-    /// Its file system, as far as the machine lets root into it while the process lives.
+    /// The process's root file system, which root can access while the process exists.
     pub fn root(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}/root", self.pid.as_raw_nonzero()))
     }
 
-    /// Kills it at once.
-    pub fn kill(self) -> Result<(), SceneError> {
+    /// Sends SIGKILL.
+    pub fn kill(self) -> Result<(), ScenarioError> {
         self.signal(Signal::KILL)
     }
 
-    /// Stops it until it is resumed, at the latest when this is dropped.
-    pub fn pause(&mut self) -> Result<(), SceneError> {
+    /// Sends SIGSTOP. The process stays paused until it is resumed or this value is dropped.
+    pub fn pause(&mut self) -> Result<(), ScenarioError> {
         self.signal(Signal::STOP)?;
         self.paused = true;
         Ok(())
     }
 
-    /// Lets it go on.
-    pub fn resume(mut self) -> Result<(), SceneError> {
+    /// Sends SIGCONT.
+    pub fn resume(mut self) -> Result<(), ScenarioError> {
         self.paused = false;
         self.signal(Signal::CONT)
     }
@@ -68,7 +71,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if self.paused {
-            // It may have been killed meanwhile.
+            // The process may have been killed in the meantime.
             let _ = self.signal(Signal::CONT);
         }
     }

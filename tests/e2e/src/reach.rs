@@ -1,4 +1,4 @@
-//! What a pod can reach over the pod network: it really tries, with the project's own client.
+//! Tests which addresses a pod can reach, by connecting to them with `bizra-node`.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -7,14 +7,15 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::scene::{Scene, SceneError};
+use crate::scenario::{Scenario, ScenarioError};
 
-/// What the client says if no connection came about. With one it says something else, whatever listens there.
+/// The client's error if it could not connect. After a successful connection its output differs, whatever the server
+/// is.
 const NO_CONNECTION: &str = "cannot reach a node";
 
-impl Scene {
-    /// Runs a pod of this namespace on a host, with these labels, that tries each of these addresses (`host:port`), and
-    /// gives those to which a connection came about.
+impl Scenario {
+    /// Runs a pod with these labels on a host, in this namespace. The pod connects to each address (`host:port`).
+    /// Returns the addresses that accepted the connection.
     pub async fn reaches(
         &self,
         name: &str,
@@ -22,7 +23,7 @@ impl Scene {
         labels: &serde_json::Value,
         image: &str,
         addresses: &[String],
-    ) -> Result<Vec<String>, SceneError> {
+    ) -> Result<Vec<String>, ScenarioError> {
         let containers: Vec<_> = addresses
             .iter()
             .enumerate()
@@ -39,8 +40,8 @@ impl Scene {
                 })
             })
             .collect();
-        // Rules know a pod by its address, which is told only when its first container has been started. As nodes do, this one
-        // begins with a container that has no business on the network.
+        // Network policies identify a pod by its IP address, which is reported only after its first container has
+        // started. Like a node's pod, this pod therefore starts with a container that does not use the network.
         let mut first = containers.first().cloned().unwrap_or_default();
         first["name"] = json!("first");
         first["command"] = json!(["bizra-node", "--version"]);
@@ -51,10 +52,10 @@ impl Scene {
                 "initContainers": [first], "containers": containers,
             },
         }))
-        .map_err(|error| SceneError::Unexpected(error.to_string()))?;
+        .map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
         let pods: Api<Pod> = self.api();
         pods.create(&PostParams::default(), &pod).await?;
-        self.wait(&format!("pod {name} has tried everything"), 60, || async {
+        self.wait(&format!("pod {name} has tried all addresses"), 60, || async {
             let phase = pods.get(name).await?.status.and_then(|status| status.phase).unwrap_or_default();
             Ok(if matches!(phase.as_str(), "Succeeded" | "Failed") { Ok(()) } else { Err(phase) })
         })
@@ -72,14 +73,15 @@ impl Scene {
                 .flatten()
                 .find(|status| status.name == container)
                 .and_then(|status| status.state.as_ref()?.terminated.as_ref())
-                .ok_or_else(|| SceneError::Unexpected(format!("{container} of {name} did not run: {status:?}")))?;
-            let said = ended.message.as_deref().unwrap_or_default();
-            // A client that could not even start has tried nothing. Not every port speaks gRPC.
-            let is_answer = ["the node answered", "a node's gRPC port"].iter().any(|answer| said.contains(answer));
-            if ended.exit_code != 0 && !said.contains(NO_CONNECTION) && !is_answer {
-                return Err(SceneError::Unexpected(format!("{container} of {name}: {said}")));
+                .ok_or_else(|| ScenarioError::Unexpected(format!("{container} of {name} did not run: {status:?}")))?;
+            let message = ended.message.as_deref().unwrap_or_default();
+            // Fail if the client did not get as far as connecting. Not every port serves gRPC.
+            let has_connected =
+                ["the node answered", "a node's gRPC port"].iter().any(|fragment| message.contains(fragment));
+            if ended.exit_code != 0 && !message.contains(NO_CONNECTION) && !has_connected {
+                return Err(ScenarioError::Unexpected(format!("{container} of {name}: {message}")));
             }
-            if !said.contains(NO_CONNECTION) {
+            if !message.contains(NO_CONNECTION) {
                 reached.push(address.clone());
             }
         }

@@ -1,5 +1,10 @@
-//! A shell, typed into as people do, and the commands of pages.
-#![allow(clippy::missing_panics_doc, clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on ends")]
+//! Extracts commands from Markdown pages and enters them into a shell, as a user would.
+#![allow(
+    clippy::missing_panics_doc,
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "test support code panics on failure"
+)]
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -8,9 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::scene::from_root;
+use crate::scenario::from_root;
 
-/// The commands of a page, block by block, without their comments. A line that ends with `\\` or `|` goes on.
+/// Returns the commands of each `sh` block of a page, without comments. A line that ends with `\\` or `|` continues on
+/// the next line.
 pub fn commands(page: &str) -> Vec<Vec<String>> {
     let blocks = page.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap());
     let command = |line: &str| line.split(" #").next().unwrap().trim().to_owned();
@@ -22,20 +28,21 @@ pub fn commands(page: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// A shell that somebody types into, in a process group of its own as in a terminal.
+/// A shell that reads commands from its standard input. It has its own process group, as in a terminal.
 pub struct Shell {
     process: Child,
     log: PathBuf,
 }
 
 impl Shell {
-    /// Opens one whose output goes into a file of this folder. It starts without what tests are started with.
-    pub fn open(folder: &Path, name: &str) -> Self {
-        let log = folder.join(name);
+    /// Starts a shell that writes its output to a file in this directory. It does not inherit the test harness's
+    /// variables.
+    pub fn open(directory: &Path, name: &str) -> Self {
+        let log = directory.join(name);
         let output = File::create(&log).unwrap();
         let mut command = Command::new("env");
-        // What tests are started with is not what a newcomer's shell has, and some libraries are compiled anew when Cargo's variables
-        // change.
+        // A new user's shell does not have the harness's variables, and some libraries are recompiled when Cargo's
+        // variables change.
         let of_tests =
             ["KUBECONFIG", "CLUSTER", "BIZRA_NODE", "SHELL_KUBECONFIG", "MAKEFLAGS", "MAKELEVEL", "LD_LIBRARY_PATH"];
         let of_cargo = std::env::vars().map(|(name, _)| name);
@@ -44,7 +51,7 @@ impl Shell {
         for variable in of_tests.into_iter().map(str::to_owned).chain(of_cargo) {
             command.env_remove(variable);
         }
-        // Whoever runs these tests in the background has them ignore Ctrl-C.
+        // Restore SIGINT, which is ignored if the tests run in the background.
         command
             .args(["--default-signal=INT", "bash", "--norc"])
             // Not a new session: sudo remembers the password by terminal.
@@ -55,44 +62,48 @@ impl Shell {
         Self { process, log }
     }
 
-    /// Everything that was said so far.
-    pub fn said(&self) -> String {
+    /// Returns all output so far.
+    pub fn output(&self) -> String {
         let mut text = String::new();
         File::open(&self.log).unwrap().read_to_string(&mut text).unwrap();
         text
     }
 
-    /// Types a line.
+    /// Enters a line without waiting for it to finish.
     pub fn write(&mut self, line: &str) {
         println!("$ {line}");
         writeln!(self.process.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
-    /// Waits until the output holds a text.
-    pub fn wait(&mut self, text: &str, patience: Duration) {
-        let end = Instant::now() + patience;
-        while !self.said().contains(text) {
-            assert!(self.process.try_wait().unwrap().is_none(), "the shell ended without {text:?}:\n{}", self.said());
-            assert!(Instant::now() < end, "no {text:?} after {patience:?}:\n{}", self.said());
+    /// Waits until the output contains `text`.
+    pub fn wait(&mut self, text: &str, timeout: Duration) {
+        let end = Instant::now() + timeout;
+        while !self.output().contains(text) {
+            assert!(
+                self.process.try_wait().unwrap().is_none(),
+                "the shell exited without printing {text:?}:\n{}",
+                self.output()
+            );
+            assert!(Instant::now() < end, "no {text:?} after {timeout:?}:\n{}", self.output());
             std::thread::sleep(Duration::from_millis(100));
         }
     }
 
-    /// Types a command, waits for its end and returns what it said; fails if it does.
-    pub fn typed(&mut self, command: &str) -> String {
-        let before = self.said().len();
+    /// Runs a command and returns its output. Panics if the command fails.
+    pub fn run(&mut self, command: &str) -> String {
+        let before = self.output().len();
         self.write(command);
         self.write(&format!("echo \"[{before}: $?]\""));
         self.wait(&format!("[{before}: "), Duration::from_mins(10));
         self.wait("]\n", Duration::from_mins(1));
-        let said = self.said()[before..].to_owned();
-        assert!(said.contains(&format!("[{before}: 0]")), "{command} failed:\n{said}");
-        said
+        let output = self.output()[before..].to_owned();
+        assert!(output.contains(&format!("[{before}: 0]")), "{command} failed:\n{output}");
+        output
     }
 }
 
 impl Drop for Shell {
-    /// Ctrl-C, and whatever still runs in the background goes with the shell.
+    /// Sends SIGINT as Ctrl-C does, then SIGHUP to terminate background jobs along with the shell.
     fn drop(&mut self) {
         for signal in ["-INT", "-HUP"] {
             let _ = Command::new("kill").args([signal, "--", &format!("-{}", self.process.id())]).status();

@@ -1,5 +1,5 @@
-//! Clients that send transactions all the while, as wallets do: each waits until its transfers are finalised before it sends
-//! the next, and goes to another address when one does not answer.
+//! Clients that send transfers continuously over gRPC, like wallets. Each waits until its transfers are finalized
+//! before it sends more, and fails over to another address after an error.
 
 use std::{
     convert::Infallible,
@@ -19,29 +19,29 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use crate::scene::{Scene, SceneError};
+use crate::scenario::{Scenario, ScenarioError};
 
-/// Clients at the same time.
+/// Number of concurrent clients.
 const CLIENTS: u8 = 8;
-/// Transfers a client sends at once.
+/// Number of transfers in a batch.
 const TRANSFERS: u64 = 5;
-/// What each client has: enough for hours.
+/// Each client's genesis balance, which lasts for hours.
 const BALANCE: u64 = 100_000_000;
-/// Longest time a client waits for one answer before it goes elsewhere.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// Pause of a client after a failure.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Transfers may be ordered within one to two times this many blocks.
+/// Timeout of a request, after which the client fails over.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Delay after a failure.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Transfers expire after one to two times this many blocks.
 const EXPIRY_BLOCKS: u64 = 10_000;
 
-/// What the clients have seen in one act.
+/// Client statistics for one step.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
-    /// Transfers that were finalised and applied.
+    /// Transfers that were finalized and applied.
     pub applied: u64,
     /// Longest time from a client's first attempt to its receipt.
     pub longest_wait: Duration,
-    /// Answers that did not come, or were refusals.
+    /// Requests that timed out, failed or were rejected.
     pub failures: u64,
 }
 
@@ -51,11 +51,11 @@ struct Ledger {
     last_failure: String,
     /// For each client: its nonce after the last transfer that it has a receipt for.
     acknowledged: Vec<u64>,
-    /// For each client: when it began to try what it is trying now.
+    /// For each client: when it first attempted its current batch.
     trying_since: Vec<Option<Instant>>,
 }
 
-/// Clients at work until this is dropped.
+/// Runs the clients until it is dropped.
 pub struct Traffic {
     ledger: Arc<Mutex<Ledger>>,
     clients: Vec<JoinHandle<()>>,
@@ -87,8 +87,9 @@ impl Traffic {
         let idle = usize::from(CLIENTS);
         let ledger = Ledger { acknowledged: vec![0; idle], trying_since: vec![None; idle], ..Ledger::default() };
         let ledger = Arc::new(Mutex::new(ledger));
-        let clients =
-            (0..CLIENTS).map(|client| tokio::spawn(work(client, targets.to_vec(), Arc::clone(&ledger)))).collect();
+        let clients = (0..CLIENTS)
+            .map(|client| tokio::spawn(run_client(client, targets.to_vec(), Arc::clone(&ledger))))
+            .collect();
         Self { ledger, clients }
     }
 
@@ -96,14 +97,14 @@ impl Traffic {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ends all clients.
+    /// Stops all clients.
     pub fn stop(&self) {
         for client in &self.clients {
             client.abort();
         }
     }
 
-    /// Begins to count anew.
+    /// Resets the statistics.
     pub fn begin(&self) {
         let mut ledger = self.ledger();
         ledger.tally = Tally::default();
@@ -113,27 +114,27 @@ impl Traffic {
         }
     }
 
-    /// What the clients have seen since the count began; a client that still waits counts, too.
+    /// Returns the statistics since the last reset, including the wait of clients that are still waiting.
     pub fn tally(&self) -> Tally {
         let ledger = self.ledger();
         let waiting = ledger.trying_since.iter().flatten().map(Instant::elapsed).max().unwrap_or_default();
         Tally { longest_wait: ledger.tally.longest_wait.max(waiting), ..ledger.tally }
     }
 
-    /// The last thing that went wrong, for people.
+    /// Describes the most recent failure.
     pub fn last_failure(&self) -> String {
         self.ledger().last_failure.clone()
     }
 
-    /// Checks with this validator that nothing is lost which a client has a receipt for.
-    pub async fn check_receipts(&self, scene: &Scene, validator: &str) -> Result<(), SceneError> {
+    /// Checks that this validator has every transfer for which a client has a receipt.
+    pub async fn check_receipts(&self, scenario: &Scenario, validator: &str) -> Result<(), ScenarioError> {
         let acknowledged = self.ledger().acknowledged.clone();
         for (client, acknowledged) in (0..CLIENTS).zip(acknowledged) {
             let address = address(&key(client));
-            let account = scene.ask(validator, &format!("/v1/accounts/{address}")).await?;
+            let account = scenario.query(validator, &format!("/v1/accounts/{address}")).await?;
             if account["nonce"].as_u64().is_none_or(|nonce| nonce < acknowledged) {
-                return Err(SceneError::Unexpected(format!(
-                    "{validator} says {account}, but a client has receipts up to nonce {acknowledged}"
+                return Err(ScenarioError::Unexpected(format!(
+                    "{validator} reports {account}, but a client has receipts up to nonce {acknowledged}"
                 )));
             }
         }
@@ -141,16 +142,16 @@ impl Traffic {
     }
 }
 
-/// One client, for ever.
-async fn work(client: u8, targets: Vec<String>, ledger: Arc<Mutex<Ledger>>) {
+/// Runs one client indefinitely.
+async fn run_client(client: u8, targets: Vec<String>, ledger: Arc<Mutex<Ledger>>) {
     let mut turn = usize::from(client);
     let slot = usize::from(client);
     loop {
         let Some(target) = targets.get(turn % targets.len().max(1)) else { return };
-        let Err(failure) = converse(client, target, |event| {
+        let Err(failure) = send_batches(client, target, |event| {
             let mut ledger = ledger.lock().unwrap_or_else(PoisonError::into_inner);
             match event {
-                Event::Tries => {
+                Event::Attempt => {
                     let since = ledger.trying_since.get_mut(slot);
                     since.map(|since| since.get_or_insert_with(Instant::now));
                 }
@@ -171,35 +172,36 @@ async fn work(client: u8, targets: Vec<String>, ledger: Arc<Mutex<Ledger>>) {
             ledger.tally.failures += 1;
             ledger.last_failure = format!("{target}: {failure}");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         turn += 1;
     }
 }
 
 enum Event {
-    /// The client has something to send.
-    Tries,
-    /// All of it is finalised; the account has this nonce now.
+    /// The client attempts a batch.
+    Attempt,
+    /// The whole batch is finalized, and the account now has this nonce.
     Applied { nonce: u64 },
 }
 
-/// Sends group after group over one connection until something goes wrong.
-async fn converse(client: u8, target: &str, tell: impl Fn(Event)) -> Result<Infallible, Status> {
-    tell(Event::Tries);
+/// Sends batches over one connection until an error occurs.
+async fn send_batches(client: u8, target: &str, notify: impl Fn(Event)) -> Result<Infallible, Status> {
+    notify(Event::Attempt);
     let endpoint = Endpoint::from_shared(target.to_owned()).map_err(|error| Status::internal(error.to_string()))?;
-    let endpoint = endpoint.connect_timeout(PATIENCE).tcp_nodelay(true);
+    let endpoint = endpoint.connect_timeout(REQUEST_TIMEOUT).tcp_nodelay(true);
     let channel = endpoint.connect().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let mut ledger = LedgerClient::new(channel);
     let key = key(client);
     let recipient = address(&self::key(client.wrapping_add(1) % CLIENTS));
-    let chain = patiently(ledger.get_chain(GetChainRequest {})).await?;
-    let id = ChainId::new(&chain.chain_id).ok_or_else(|| Status::internal("the node names an impossible chain"))?;
-    let asked = GetAccountRequest { address: address(&key).0.to_vec(), height: 0 };
-    let mut nonce = patiently(ledger.get_account(asked)).await?.nonce;
-    // The same for every attempt at a nonce as far as possible: whatever comes twice has the same id, and counts once.
+    let chain = with_timeout(ledger.get_chain(GetChainRequest {})).await?;
+    let id = ChainId::new(&chain.chain_id).ok_or_else(|| Status::internal("the node reports an invalid chain ID"))?;
+    let request = GetAccountRequest { address: address(&key).0.to_vec(), height: 0 };
+    let mut nonce = with_timeout(ledger.get_account(request)).await?.nonce;
+    // Rounding keeps the expiry height stable across most retries, so a retried transfer has the same ID and counts
+    // once.
     let expiry_height = (chain.finalized_height / EXPIRY_BLOCKS + 2) * EXPIRY_BLOCKS;
     loop {
-        tell(Event::Tries);
+        notify(Event::Attempt);
         let sign = |nonce| {
             let transfer = Transfer { chain: id, nonce, fee: 1, expiry_height, recipient, amount: 1, memo: &[] };
             transfer.sign(&key).map_err(|error| Status::internal(error.to_string()))
@@ -207,28 +209,28 @@ async fn converse(client: u8, target: &str, tell: impl Fn(Event)) -> Result<Infa
         let transactions = (nonce..nonce + TRANSFERS).map(sign).collect::<Result<Vec<_>, _>>()?;
         let last = transactions.last().map(|encoded| TransactionId::of(encoded).0.to_vec()).unwrap_or_default();
         submit(&mut ledger, transactions).await?;
-        let wait_milliseconds = u32::try_from(PATIENCE.as_millis()).unwrap_or(u32::MAX);
-        let question = GetTransactionRequest { transaction_id: last, wait_milliseconds };
-        let found = patiently(ledger.get_transaction(question)).await?;
+        let wait_milliseconds = u32::try_from(REQUEST_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
+        let query = GetTransactionRequest { transaction_id: last, wait_milliseconds };
+        let found = with_timeout(ledger.get_transaction(query)).await?;
         let failure = found.receipt.map_or_else(|| "no receipt".to_owned(), |receipt| receipt.failure);
         if !failure.is_empty() {
             return Err(Status::aborted(failure));
         }
         nonce += TRANSFERS;
-        tell(Event::Applied { nonce });
+        notify(Event::Applied { nonce });
     }
 }
 
 async fn submit(ledger: &mut LedgerClient<Channel>, transactions: Vec<bytes::Bytes>) -> Result<(), Status> {
-    let answer = patiently(ledger.submit(SubmitRequest { transactions })).await?;
-    let refused = answer.admissions.into_iter().find(|admission| !admission.rejection.is_empty());
-    refused.map_or(Ok(()), |admission| Err(Status::aborted(format!("{}: {}", admission.rejection, admission.message))))
+    let response = with_timeout(ledger.submit(SubmitRequest { transactions })).await?;
+    let rejected = response.admissions.into_iter().find(|admission| !admission.rejection.is_empty());
+    rejected.map_or(Ok(()), |admission| Err(Status::aborted(format!("{}: {}", admission.rejection, admission.message))))
 }
 
-async fn patiently<T>(answer: impl Future<Output = Result<tonic::Response<T>, Status>>) -> Result<T, Status> {
-    let patience = PATIENCE + Duration::from_millis(500);
-    match tokio::time::timeout(patience, answer).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
-        Err(_) => Err(Status::deadline_exceeded("no answer in time")),
+async fn with_timeout<T>(response: impl Future<Output = Result<tonic::Response<T>, Status>>) -> Result<T, Status> {
+    let timeout = REQUEST_TIMEOUT + Duration::from_millis(500);
+    match tokio::time::timeout(timeout, response).await {
+        Ok(response) => response.map(tonic::Response::into_inner),
+        Err(_) => Err(Status::deadline_exceeded("the request timed out")),
     }
 }

@@ -1,41 +1,42 @@
-//! What happens to a node's volume behind its back.
+//! Injects faults into the volume of a running node: corruption, data loss and lack of space.
 
 use std::{fs::File, io, path::PathBuf};
 
 use bizra_node::storage::{Database, Family, StorageError};
 use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::{hosts::run, process::Process, scene::SceneError};
+use crate::{hosts::run, process::Process, scenario::ScenarioError};
 
-/// Where a node has its volume.
+/// Mount path of the node's volume, relative to its root.
 const DATA: &str = "var/lib/bizra";
-/// Takes the room in a full volume.
+/// Name of the file that fills the volume.
 const FILLER: &str = "filler";
-/// Where the first record of a manifest begins.
+/// Offset of the first record in a manifest.
 const MANIFEST_HEADER_BYTES: usize = 8;
-/// Where the balance of a stored account ends.
+/// Offset of the last byte of the balance in a stored account.
 const BALANCE_LAST_BYTE: usize = 7;
 
 /// The volume of a running node.
 #[derive(Debug)]
 pub struct Volume {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Volume {
-    /// The volume as this process sees it, for as long as it lives.
+    /// Accesses the volume through this process's root, which works only while the process exists.
     pub fn of(process: &Process) -> Self {
-        Self { folder: process.root().join(DATA) }
+        Self { directory: process.root().join(DATA) }
     }
 
-    fn done<T>(&self, what: &str, result: io::Result<T>) -> Result<T, SceneError> {
-        result.map_err(|error| SceneError::Unexpected(format!("{what} in {}: {error}", self.folder.display())))
+    fn with_context<T>(&self, what: &str, result: io::Result<T>) -> Result<T, ScenarioError> {
+        result.map_err(|error| ScenarioError::Unexpected(format!("{what} in {}: {error}", self.directory.display())))
     }
 
-    /// Turns bits of the database's manifest around. The process has read it and does not notice; the next one does.
-    pub fn damage_database(&self) -> Result<(), SceneError> {
-        let damage = || {
-            let mut entries = std::fs::read_dir(self.folder.join("database"))?;
+    /// Flips bits in the database's manifest. The running process has already read it, so only the next process
+    /// notices.
+    pub fn corrupt_database(&self) -> Result<(), ScenarioError> {
+        let corrupt = || {
+            let mut entries = std::fs::read_dir(self.directory.join("database"))?;
             let is_manifest = |entry: &std::fs::DirEntry| entry.file_name().to_string_lossy().starts_with("MANIFEST");
             let manifest = entries.find(|entry| entry.as_ref().map_or(true, is_manifest));
             let path = manifest.ok_or_else(|| io::Error::other("there is no manifest"))??.path();
@@ -43,13 +44,14 @@ impl Volume {
             bytes.iter_mut().skip(MANIFEST_HEADER_BYTES).for_each(|byte| *byte ^= 0x5a);
             std::fs::write(path, bytes)
         };
-        self.done("damaging the database", damage())
+        self.with_context("corrupting the database", corrupt())
     }
 
-    /// Puts a sound database with other balances in the place of the one that the process has open, which must be paused, and killed afterwards: it would
-    /// delete files of the new one. The next process computes another state than its peers, as one with other rules would.
-    pub async fn falsify_balances(&self) -> Result<(), SceneError> {
-        let [open, copy, former] = ["database", "falsified", "true"].map(|name| self.folder.join(name));
+    /// Replaces the open database with a valid one that has different balances. The process must be paused before and
+    /// killed afterward, or it would delete files of the new database. The next process then computes a different state
+    /// than its peers, as a binary with different rules would.
+    pub async fn falsify_balances(&self) -> Result<(), ScenarioError> {
+        let [open, copy, previous] = ["database", "falsified", "true"].map(|name| self.directory.join(name));
         let (from, to) = (open.display().to_string(), copy.display().to_string());
         run(&["cp", "--recursive", &from, &to].map(str::to_owned)).await?;
         let falsify = || -> Result<(), StorageError> {
@@ -62,16 +64,19 @@ impl Volume {
             }
             writes.commit_synced()
         };
-        self.done("changing balances", falsify().map_err(io::Error::other))?;
+        self.with_context("changing balances", falsify().map_err(io::Error::other))?;
         run(&["chown", "--recursive", "--reference", &from, &to].map(str::to_owned)).await?;
-        self.done("exchanging the database", std::fs::rename(&open, former).and_then(|()| std::fs::rename(copy, open)))
+        self.with_context(
+            "swapping the database",
+            std::fs::rename(&open, previous).and_then(|()| std::fs::rename(copy, open)),
+        )
     }
 
-    /// Removes everything: keys, signing record and database. The process has its files open and does not notice; the next one
-    /// does.
-    pub fn wipe(&self) -> Result<(), SceneError> {
+    /// Deletes the keys, the signing record and the database. The running process keeps its files open, so only the
+    /// next process notices.
+    pub fn wipe(&self) -> Result<(), ScenarioError> {
         let wipe = || {
-            for entry in std::fs::read_dir(&self.folder)? {
+            for entry in std::fs::read_dir(&self.directory)? {
                 let entry = entry?;
                 if entry.file_type()?.is_dir() {
                     std::fs::remove_dir_all(entry.path())?;
@@ -81,35 +86,35 @@ impl Volume {
             }
             Ok(())
         };
-        self.done("wiping the volume", wipe())
+        self.with_context("wiping the volume", wipe())
     }
 
-    /// Takes every block that is free.
-    pub fn fill(&self) -> Result<(), SceneError> {
-        let filler = self.done("making the filler", File::create(self.folder.join(FILLER)))?;
+    /// Allocates all free blocks.
+    pub fn fill(&self) -> Result<(), ScenarioError> {
+        let filler = self.with_context("creating the filler", File::create(self.directory.join(FILLER)))?;
         let mut end = 0;
         for step in [64 << 20, 1 << 20, 4 << 10] {
             while fallocate(&filler, FallocateFlags::empty(), end, step).is_ok() {
                 end += step;
             }
         }
-        let room = if end > 0 { Ok(()) } else { Err(io::Error::other("there was no room to take")) };
-        self.done("filling the volume", room)
+        let filled = if end > 0 { Ok(()) } else { Err(io::Error::other("the volume has no free space")) };
+        self.with_context("filling the volume", filled)
     }
 
-    /// Takes all room but this percentage of the whole volume.
-    pub fn leave(&self, percent: u64) -> Result<(), SceneError> {
+    /// Fills the volume until this percentage of its capacity is free.
+    pub fn leave(&self, percent: u64) -> Result<(), ScenarioError> {
         let take = || {
-            let filler = File::create(self.folder.join(FILLER))?;
+            let filler = File::create(self.directory.join(FILLER))?;
             let volume = rustix::fs::fstatvfs(&filler)?;
             let rest = volume.f_blocks * percent / 100;
             Ok(fallocate(&filler, FallocateFlags::empty(), 0, volume.f_bavail.saturating_sub(rest) * volume.f_frsize)?)
         };
-        self.done("filling the volume", take())
+        self.with_context("filling the volume", take())
     }
 
-    /// Gives the room back.
-    pub fn drain(&self) -> Result<(), SceneError> {
-        self.done("removing the filler", std::fs::remove_file(self.folder.join(FILLER)))
+    /// Releases the space that the filler occupies.
+    pub fn drain(&self) -> Result<(), ScenarioError> {
+        self.with_context("removing the filler", std::fs::remove_file(self.directory.join(FILLER)))
     }
 }

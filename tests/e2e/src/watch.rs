@@ -1,5 +1,5 @@
-//! A Prometheus that looks at the cluster, set up as the page on monitoring says.
-#![allow(clippy::missing_panics_doc, clippy::unwrap_used, reason = "a test that cannot go on ends")]
+//! Runs a Prometheus that scrapes the cluster, configured as in `docs/monitoring.md`.
+#![allow(clippy::missing_panics_doc, clippy::unwrap_used, reason = "test support code panics on failure")]
 
 use std::fs;
 
@@ -11,25 +11,28 @@ use serde_json::{Value, json};
 use crate::{
     hosts::{Cordon, run},
     operator,
-    scene::{Scene, SceneError, from_root, small_network},
-    stage::NETWORK,
+    scenario::{Scenario, ScenarioError, from_root, small_network},
+    testbed::NETWORK,
     traffic,
 };
 
-/// Lets a Prometheus in that is no pod.
-fn anybody() -> Value {
+/// Network policy peers that admit a Prometheus outside the cluster.
+fn any_source() -> Value {
     json!([{"ipBlock": {"cidr": "0.0.0.0/0"}}])
 }
 
-/// Volumes that an hour of payments does not fill, which would rightly bring an alert.
-pub fn roomy_storage() -> Value {
+/// Storage that an hour of payments does not fill. A smaller volume would correctly trigger an alert.
+pub fn large_storage() -> Value {
     json!({"size": "4Gi"})
 }
 
-/// Starts a Prometheus that looks at everything so often, and may tell an Alertmanager.
-pub async fn watch(interval: &str, alertmanager: Option<&Alertmanager>) -> Result<Prometheus, SceneError> {
+/// Starts a Prometheus that scrapes all targets at this interval and optionally notifies an Alertmanager.
+pub async fn start_prometheus(
+    interval: &str,
+    alertmanager: Option<&Alertmanager>,
+) -> Result<Prometheus, ScenarioError> {
     let chart = from_root("charts/bizra-operator").display().to_string();
-    let monitoring = format!("networkPolicy.monitoring={}", anybody());
+    let monitoring = format!("networkPolicy.monitoring={}", any_source());
     let upgrade = ["helm", "upgrade", "bizra", &chart, "--namespace", operator::NAMESPACE, "--reuse-values", "--wait"];
     let upgrade = [&upgrade[..], &["--set-json", &monitoring]].concat();
     run(&upgrade.into_iter().map(str::to_owned).collect::<Vec<_>>()).await?;
@@ -38,32 +41,32 @@ pub async fn watch(interval: &str, alertmanager: Option<&Alertmanager>) -> Resul
     let yaml = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let mut configuration: Value = serde_yaml_ng::from_str(yaml).unwrap();
     for job in configuration["scrape_configs"].as_array_mut().unwrap() {
-        // In a pod it would find the API server by itself.
+        // Outside a pod, Prometheus needs a kubeconfig to find the API server.
         job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(std::env::var("KUBECONFIG").unwrap());
     }
     Ok(Prometheus::look(&configuration["scrape_configs"], interval, alertmanager))
 }
 
-/// A network of four validators that any Prometheus may look at.
-pub async fn watched_network(name: &str) -> Result<Scene, SceneError> {
-    let scene = Scene::start(name).await?;
+/// Creates a network of four validators that any Prometheus may scrape.
+pub async fn monitored_network(name: &str) -> Result<Scenario, ScenarioError> {
+    let scenario = Scenario::start(name).await?;
     let mut network = small_network(&format!("{name}-1"))?;
     network["spec"]["genesis"] = json!({ "accounts": traffic::accounts() });
-    network["spec"]["storage"] = roomy_storage();
+    network["spec"]["storage"] = large_storage();
     network["spec"]["service"] = json!({ "type": "NodePort" });
-    network["spec"]["networkPolicy"] = json!({ "monitoring": anybody() });
-    scene.apply(&network).await?;
-    scene.wait_ready(NETWORK, 120).await?;
-    Ok(scene)
+    network["spec"]["networkPolicy"] = json!({ "monitoring": any_source() });
+    scenario.apply(&network).await?;
+    scenario.wait_ready(NETWORK, 120).await?;
+    Ok(scenario)
 }
 
-/// Validators die, and their hosts take no new pods until this is dropped.
-pub async fn lose(scene: &Scene, validators: &[&str]) -> Result<Vec<Cordon>, SceneError> {
+/// Deletes the pods of these validators. Their hosts stay cordoned until the result is dropped.
+pub async fn take_down(scenario: &Scenario, validators: &[&str]) -> Result<Vec<Cordon>, ScenarioError> {
     let mut cordons = Vec::new();
     for validator in validators {
-        cordons.push(Cordon::of(&scene.host_of(validator).await?));
+        cordons.push(Cordon::of(&scenario.host_of(validator).await?));
         let now = DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() };
-        scene.api::<Pod>().delete(validator, &now).await?;
+        scenario.api::<Pod>().delete(validator, &now).await?;
     }
     Ok(cordons)
 }

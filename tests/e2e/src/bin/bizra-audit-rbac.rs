@@ -1,5 +1,5 @@
-//! Compares what the operator may do with what it did, by the API server's audit log: exits with 1 if a right was not used,
-//! is one that nobody should have, or was missing.
+//! Compares the operator's RBAC permissions with its requests in the API server's audit log. Exits with 1 if a
+//! permission is unused, forbidden or missing.
 
 use std::{
     collections::BTreeSet,
@@ -9,7 +9,7 @@ use std::{
     process::ExitCode,
 };
 
-use bizra_e2e::audit::{Grant, Use, Verdict, grants};
+use bizra_e2e::audit::{Grant, Usage, Verdict, grants};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding, RoleRef, Subject},
@@ -18,7 +18,7 @@ use kube::{Api, Client, ResourceExt as _, api::ListParams};
 
 type Failure = Box<dyn std::error::Error>;
 
-const USAGE: &str = "usage: bizra-audit-rbac <audit log> <file for the result as JSON>";
+const USAGE: &str = "usage: bizra-audit-rbac <audit log> <JSON output file>";
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -38,11 +38,11 @@ async fn run() -> Result<bool, Failure> {
     let client = Client::try_default().await?;
     let (own, account) = service_account(&client).await?;
     let granted = granted(&client, &own, &account).await?;
-    let done = read(&log, &format!("system:serviceaccount:{own}:{account}"))?;
-    let verdict = Verdict::of(&granted, &done, &own);
+    let usage = read(&log, &format!("system:serviceaccount:{own}:{account}"))?;
+    let verdict = Verdict::of(&granted, &usage, &own);
     print(&verdict);
-    if let Some(folder) = out.parent() {
-        std::fs::create_dir_all(folder)?;
+    if let Some(directory) = out.parent() {
+        std::fs::create_dir_all(directory)?;
     }
     std::fs::write(&out, serde_json::to_string_pretty(&verdict)?)?;
     Ok(verdict.is_clean())
@@ -59,7 +59,7 @@ async fn service_account(client: &Client) -> Result<(String, String), Failure> {
 }
 
 async fn granted(client: &Client, own: &str, account: &str) -> Result<BTreeSet<Grant>, Failure> {
-    let is_it = |subjects: &Option<Vec<Subject>>| {
+    let binds_account = |subjects: &Option<Vec<Subject>>| {
         subjects.iter().flatten().any(|subject| {
             subject.kind == "ServiceAccount" && subject.name == account && subject.namespace.as_deref() == Some(own)
         })
@@ -67,12 +67,12 @@ async fn granted(client: &Client, own: &str, account: &str) -> Result<BTreeSet<G
     let everything = ListParams::default();
     let mut bindings: Vec<(Option<String>, RoleRef)> = Vec::new();
     for binding in Api::<ClusterRoleBinding>::all(client.clone()).list(&everything).await? {
-        if is_it(&binding.subjects) {
+        if binds_account(&binding.subjects) {
             bindings.push((None, binding.role_ref));
         }
     }
     for binding in Api::<RoleBinding>::all(client.clone()).list(&everything).await? {
-        if is_it(&binding.subjects) {
+        if binds_account(&binding.subjects) {
             bindings.push((binding.metadata.namespace, binding.role_ref));
         }
     }
@@ -92,12 +92,12 @@ async fn granted(client: &Client, own: &str, account: &str) -> Result<BTreeSet<G
     Ok(all)
 }
 
-/// Reads the log, and the older ones beside it that it was rotated to.
-fn read(log: &Path, user: &str) -> Result<Use, Failure> {
-    let folder = log.parent().ok_or(USAGE)?;
+/// Reads the audit log and its rotated files in the same directory.
+fn read(log: &Path, user: &str) -> Result<Usage, Failure> {
+    let directory = log.parent().ok_or(USAGE)?;
     let stem = log.file_stem().and_then(|stem| stem.to_str()).ok_or(USAGE)?;
-    let mut done = Use::default();
-    for entry in std::fs::read_dir(folder)? {
+    let mut usage = Usage::default();
+    for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = Path::new(name).extension().is_some_and(|extension| extension == "log");
@@ -106,13 +106,13 @@ fn read(log: &Path, user: &str) -> Result<Use, Failure> {
         }
         for line in BufReader::new(File::open(&path)?).lines() {
             let line = line?;
-            done.add(&line, user).map_err(|error| format!("{}: {error} in {line}", path.display()))?;
+            usage.add(&line, user).map_err(|error| format!("{}: {error} in {line}", path.display()))?;
         }
     }
-    if done.allowed.is_empty() {
-        return Err(format!("{} has no request of {user}: run the end-to-end tests first", log.display()).into());
+    if usage.allowed.is_empty() {
+        return Err(format!("{} has no request by {user}: run the end-to-end tests first", log.display()).into());
     }
-    Ok(done)
+    Ok(usage)
 }
 
 fn print(verdict: &Verdict) {

@@ -1,4 +1,4 @@
-//! How long one validator is away: every fault again and again, and a table of fault → voting again.
+//! Injects each fault repeatedly and prints a table of the time until the validator votes again.
 
 use std::{
     collections::BTreeMap,
@@ -10,12 +10,12 @@ use std::{
 
 use bizra_e2e::{
     hosts::Hosts,
-    owned::{Owned, with_owner},
+    monitor::{Baseline, ExpectedProcess},
+    owned::{OwnedValidator, with_owner},
     process,
-    scene::SceneError,
-    stage::{Stage, VALIDATORS},
+    scenario::ScenarioError,
+    testbed::{Testbed, VALIDATORS},
     volume::Volume,
-    witness::{Before, Process},
 };
 use clap::{Parser, ValueEnum};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
@@ -25,83 +25,84 @@ use serde_json::{Value, json};
 /// How long a host stays cut off or without power.
 const OUTAGE: Duration = Duration::from_secs(10);
 /// Longest time without a new finalized block, whatever happens to one validator.
-const STILL_MAX: Duration = Duration::from_secs(3);
+const STALL_MAX: Duration = Duration::from_secs(3);
 /// Longest time that a client may wait: two addresses time out before the third one responds.
 const CLIENT_WAIT_MAX: Duration = Duration::from_secs(18);
-/// Longest time a validator may be away, seconds.
-const PATIENCE_SECONDS: u64 = 120;
-/// Longest time a validator may be away that gets a new key, seconds. A host is first waited for.
+/// Timeout for a validator to vote again.
+const TIMEOUT_SECONDS: u64 = 120;
+/// Timeout for a validator to vote again with a new key. Includes the grace period for a lost host.
 const REPLACEMENT_SECONDS: u64 = 300;
 /// Every validator whose claim was deleted or whose volume was wiped must vote again in this time.
 const NEW_KEY_MAX: Duration = Duration::from_mins(1);
-/// Every validator whose host is lost must vote again in this time after that was decided.
+/// Every validator whose host is lost must vote again within this time after the decision to replace its node.
 const REPLACED_MAX: Duration = Duration::from_mins(1);
-/// A validator with an owner that is made for the purpose.
+/// Name of the validator that is created for the faults that destroy keys.
 const FIFTH: &str = "fifth";
-/// Pause between two looks at a pod.
-const LOOK: Duration = Duration::from_millis(40);
-/// Half of the killed pods must be back in this time.
+/// Interval at which a pod is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(40);
+/// The limit on the median recovery time of a killed pod.
 const POD_KILLED_MEDIAN_MAX: Duration = Duration::from_secs(5);
-/// Every damaged database must be back in this time.
+/// The limit on the recovery time of every corrupt database.
 const DATABASE_DAMAGED_MAX: Duration = Duration::from_mins(1);
 
-/// Breaks one validator after the other in several ways, and measures the time until each votes again.
+/// Inject faults into one validator at a time, and measure the time until it votes again.
 #[derive(Parser)]
 #[command(name = "bizra-e2e-repeat")]
 struct Arguments {
-    /// How often to repeat each fault.
+    /// Number of times to repeat each fault.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     repeats: u32,
-    /// Faults to repeat; all, if none is given.
+    /// Faults to repeat; defaults to all.
     #[arg(long = "fault", value_enum)]
     faults: Vec<Fault>,
-    /// The `Validator` whose node loses its keys. `fifth` is made first; others must be there, as those of the genesis are.
+    /// The `Validator` whose node loses its keys. `fifth` is created first; any other must exist, as genesis validators
+    /// do.
     #[arg(long, default_value = FIFTH)]
     owned: String,
-    /// File to write the figures to, as JSON.
+    /// File to write the results to, as JSON.
     #[arg(long)]
     out: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Fault {
-    /// The pod is deleted without grace: its process is killed.
+    /// Delete the pod without a grace period, which kills its process.
     PodKilled,
-    /// The process is killed in its container. Always on a fresh pod: a kubelet waits longer each time.
+    /// Kill the process in its container. Always uses a new pod, because the kubelet's restart backoff grows.
     ContainerKilled,
-    /// The database is damaged, and the process killed: the operator orders a repair, which needs a permit.
+    /// Corrupt the database and kill the process. The operator starts a repair, which needs a permit.
     DatabaseDamaged,
-    /// The pod is deleted as users do, and ends in order.
+    /// Delete the pod with a graceful shutdown.
     PodDeleted,
-    /// The host's link is cut for a while; the time runs from the moment it is healed.
+    /// Cut the host's link temporarily. The time is measured from when the link is restored.
     LinkCut,
-    /// The host loses its power for a while; the time runs from the moment it has power again.
+    /// Power the host off temporarily. The time is measured from when power is restored.
     PowerLost,
-    /// The volume claim is deleted. As the two below, of the validator of `--owned`: it votes again with a new key.
+    /// Delete the PVC. This fault and the next two affect the `--owned` validator, which votes again with a new key.
     ClaimDeleted,
-    /// Everything is removed from the volume, and the process killed.
+    /// Wipe the volume and kill the process.
     VolumeWiped,
-    /// The host's link is cut until another node votes in the place of the one on it, and healed then: the old pod is alive. The
-    /// time runs from the cut; until the step `Decided`, Kubernetes and the operator wait whether the host comes back.
+    /// Cut the host's link until a replacement node votes, then restore it with the old pod still running. The time is
+    /// measured from the cut. Until the step `Decided`, Kubernetes and the operator wait for the host to return.
     HostReplaced,
 }
 
 impl Fault {
-    /// The keys are lost, and the chain takes others.
-    fn costs_keys(self) -> bool {
+    /// True if the fault destroys the node's keys, so that new ones must be registered on the chain.
+    fn destroys_keys(self) -> bool {
         matches!(self, Self::ClaimDeleted | Self::VolumeWiped | Self::HostReplaced)
     }
 }
 
 /// One repetition.
-struct Measure {
-    away: Duration,
-    /// When each step on the way back was seen, by name.
+struct Measurement {
+    downtime: Duration,
+    /// When each recovery step was first observed.
     steps: BTreeMap<Step, Duration>,
-    still: Duration,
+    stall: Duration,
 }
 
-/// Steps of a pod on its way back, in order.
+/// The steps of a pod's recovery, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Decided,
@@ -119,15 +120,15 @@ enum Step {
 #[tokio::main]
 async fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let mut measures = BTreeMap::new();
-    let result = repeat(&arguments, &mut measures).await;
-    print!("{}", table(&measures));
-    let written = arguments.out.as_ref().map_or(Ok(()), |out| write(out, &measures));
-    let missed = missed(&measures);
+    let mut measurements = BTreeMap::new();
+    let result = repeat(&arguments, &mut measurements).await;
+    print!("{}", table(&measurements));
+    let written = arguments.out.as_ref().map_or(Ok(()), |out| write(out, &measurements));
+    let missed = missed(&measurements);
     if let Err(error) = result {
         eprintln!("error: {error}");
     } else if let Err(error) = written {
-        eprintln!("error: the figures could not be written: {error}");
+        eprintln!("error: cannot write the results: {error}");
     } else if let Some(missed) = missed {
         eprintln!("error: {missed}");
     } else {
@@ -136,172 +137,182 @@ async fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// The target that was missed.
-fn missed(measures: &BTreeMap<Fault, Vec<Measure>>) -> Option<String> {
-    let of = |fault| measures.get(&fault).map(|measures| away(measures)).unwrap_or_default();
+/// Describes the first missed target, if any.
+fn missed(measurements: &BTreeMap<Fault, Vec<Measurement>>) -> Option<String> {
+    let of = |fault| measurements.get(&fault).map(|measurements| downtime(measurements)).unwrap_or_default();
     let median = quantile(of(Fault::PodKilled), 1, 2);
     let longest = quantile(of(Fault::DatabaseDamaged), 1, 1);
     if median > POD_KILLED_MEDIAN_MAX {
         let target = POD_KILLED_MEDIAN_MAX;
-        return Some(format!("half of the killed pods were away for {median:?}, the target is {target:?}"));
+        return Some(format!("the median downtime of killed pods was {median:?}; the target is {target:?}"));
     }
     for fault in [Fault::ClaimDeleted, Fault::VolumeWiped] {
         let longest = quantile(of(fault), 1, 1);
         if longest > NEW_KEY_MAX {
-            return Some(format!("{fault:?}: away for {longest:?}, the target is {NEW_KEY_MAX:?}"));
+            return Some(format!("{fault:?}: down for {longest:?}; the target is {NEW_KEY_MAX:?}"));
         }
     }
-    let replaced = measures.get(&Fault::HostReplaced).into_iter().flatten();
-    let since_decided =
-        |measure: &Measure| measure.away.saturating_sub(measure.steps.get(&Step::Decided).copied().unwrap_or_default());
-    let longest_replaced = replaced.map(since_decided).max().unwrap_or_default();
+    let replacements = measurements.get(&Fault::HostReplaced).into_iter().flatten();
+    let since_decided = |measurement: &Measurement| {
+        measurement.downtime.saturating_sub(measurement.steps.get(&Step::Decided).copied().unwrap_or_default())
+    };
+    let longest_replaced = replacements.map(since_decided).max().unwrap_or_default();
     if longest_replaced > REPLACED_MAX {
         return Some(format!(
-            "a validator of a lost host was away for {longest_replaced:?} after that was decided, the target is {REPLACED_MAX:?}"
+            "a validator on a lost host was down for {longest_replaced:?} after the decision to replace it; the target is {REPLACED_MAX:?}"
         ));
     }
     let target = DATABASE_DAMAGED_MAX;
-    (longest > target).then(|| format!("a damaged database was away for {longest:?}, the target is {target:?}"))
+    (longest > target).then(|| format!("a corrupt database caused {longest:?} of downtime; the target is {target:?}"))
 }
 
-async fn repeat(arguments: &Arguments, measures: &mut BTreeMap<Fault, Vec<Measure>>) -> Result<(), SceneError> {
+async fn repeat(
+    arguments: &Arguments,
+    measurements: &mut BTreeMap<Fault, Vec<Measurement>>,
+) -> Result<(), ScenarioError> {
     let faults = if arguments.faults.is_empty() { Fault::value_variants().to_vec() } else { arguments.faults.clone() };
     let hosts = Hosts::embedded()?;
-    let costs_keys = faults.iter().any(|fault| fault.costs_keys());
-    let adjust: fn(&mut Value) = if costs_keys { with_owner } else { |_| {} };
-    let mut stage = Stage::start("repeat", adjust).await?;
+    let destroys_keys = faults.iter().any(|fault| fault.destroys_keys());
+    let adjust: fn(&mut Value) = if destroys_keys { with_owner } else { |_| {} };
+    let mut testbed = Testbed::start("repeat", adjust).await?;
     let owned = match arguments.owned.as_str() {
-        FIFTH if costs_keys => Owned::join(&mut stage, FIFTH).await?,
-        name => Owned::named(name),
+        FIFTH if destroys_keys => OwnedValidator::join(&mut testbed, FIFTH).await?,
+        name => OwnedValidator::named(name),
     };
     for round in 0..arguments.repeats {
         let validator = VALIDATORS[round as usize % VALIDATORS.len()];
         for &fault in &faults {
-            stage.begin();
-            let (away, steps) = if fault.costs_keys() {
-                replaced(&mut stage, &hosts, fault, &owned).await?
+            testbed.begin();
+            let (downtime, steps) = if fault.destroys_keys() {
+                measure_replacement(&mut testbed, &hosts, fault, &owned).await?
             } else {
-                let took = once(&stage, &hosts, fault, validator).await?;
-                stage.scene.wait_node_ready(validator, PATIENCE_SECONDS).await?;
+                let took = measure_recovery(&testbed, &hosts, fault, validator).await?;
+                testbed.scenario.wait_node_ready(validator, TIMEOUT_SECONDS).await?;
                 took
             };
-            let act = stage.end(&format!("{round:>3} {fault:?} {validator}")).await?;
-            measures.entry(fault).or_default().push(Measure { away, steps, still: act.still });
-            if act.still.max(act.between_blocks) > STILL_MAX || act.client_wait > CLIENT_WAIT_MAX {
-                return Err(SceneError::Unexpected(format!(
-                    "{fault:?}: {act:?}; the limits are {STILL_MAX:?} without a block and {CLIENT_WAIT_MAX:?} for a client"
+            let metrics = testbed.end(&format!("{round:>3} {fault:?} {validator}")).await?;
+            measurements.entry(fault).or_default().push(Measurement { downtime, steps, stall: metrics.stall });
+            if metrics.stall.max(metrics.between_blocks) > STALL_MAX || metrics.client_wait > CLIENT_WAIT_MAX {
+                return Err(ScenarioError::Unexpected(format!(
+                    "{fault:?}: {metrics:?}; the limits are {STALL_MAX:?} without a block and {CLIENT_WAIT_MAX:?} for a client"
                 )));
             }
         }
     }
-    stage.finish().await
+    testbed.finish().await
 }
 
-/// The validator loses its node's keys, and votes again with others.
-async fn replaced(
-    stage: &mut Stage,
+/// Injects a fault that destroys the node's keys, and measures the time until the validator votes with new ones.
+async fn measure_replacement(
+    testbed: &mut Testbed,
     hosts: &Hosts,
     fault: Fault,
-    owned: &Owned,
-) -> Result<(Duration, BTreeMap<Step, Duration>), SceneError> {
-    let former = owned.node(&stage.scene).await?;
-    let pod = stage.scene.pod(&former).await?;
-    let mut before = stage.before(&former);
+    owned: &OwnedValidator,
+) -> Result<(Duration, BTreeMap<Step, Duration>), ScenarioError> {
+    let previous = owned.node(&testbed.scenario).await?;
+    let pod = testbed.scenario.pod(&previous).await?;
+    let mut before = testbed.baseline(&previous);
     let mut steps = BTreeMap::new();
     let mut cut = None;
-    let begun = Instant::now();
+    let started = Instant::now();
     match fault {
-        Fault::ClaimDeleted => owned.delete_claim(&stage.scene).await?,
-        Fault::VolumeWiped => owned.wipe_volume(&stage.scene).await?,
+        Fault::ClaimDeleted => owned.delete_pvc(&testbed.scenario).await?,
+        Fault::VolumeWiped => owned.wipe_volume(&testbed.scenario).await?,
         _ => {
-            cut = Some(hosts.cut_link(&stage.scene.host_of(&former).await?).await?);
-            let successor = owned.wait_replacement(&stage.scene, &former, REPLACEMENT_SECONDS).await?;
-            steps.insert(Step::Decided, begun.elapsed());
-            stage.witness.watch(&stage.scene, &successor);
-            before = stage.before(&successor);
+            cut = Some(hosts.cut_link(&testbed.scenario.host_of(&previous).await?).await?);
+            let successor = owned.wait_replacement(&testbed.scenario, &previous, REPLACEMENT_SECONDS).await?;
+            steps.insert(Step::Decided, started.elapsed());
+            testbed.monitor.watch(&testbed.scenario, &successor);
+            before = testbed.baseline(&successor);
         }
     }
     tokio::select! {
-        voted = stage.witness.votes_again(&before, Process::New, REPLACEMENT_SECONDS) => voted?,
-        () = follow(stage, &pod, &before, begun, &mut steps) => {}
+        voted = testbed.monitor.votes_again(&before, ExpectedProcess::New, REPLACEMENT_SECONDS) => voted?,
+        () = record_steps(testbed, &pod, &before, started, &mut steps) => {}
     }
-    let away = begun.elapsed();
-    steps.insert(Step::Votes, away);
+    let downtime = started.elapsed();
+    steps.insert(Step::Votes, downtime);
     if let Some(cut) = cut {
-        owned.wait_validates(&stage.scene, REPLACEMENT_SECONDS).await?;
+        owned.wait_active(&testbed.scenario, REPLACEMENT_SECONDS).await?;
         cut.heal().await?;
-        owned.wait_gone(&stage.scene, &former, PATIENCE_SECONDS).await?;
+        owned.wait_gone(&testbed.scenario, &previous, TIMEOUT_SECONDS).await?;
     }
-    owned.wait_validates(&stage.scene, REPLACEMENT_SECONDS).await?;
-    stage.scene.wait_node_ready(before.validator(), PATIENCE_SECONDS).await?;
-    Ok((away, steps))
+    owned.wait_active(&testbed.scenario, REPLACEMENT_SECONDS).await?;
+    testbed.scenario.wait_node_ready(before.validator(), TIMEOUT_SECONDS).await?;
+    Ok((downtime, steps))
 }
 
-/// One fault of one validator, and how long it was away.
-async fn once(
-    stage: &Stage,
+/// Injects one fault into one validator and measures its downtime.
+async fn measure_recovery(
+    testbed: &Testbed,
     hosts: &Hosts,
     fault: Fault,
     validator: &str,
-) -> Result<(Duration, BTreeMap<Step, Duration>), SceneError> {
-    let pod = stage.scene.pod(validator).await?;
+) -> Result<(Duration, BTreeMap<Step, Duration>), ScenarioError> {
+    let pod = testbed.scenario.pod(validator).await?;
     let uid = pod.uid().unwrap_or_default();
-    let mut before = stage.before(validator);
-    let mut begun = Instant::now();
-    let mut expected = Process::New;
+    let mut before = testbed.baseline(validator);
+    let mut started = Instant::now();
+    let mut expected = ExpectedProcess::New;
     match fault {
         Fault::PodKilled | Fault::PodDeleted => {
             let grace = (fault == Fault::PodKilled).then_some(0);
             let how = DeleteParams { grace_period_seconds: grace, ..DeleteParams::default() };
-            stage.scene.api::<Pod>().delete(validator, &how).await?;
+            testbed.scenario.api::<Pod>().delete(validator, &how).await?;
         }
         Fault::DatabaseDamaged => {
             let process = process::Process::of_pod(&uid, "bizra-node")?;
-            Volume::of(&process).damage_database()?;
+            Volume::of(&process).corrupt_database()?;
             process.kill()?;
         }
         Fault::ContainerKilled => process::Process::of_pod(&uid, "bizra-node")?.kill()?,
         Fault::LinkCut => {
-            let cut = hosts.cut_link(&stage.scene.host_of(validator).await?).await?;
+            let cut = hosts.cut_link(&testbed.scenario.host_of(validator).await?).await?;
             tokio::time::sleep(OUTAGE).await;
-            before = stage.before(validator);
-            expected = Process::Any;
-            begun = Instant::now();
+            before = testbed.baseline(validator);
+            expected = ExpectedProcess::Any;
+            started = Instant::now();
             cut.heal().await?;
         }
         Fault::PowerLost => {
-            let off = hosts.power_off(&stage.scene.host_of(validator).await?).await?;
+            let off = hosts.power_off(&testbed.scenario.host_of(validator).await?).await?;
             tokio::time::sleep(OUTAGE).await;
-            before = stage.before(validator);
-            begun = Instant::now();
+            before = testbed.baseline(validator);
+            started = Instant::now();
             off.heal().await?;
         }
-        // See `replaced`.
+        // See `measure_replacement`.
         Fault::ClaimDeleted | Fault::VolumeWiped | Fault::HostReplaced => {}
     }
     let mut steps = BTreeMap::new();
     tokio::select! {
-        voted = stage.witness.votes_again(&before, expected, PATIENCE_SECONDS) => voted?,
-        () = follow(stage, &pod, &before, begun, &mut steps) => {}
+        voted = testbed.monitor.votes_again(&before, expected, TIMEOUT_SECONDS) => voted?,
+        () = record_steps(testbed, &pod, &before, started, &mut steps) => {}
     }
-    let away = begun.elapsed();
-    steps.insert(Step::Votes, away);
-    Ok((away, steps))
+    let downtime = started.elapsed();
+    steps.insert(Step::Votes, downtime);
+    Ok((downtime, steps))
 }
 
-/// Notes when each step is first seen, for ever.
-async fn follow(stage: &Stage, former: &Pod, before: &Before, begun: Instant, steps: &mut BTreeMap<Step, Duration>) {
+/// Records when each step is first observed. Never returns.
+async fn record_steps(
+    testbed: &Testbed,
+    previous: &Pod,
+    before: &Baseline,
+    started: Instant,
+    steps: &mut BTreeMap<Step, Duration>,
+) {
     let restarts = |pod: &Pod| container(pod, "node").map_or(0, |status| status.restart_count);
     loop {
-        let pod = stage.scene.pod(before.validator()).await.ok();
-        let pod = pod.filter(|pod| pod.uid() != former.uid() || restarts(pod) > restarts(former));
+        let pod = testbed.scenario.pod(before.validator()).await.ok();
+        let pod = pod.filter(|pod| pod.uid() != previous.uid() || restarts(pod) > restarts(previous));
         let mut see = |step, seen: bool| {
             if seen {
-                steps.entry(step).or_insert_with(|| begun.elapsed());
+                steps.entry(step).or_insert_with(|| started.elapsed());
             }
         };
         if let Some(pod) = pod {
-            see(Step::Created, pod.uid() != former.uid());
+            see(Step::Created, pod.uid() != previous.uid());
             see(Step::Scheduled, pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()));
             let started = |status: &ContainerStatus| {
                 status.state.as_ref().is_some_and(|state| state.running.is_some() || state.terminated.is_some())
@@ -313,12 +324,12 @@ async fn follow(stage: &Stage, former: &Pod, before: &Before, begun: Instant, st
             see(Step::GenesisFound, container(&pod, "genesis").is_some_and(ended));
             see(Step::Running, container(&pod, "node").is_some_and(started));
         }
-        let sighting = stage.witness.sighting(before.validator());
-        if let Some(sighting) = sighting.filter(|sighting| before.is_other(sighting)) {
+        let sample = testbed.monitor.sample(before.validator());
+        if let Some(sample) = sample.filter(|sample| before.is_new_process(sample)) {
             see(Step::Answers, true);
-            see(Step::MaySign, sighting.ready);
+            see(Step::MaySign, sample.ready);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -328,8 +339,8 @@ fn container<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
     all.into_iter().find(|container| container.name == name)
 }
 
-fn away(measures: &[Measure]) -> Vec<Duration> {
-    measures.iter().map(|measure| measure.away).collect()
+fn downtime(measurements: &[Measurement]) -> Vec<Duration> {
+    measurements.iter().map(|measurement| measurement.downtime).collect()
 }
 
 /// The smallest value that at least `part` of `whole` values do not exceed.
@@ -339,57 +350,57 @@ fn quantile(mut values: Vec<Duration>, part: usize, whole: usize) -> Duration {
     values.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }
 
-fn table(measures: &BTreeMap<Fault, Vec<Measure>>) -> String {
+fn table(measurements: &BTreeMap<Fault, Vec<Measurement>>) -> String {
     let mut text = String::from("\nfault            n   p50 s   max s   longest s without a block\n");
-    for (fault, measures) in measures {
-        let still = measures.iter().map(|measure| measure.still).max().unwrap_or_default();
+    for (fault, measurements) in measurements {
+        let stall = measurements.iter().map(|measurement| measurement.stall).max().unwrap_or_default();
         // Writing to a string cannot fail.
         let _ = writeln!(
             text,
             "{:<15}{:>3}{:>8.2}{:>8.2}{:>8.2}",
             format!("{fault:?}"),
-            measures.len(),
-            quantile(away(measures), 1, 2).as_secs_f64(),
-            quantile(away(measures), 1, 1).as_secs_f64(),
-            still.as_secs_f64(),
+            measurements.len(),
+            quantile(downtime(measurements), 1, 2).as_secs_f64(),
+            quantile(downtime(measurements), 1, 1).as_secs_f64(),
+            stall.as_secs_f64(),
         );
     }
     text.push_str("\nmedian times of the steps on the way back, s\n");
-    for (fault, measures) in measures {
-        let steps = medians(measures).into_iter().map(|(step, at)| format!("{step:?} {:.2}", at.as_secs_f64()));
+    for (fault, measurements) in measurements {
+        let steps = medians(measurements).into_iter().map(|(step, at)| format!("{step:?} {:.2}", at.as_secs_f64()));
         let _ = writeln!(text, "{:<15} {}", format!("{fault:?}"), steps.collect::<Vec<_>>().join(", "));
     }
     text
 }
 
-fn medians(measures: &[Measure]) -> BTreeMap<Step, Duration> {
+fn medians(measurements: &[Measurement]) -> BTreeMap<Step, Duration> {
     let mut all: BTreeMap<Step, Vec<Duration>> = BTreeMap::new();
-    for (step, at) in measures.iter().flat_map(|measure| &measure.steps) {
+    for (step, at) in measurements.iter().flat_map(|measurement| &measurement.steps) {
         all.entry(*step).or_default().push(*at);
     }
     all.into_iter().map(|(step, times)| (step, quantile(times, 1, 2))).collect()
 }
 
-fn write(out: &PathBuf, measures: &BTreeMap<Fault, Vec<Measure>>) -> std::io::Result<()> {
-    let figures: BTreeMap<String, Value> = measures
+fn write(out: &PathBuf, measurements: &BTreeMap<Fault, Vec<Measurement>>) -> std::io::Result<()> {
+    let results: BTreeMap<String, Value> = measurements
         .iter()
-        .map(|(fault, measures)| {
-            let seconds: Vec<f64> = away(measures).iter().map(Duration::as_secs_f64).collect();
+        .map(|(fault, measurements)| {
+            let seconds: Vec<f64> = downtime(measurements).iter().map(Duration::as_secs_f64).collect();
             let steps: BTreeMap<String, f64> =
-                medians(measures).into_iter().map(|(step, at)| (format!("{step:?}"), at.as_secs_f64())).collect();
-            let figure = json!({
+                medians(measurements).into_iter().map(|(step, at)| (format!("{step:?}"), at.as_secs_f64())).collect();
+            let entry = json!({
                 "awaySeconds": seconds,
-                "p50Seconds": quantile(away(measures), 1, 2).as_secs_f64(),
-                "maxSeconds": quantile(away(measures), 1, 1).as_secs_f64(),
+                "p50Seconds": quantile(downtime(measurements), 1, 2).as_secs_f64(),
+                "maxSeconds": quantile(downtime(measurements), 1, 1).as_secs_f64(),
                 "longestSecondsWithoutBlock":
-                    measures.iter().map(|measure| measure.still.as_secs_f64()).fold(0.0, f64::max),
+                    measurements.iter().map(|measurement| measurement.stall.as_secs_f64()).fold(0.0, f64::max),
                 "medianStepSeconds": steps,
             });
-            (format!("{fault:?}"), figure)
+            (format!("{fault:?}"), entry)
         })
         .collect();
-    if let Some(folder) = out.parent() {
-        std::fs::create_dir_all(folder)?;
+    if let Some(directory) = out.parent() {
+        std::fs::create_dir_all(directory)?;
     }
-    std::fs::write(out, serde_json::to_vec_pretty(&figures)?)
+    std::fs::write(out, serde_json::to_vec_pretty(&results)?)
 }

@@ -1,12 +1,12 @@
-//! Planned changes of a network that is in use: one validator at a time, and clients notice nothing.
+//! Planned changes to a network under load. They affect one validator at a time and do not interrupt clients.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bizra_e2e::{
     hosts::{Cordon, Hosts},
     process::Process,
-    scene::{Scene, SceneError},
-    stage::{NETWORK, Stage, VALIDATORS},
+    scenario::{Scenario, ScenarioError},
+    testbed::{NETWORK, Testbed, VALIDATORS},
     volume::Volume,
 };
 use bizra_operator::api::Network;
@@ -14,7 +14,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, ResourceExt as _, api::ListParams};
 use serde_json::json;
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
 /// Name and tag of the image that the operator was installed with.
 fn image() -> (String, String) {
@@ -23,17 +23,17 @@ fn image() -> (String, String) {
     (name.to_owned(), tag.to_owned())
 }
 
-/// Makes a tag of the product's image from another image that is on every host.
-async fn tag(scene: &Scene, from: &str, tag: &str) -> Outcome {
-    let hosts = Api::<Node>::all(scene.client.clone()).list(&ListParams::default()).await?;
+/// Tags an image that is present on every host as a version of the product's image.
+async fn tag(scenario: &Scenario, from: &str, tag: &str) -> Outcome {
+    let hosts = Api::<Node>::all(scenario.client.clone()).list(&ListParams::default()).await?;
     let hosts: Vec<String> = hosts.iter().map(kube::ResourceExt::name_any).collect();
-    Hosts::embedded()?.name_image(&hosts, from, &format!("{}:{tag}", image().0)).await
+    Hosts::embedded()?.tag_image(&hosts, from, &format!("{}:{tag}", image().0)).await
 }
 
-/// Uid, image and restarts of every validator's pod.
-async fn pods(scene: &Scene) -> Result<BTreeMap<String, (String, String, i32)>, SceneError> {
+/// Returns the UID, image and restart count of every pod.
+async fn pods(scenario: &Scenario) -> Result<BTreeMap<String, (String, String, i32)>, ScenarioError> {
     let mut pods = BTreeMap::new();
-    for pod in scene.api::<Pod>().list(&ListParams::default()).await? {
+    for pod in scenario.api::<Pod>().list(&ListParams::default()).await? {
         let uid = pod.uid().unwrap_or_default();
         let spec = pod.spec.as_ref().unwrap();
         let image = spec.containers[0].image.clone().unwrap_or_default();
@@ -43,12 +43,12 @@ async fn pods(scene: &Scene) -> Result<BTreeMap<String, (String, String, i32)>, 
     Ok(pods)
 }
 
-/// Waits until every validator is as the spec asks, and everything is well.
-async fn wait_rolled(stage: &Stage, seconds: u64) -> Outcome {
-    stage
-        .scene
-        .wait("the change has gone round", seconds, || async {
-            let network = stage.scene.api::<Network>().get(NETWORK).await?;
+/// Waits until the rollout is complete and the network is Ready.
+async fn wait_rolled(testbed: &Testbed, seconds: u64) -> Outcome {
+    testbed
+        .scenario
+        .wait("the rollout is complete", seconds, || async {
+            let network = testbed.scenario.api::<Network>().get(NETWORK).await?;
             let generation = network.metadata.generation;
             let status = network.status.unwrap_or_default();
             let is = |type_: &str| status.conditions.iter().any(|c| c.type_ == type_ && c.status == "True");
@@ -62,229 +62,232 @@ async fn wait_rolled(stage: &Stage, seconds: u64) -> Outcome {
         .await
 }
 
-async fn change_image(stage: &mut Stage, to: &str) -> Outcome {
+async fn change_image(testbed: &mut Testbed, to: &str) -> Outcome {
     let (repository, _) = image();
-    let before = pods(&stage.scene).await?;
-    stage.begin();
+    let before = pods(&testbed.scenario).await?;
+    testbed.begin();
     // With the default deadline, so that a slow machine does not cause a rollback.
-    stage.change(json!({ "image": { "repository": repository, "tag": to }, "updateDeadlineSeconds": null })).await?;
-    wait_rolled(stage, 240).await?;
-    stage.end(&format!("rolling change to {to}")).await?;
-    let after = pods(&stage.scene).await?;
+    testbed.change(json!({ "image": { "repository": repository, "tag": to }, "updateDeadlineSeconds": null })).await?;
+    wait_rolled(testbed, 240).await?;
+    testbed.end(&format!("rolling change to {to}")).await?;
+    let after = pods(&testbed.scenario).await?;
     for validator in VALIDATORS {
         assert_eq!(after[validator].1, format!("{repository}:{to}"));
-        assert_ne!(after[validator].0, before[validator].0, "{validator} was not made anew");
+        assert_ne!(after[validator].0, before[validator].0, "{validator} was not recreated");
     }
     Ok(())
 }
 
 /// A new image reaches every validator, one at a time.
-pub(crate) async fn upgrade(stage: &mut Stage) -> Outcome {
+pub(crate) async fn upgrade(testbed: &mut Testbed) -> Outcome {
     let (repository, present) = image();
-    tag(&stage.scene, &format!("{repository}:{present}"), "next").await?;
-    change_image(stage, "next").await
+    tag(&testbed.scenario, &format!("{repository}:{present}"), "next").await?;
+    change_image(testbed, "next").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for the update deadline; make test-all runs it"]
-async fn a_new_image_goes_round_and_back_and_a_broken_one_stops_at_one_validator() -> Outcome {
-    let mut stage = Stage::start("upgrade", |_| {}).await?;
+async fn an_image_rolls_out_and_back_and_a_broken_one_stops_at_one_validator() -> Outcome {
+    let mut testbed = Testbed::start("upgrade", |_| {}).await?;
     let (repository, present) = image();
-    upgrade(&mut stage).await?;
+    upgrade(&mut testbed).await?;
 
-    // An image that is there but in which there is no node.
-    tag(&stage.scene, "localhost/pause:latest", "broken").await?;
-    let before = pods(&stage.scene).await?;
-    stage.begin();
-    stage
+    // This image exists but does not contain the node binary.
+    tag(&testbed.scenario, "localhost/pause:latest", "broken").await?;
+    let before = pods(&testbed.scenario).await?;
+    testbed.begin();
+    testbed
         .change(json!({ "image": { "repository": repository, "tag": "broken" }, "updateDeadlineSeconds": 10 }))
         .await?;
-    stage.scene.wait_condition(NETWORK, "Stalled", "RolledBack", 150).await?;
-    let status = stage.scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
-    let failed = status.failed_revision.expect("a roll-back says of what");
-    assert!(failed.message.contains("bizra-node"), "it does not say why: {}", failed.message);
-    stage.scene.wait_node_ready(&failed.node, 90).await?;
-    let after = pods(&stage.scene).await?;
+    testbed.scenario.wait_condition(NETWORK, "Stalled", "RolledBack", 150).await?;
+    let status = testbed.scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
+    let failed = status.failed_revision.expect("a rollback records the failed revision");
+    assert!(failed.message.contains("bizra-node"), "the message lacks the cause: {}", failed.message);
+    testbed.scenario.wait_node_ready(&failed.node, 90).await?;
+    let after = pods(&testbed.scenario).await?;
     assert_eq!(after[&failed.node].1, format!("{repository}:next"));
     for validator in VALIDATORS.into_iter().filter(|validator| *validator != failed.node) {
         assert_eq!(after[validator], before[validator], "{validator} was touched");
     }
-    stage.end("broken image, rolled back").await?;
+    testbed.end("broken image, rolled back").await?;
 
-    // A spec that works goes on by itself.
-    change_image(&mut stage, &present).await?;
-    stage.finish().await
+    // The rollout resumes automatically with a working spec.
+    change_image(&mut testbed, &present).await?;
+    testbed.finish().await
 }
 
-/// Waits until the canary has an image, and for the message that says what has become of it.
-async fn wait_canary(stage: &Stage, tag: &str, reason: &str, with: &str) -> Result<String, SceneError> {
-    let told = || async {
-        let status = stage.scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
+/// Waits until the `UpToDate` condition has this reason and its message contains the tag and `with`. Returns the
+/// message.
+async fn wait_canary(testbed: &Testbed, tag: &str, reason: &str, with: &str) -> Result<String, ScenarioError> {
+    let read_message = || async {
+        let status = testbed.scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
         let found = status.conditions.into_iter().find(|condition| condition.type_ == "UpToDate");
-        Ok::<_, SceneError>(found.filter(|found| found.reason == reason).map(|found| found.message).unwrap_or_default())
+        Ok::<_, ScenarioError>(
+            found.filter(|found| found.reason == reason).map(|found| found.message).unwrap_or_default(),
+        )
     };
-    let is_said = |message: &str| message.contains(&format!(":{tag}")) && message.contains(with);
-    stage
-        .scene
+    let is_expected = |message: &str| message.contains(&format!(":{tag}")) && message.contains(with);
+    testbed
+        .scenario
         .wait(&format!("{reason} for {tag}"), 120, || async {
-            let message = told().await?;
-            Ok(if is_said(&message) { Ok(()) } else { Err(message) })
+            let message = read_message().await?;
+            Ok(if is_expected(&message) { Ok(()) } else { Err(message) })
         })
         .await?;
-    told().await
+    read_message().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for soak times; make test-all runs it"]
 async fn an_image_that_crashes_hangs_or_dies_late_in_the_canary_reaches_no_validator_and_a_good_one_does() -> Outcome {
-    let mut stage = Stage::start("canary", |network| {
+    let mut testbed = Testbed::start("canary", |network| {
         network["spec"]["updateDeadlineSeconds"] = json!(40);
-        // Long enough that what is done to the canary falls into it on a busy machine, too.
+        // Long enough for the injected faults to occur during the soak, even on a busy machine.
         network["spec"]["canary"] = json!({ "pool": "readers", "soakSeconds": 60 });
     })
     .await?;
-    stage.scene.apply_readers(json!({ "replicas": 1 })).await?;
-    stage.scene.wait_node_ready("readers-0", 120).await?;
+    testbed.scenario.apply_readers(json!({ "replicas": 1 })).await?;
+    testbed.scenario.wait_node_ready("readers-0", 120).await?;
     let (repository, present) = image();
     for good in ["hangs", "dies", "good"] {
-        tag(&stage.scene, &format!("{repository}:{present}"), good).await?;
+        tag(&testbed.scenario, &format!("{repository}:{present}"), good).await?;
     }
-    tag(&stage.scene, "localhost/pause:latest", "crashes").await?;
-    let validators = async |stage: &Stage| {
-        let mut pods = pods(&stage.scene).await?;
+    tag(&testbed.scenario, "localhost/pause:latest", "crashes").await?;
+    let validators = async |testbed: &Testbed| {
+        let mut pods = pods(&testbed.scenario).await?;
         pods.retain(|name, _| VALIDATORS.contains(&name.as_str()));
-        Ok::<_, SceneError>(pods)
+        Ok::<_, ScenarioError>(pods)
     };
-    let before = validators(&stage).await?;
-    let give = async |stage: &Stage, tag: &str| {
-        stage.change(json!({ "image": { "repository": image().0, "tag": tag } })).await?;
-        wait_canary(stage, tag, "WaitingForCanary", "").await
+    let before = validators(&testbed).await?;
+    let roll_out = async |testbed: &Testbed, tag: &str| {
+        testbed.change(json!({ "image": { "repository": image().0, "tag": tag } })).await?;
+        wait_canary(testbed, tag, "WaitingForCanary", "").await
     };
-    let node = async |stage: &Stage| {
-        let uid = stage.scene.pod_uid("readers-0").await?;
+    let node = async |testbed: &Testbed| {
+        let uid = testbed.scenario.pod_uid("readers-0").await?;
         Process::of_pod(&uid, "bizra-node")
     };
 
-    stage.begin();
-    stage.change(json!({ "image": { "repository": repository, "tag": "crashes" } })).await?;
-    println!("{}", wait_canary(&stage, "crashes", "CanaryFailed", "").await?);
-    give(&stage, "hangs").await?;
-    wait_canary(&stage, "hangs", "WaitingForCanary", "the validator rollout starts at").await?;
-    let mut hung = node(&stage).await?;
+    testbed.begin();
+    testbed.change(json!({ "image": { "repository": repository, "tag": "crashes" } })).await?;
+    println!("{}", wait_canary(&testbed, "crashes", "CanaryFailed", "").await?);
+    roll_out(&testbed, "hangs").await?;
+    wait_canary(&testbed, "hangs", "WaitingForCanary", "the validator rollout starts at").await?;
+    let mut hung = node(&testbed).await?;
     hung.pause()?;
-    println!("{}", wait_canary(&stage, "hangs", "CanaryFailed", "").await?);
+    println!("{}", wait_canary(&testbed, "hangs", "CanaryFailed", "").await?);
     drop(hung);
-    give(&stage, "dies").await?;
-    wait_canary(&stage, "dies", "WaitingForCanary", "the validator rollout starts at").await?;
+    roll_out(&testbed, "dies").await?;
+    wait_canary(&testbed, "dies", "WaitingForCanary", "the validator rollout starts at").await?;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    node(&stage).await?.kill()?;
-    println!("{}", wait_canary(&stage, "dies", "CanaryFailed", "").await?);
-    assert_eq!(validators(&stage).await?, before, "a validator was touched");
-    stage.end("images that fail in the canary").await?;
+    node(&testbed).await?.kill()?;
+    println!("{}", wait_canary(&testbed, "dies", "CanaryFailed", "").await?);
+    assert_eq!(validators(&testbed).await?, before, "a validator was touched");
+    testbed.end("images that fail in the canary").await?;
 
-    stage.change(json!({ "canary": { "soakSeconds": 15 } })).await?;
-    change_image(&mut stage, "good").await?;
-    stage.finish().await
+    testbed.change(json!({ "canary": { "soakSeconds": 15 } })).await?;
+    change_image(&mut testbed, "good").await?;
+    testbed.finish().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; make test-all runs it"]
 async fn a_canary_that_diverges_is_not_repaired_and_its_image_reaches_no_validator() -> Outcome {
     let canary = json!({ "pool": "readers", "soakSeconds": 15 });
-    let stage = Stage::start("diverges", |network| network["spec"]["canary"] = canary).await?;
-    let (scene, (repository, present)) = (&stage.scene, image());
-    scene.apply_readers(json!({ "replicas": 1 })).await?;
-    scene.wait_node_ready("readers-0", 120).await?;
-    tag(scene, &format!("{repository}:{present}"), "diverges").await?;
-    let before = pods(scene).await?;
+    let testbed = Testbed::start("diverges", |network| network["spec"]["canary"] = canary).await?;
+    let (scenario, (repository, present)) = (&testbed.scenario, image());
+    scenario.apply_readers(json!({ "replicas": 1 })).await?;
+    scenario.wait_node_ready("readers-0", 120).await?;
+    tag(scenario, &format!("{repository}:{present}"), "diverges").await?;
+    let before = pods(scenario).await?;
 
-    let mut sound = Process::of_pod(&scene.pod_uid("readers-0").await?, "bizra-node")?;
-    sound.pause()?;
-    Volume::of(&sound).falsify_balances().await?;
-    stage.change(json!({ "image": { "repository": repository, "tag": "diverges" } })).await?;
+    let mut process = Process::of_pod(&scenario.pod_uid("readers-0").await?, "bizra-node")?;
+    process.pause()?;
+    Volume::of(&process).falsify_balances().await?;
+    testbed.change(json!({ "image": { "repository": repository, "tag": "diverges" } })).await?;
     let is_evicted = || async {
-        let ends = scene.pod("readers-0").await?.metadata.deletion_timestamp;
+        let ends = scenario.pod("readers-0").await?.metadata.deletion_timestamp;
         Ok(ends.map(drop).ok_or_else(String::new))
     };
-    scene.wait("the canary is evicted", 60, is_evicted).await?;
-    sound.kill()?;
-    println!("{}", wait_canary(&stage, "diverges", "CanaryFailed", "another state").await?);
-    let diverged = scene.pod_uid("readers-0").await?;
+    scenario.wait("the canary is evicted", 60, is_evicted).await?;
+    process.kill()?;
+    println!("{}", wait_canary(&testbed, "diverges", "CanaryFailed", "another state").await?);
+    let diverged = scenario.pod_uid("readers-0").await?;
     tokio::time::sleep(Duration::from_secs(20)).await;
-    let after = pods(scene).await?;
+    let after = pods(scenario).await?;
     assert_eq!(after["readers-0"].0, diverged, "a repair hides that the image diverges");
     for validator in VALIDATORS {
         assert_eq!(after[validator], before[validator], "{validator} was touched");
     }
 
-    stage.change(json!({ "image": { "repository": repository, "tag": present } })).await?;
-    scene.wait_node_ready("readers-0", 150).await?;
-    stage.finish().await
+    testbed.change(json!({ "image": { "repository": repository, "tag": present } })).await?;
+    scenario.wait_node_ready("readers-0", 150).await?;
+    testbed.finish().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "one more rolling change; make test-all runs it"]
-async fn changed_resources_and_pod_labels_go_round() -> Outcome {
-    let mut stage = Stage::start("resources", |_| {}).await?;
-    let before = pods(&stage.scene).await?;
-    stage.begin();
-    stage
+#[ignore = "an additional rolling update; make test-all runs it"]
+async fn changed_resources_and_pod_labels_roll_out() -> Outcome {
+    let mut testbed = Testbed::start("resources", |_| {}).await?;
+    let before = pods(&testbed.scenario).await?;
+    testbed.begin();
+    testbed
         .change(json!({
             "resources": { "requests": { "cpu": "60m" }, "limits": { "memory": "640Mi" } },
             "pod": { "labels": { "team": "ledger" } },
         }))
         .await?;
-    wait_rolled(&stage, 240).await?;
-    stage.end("rolling change of resources and labels").await?;
+    wait_rolled(&testbed, 240).await?;
+    testbed.end("rolling change of resources and labels").await?;
     for validator in VALIDATORS {
-        let pod = stage.scene.pod(validator).await?;
+        let pod = testbed.scenario.pod(validator).await?;
         assert_ne!(pod.uid().unwrap_or_default(), before[validator].0);
         assert_eq!(pod.labels().get("team").map(String::as_str), Some("ledger"));
         let resources = pod.spec.unwrap().containers[0].resources.clone().unwrap();
         assert_eq!(resources.requests.unwrap()["memory"].0, "640Mi");
     }
-    stage.finish().await
+    testbed.finish().await
 }
 
-/// Drains a host as an administrator does; gives what kubectl said if it did not succeed.
+/// Drains a host with `kubectl drain`. Returns the output as an error if the drain fails.
 async fn drain(host: &str, seconds: u32) -> (Cordon, Result<(), String>) {
     let line = ["drain", host, "--ignore-daemonsets", "--delete-emptydir-data", &format!("--timeout={seconds}s")]
         .map(str::to_owned);
     let cordon = Cordon::of(host);
     let run = tokio::process::Command::new("kubectl").args(line).output().await.expect("kubectl runs");
-    let said = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-    (cordon, if run.status.success() { Ok(()) } else { Err(said) })
+    let output = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
+    (cordon, if run.status.success() { Ok(()) } else { Err(output) })
 }
 
 /// Draining a host evicts one validator, and the disruption budget blocks the eviction of a second one.
-pub(crate) async fn drain_two_hosts(stage: &mut Stage) -> Outcome {
+pub(crate) async fn drain_two_hosts(testbed: &mut Testbed) -> Outcome {
     let (first, second) = ("demo-v1", "demo-v2");
-    let hosts = (stage.scene.host_of(first).await?, stage.scene.host_of(second).await?);
-    let uids = (stage.scene.pod_uid(first).await?, stage.scene.pod_uid(second).await?);
-    stage.begin();
+    let hosts = (testbed.scenario.host_of(first).await?, testbed.scenario.host_of(second).await?);
+    let uids = (testbed.scenario.pod_uid(first).await?, testbed.scenario.pod_uid(second).await?);
+    testbed.begin();
     let (drained, outcome) = drain(&hosts.0, 240).await;
     assert_eq!(outcome, Ok(()));
-    stage
-        .scene
+    testbed
+        .scenario
         .wait("the evicted validator waits for its host", 60, || async {
-            let pod = stage.scene.pod(first).await?;
+            let pod = testbed.scenario.pod(first).await?;
             let waits =
                 pod.uid().unwrap_or_default() != uids.0 && pod.spec.is_some_and(|spec| spec.node_name.is_none());
-            Ok(if waits { Ok(()) } else { Err("it runs elsewhere, or is not back".to_owned()) })
+            Ok(if waits { Ok(()) } else { Err("the pod is scheduled or has not been recreated".to_owned()) })
         })
         .await?;
 
-    // The budget keeps the second voter where it is.
+    // The disruption budget blocks the eviction of the second validator.
     let (also_drained, outcome) = drain(&hosts.1, 10).await;
-    let said = outcome.expect_err("two of four validators were taken down");
-    assert!(said.contains("disruption budget"), "{said}");
-    assert_eq!(stage.scene.pod_uid(second).await?, uids.1);
-    stage.end("drain of a host, with another one attempted").await?;
+    let output = outcome.expect_err("two of four validators were taken down");
+    assert!(output.contains("disruption budget"), "{output}");
+    assert_eq!(testbed.scenario.pod_uid(second).await?, uids.1);
+    testbed.end("drain of a host, with another one attempted").await?;
 
-    let before = stage.before(first);
-    stage.begin();
+    let before = testbed.baseline(first);
+    testbed.begin();
     drop(also_drained);
     drop(drained);
-    stage.recovers(&before, bizra_e2e::witness::Process::New, 90).await?;
-    stage.end("drained host is back").await.map(drop)
+    testbed.recovers(&before, bizra_e2e::monitor::ExpectedProcess::New, 90).await?;
+    testbed.end("drained host is back").await.map(drop)
 }

@@ -1,61 +1,62 @@
-//! Every panel of every dashboard shows something of networks on the cluster. With `PICTURES=folder` the dashboards are drawn there.
+//! Every dashboard panel has data for a network in the cluster. With `PICTURES=directory`, the dashboards are also
+//! rendered to that directory.
 
 use std::time::{Duration, Instant};
 
 use bizra_e2e::{
     process::Process,
-    scene::SceneError,
-    stage::NETWORK,
+    scenario::ScenarioError,
+    testbed::NETWORK,
     traffic::Traffic,
     volume::Volume,
-    watch::{lose, watch, watched_network},
+    watch::{monitored_network, start_prometheus, take_down},
 };
 use bizra_edge::Client;
 use bizra_monitoring_tests::dashboard::{draw, read};
 use serde_json::json;
 
-/// What the pictures show.
+/// The time range of the dashboards.
 const SECONDS: u64 = 420;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; make test-all runs it"]
-async fn every_panel_of_every_dashboard_shows_something_of_a_network_on_the_cluster() -> Result<(), SceneError> {
-    let scene = watched_network("dashboards").await?;
-    scene.apply_readers(json!({"replicas": 1})).await?;
-    scene.wait_node_ready("readers-0", 120).await?;
-    let prometheus = watch("5s", None).await?;
-    let begun = Instant::now();
-    let load = Traffic::start(&scene.service_urls(NETWORK, "grpc").await?);
-    // One that is refused.
-    let address = scene.service_urls(NETWORK, "http").await?.remove(0).replace("http://", "");
+async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), ScenarioError> {
+    let scenario = monitored_network("dashboards").await?;
+    scenario.apply_readers(json!({"replicas": 1})).await?;
+    scenario.wait_node_ready("readers-0", 120).await?;
+    let prometheus = start_prometheus("5s", None).await?;
+    let started = Instant::now();
+    let load = Traffic::start(&scenario.service_urls(NETWORK, "grpc").await?);
+    // Send one transaction that is rejected.
+    let address = scenario.service_urls(NETWORK, "http").await?.remove(0).replace("http://", "");
     let mut client = Client::new(address.parse().unwrap(), None);
     let headers = [("content-type", "application/octet-stream")];
     let refused = client.ask(http::Method::POST, "/v1/transactions", &headers, "no transaction").await.unwrap();
     assert_eq!(refused.status, 400, "{}", refused.body);
 
     tokio::time::sleep(Duration::from_secs(90)).await;
-    let reader = Process::of_pod(&scene.pod_uid("readers-0").await?, "bizra-node")?;
-    Volume::of(&reader).damage_database()?;
+    let reader = Process::of_pod(&scenario.pod_uid("readers-0").await?, "bizra-node")?;
+    Volume::of(&reader).corrupt_database()?;
     reader.kill()?;
     tokio::time::sleep(Duration::from_mins(1)).await;
-    let cordon = lose(&scene, &["demo-v3"]).await?;
+    let cordon = take_down(&scenario, &["demo-v3"]).await?;
     tokio::time::sleep(Duration::from_mins(1)).await;
     drop(cordon);
-    tokio::time::sleep(Duration::from_secs(SECONDS).saturating_sub(begun.elapsed())).await;
+    tokio::time::sleep(Duration::from_secs(SECONDS).saturating_sub(started.elapsed())).await;
     load.stop();
 
     let pictures = std::env::var_os("PICTURES").map(std::path::PathBuf::from);
     let mut empty = Vec::new();
     for name in ["network", "node", "operator"] {
-        let dashboard = read(name, &scene.namespace);
+        let dashboard = read(name, &scenario.namespace);
         let expressions = dashboard.panels.iter().flat_map(|panel| &panel.targets).map(|(expression, _)| expression);
         let silent = expressions.filter(|expression| prometheus.ask_range(expression, SECONDS).1.is_empty());
         empty.extend(silent.cloned());
-        if let Some(folder) = &pictures {
+        if let Some(directory) = &pictures {
             let picture = draw(&dashboard, &prometheus, SECONDS);
-            std::fs::write(folder.join(format!("dashboard-{name}.svg")), picture).unwrap();
+            std::fs::write(directory.join(format!("dashboard-{name}.svg")), picture).unwrap();
         }
     }
-    assert!(empty.is_empty(), "these show nothing: {empty:#?}");
-    scene.remove().await
+    assert!(empty.is_empty(), "these queries return no data: {empty:#?}");
+    scenario.remove().await
 }

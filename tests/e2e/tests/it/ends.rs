@@ -1,6 +1,6 @@
-//! What ends: pods that Kubernetes has given up, and networks whose data goes with them.
+//! Termination: pods that Kubernetes has failed permanently, and networks whose data is deleted with them.
 
-use bizra_e2e::scene::{Scene, SceneError, small_network};
+use bizra_e2e::scenario::{Scenario, ScenarioError, small_network};
 use bizra_operator::api::{BizraNode, Network};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -9,39 +9,39 @@ use kube::{
 };
 use serde_json::json;
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
 #[tokio::test]
-async fn a_pod_that_kubernetes_has_ended_is_made_anew_and_a_network_can_take_its_data_along() -> Outcome {
-    let scene = Scene::start("ends").await?;
+async fn a_failed_pod_is_recreated_and_the_delete_policy_removes_the_data() -> Outcome {
+    let scenario = Scenario::start("ends").await?;
     let mut network = small_network("ends-1")?;
     network["spec"]["deletionPolicy"] = json!("Delete");
-    scene.apply(&network).await?;
-    scene.wait_ready("demo", 120).await?;
+    scenario.apply(&network).await?;
+    scenario.wait_ready("demo", 120).await?;
 
-    // Kubernetes ends the pod for good, as it does with one that its host has no room for.
-    let pods = scene.api::<Pod>();
+    // Kubernetes fails the pod permanently, as it does when the host lacks resources.
+    let pods = scenario.api::<Pod>();
     let before = pods.get("demo-v2").await?.uid();
     let deadline = Patch::Merge(json!({"spec": {"activeDeadlineSeconds": 1}}));
     pods.patch("demo-v2", &PatchParams::default(), &deadline).await?;
-    scene
+    scenario
         .wait("demo-v2 is back", 120, || async {
             let after = pods.get("demo-v2").await?.uid();
-            let node = scene.api::<BizraNode>().get("demo-v2").await?.status.unwrap_or_default();
+            let node = scenario.api::<BizraNode>().get("demo-v2").await?.status.unwrap_or_default();
             let ready = node.conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True");
             Ok(if after != before && ready { Ok(()) } else { Err(format!("{:?}", node.conditions)) })
         })
         .await?;
 
-    scene.api::<Network>().delete("demo", &DeleteParams::default()).await?;
-    scene
+    scenario.api::<Network>().delete("demo", &DeleteParams::default()).await?;
+    scenario
         .wait("network, nodes, volumes and genesis are gone", 120, || async {
-            let (claims, genesis) = scene.retained().await?;
-            let networks = scene.names::<Network>().await?;
-            let nodes = scene.names::<BizraNode>().await?;
+            let (claims, genesis) = scenario.retained().await?;
+            let networks = scenario.names::<Network>().await?;
+            let nodes = scenario.names::<BizraNode>().await?;
             let left = [networks, nodes, claims, genesis.iter().map(kube::ResourceExt::name_any).collect()].concat();
             Ok(if left.is_empty() { Ok(()) } else { Err(left.join(", ")) })
         })
         .await?;
-    scene.remove().await
+    scenario.remove().await
 }

@@ -1,65 +1,65 @@
-//! The page on installing as its reader uses it: its commands are typed as they stand, but for the name of the image, which everybody has to
-//! choose. Ends with the operator uninstalled.
+//! Runs the commands of `docs/install.md` as written, except for the image name, which each user chooses. Leaves the
+//! operator uninstalled.
 
 use std::time::Duration;
 
-use bizra_e2e::scene::from_root;
+use bizra_e2e::scenario::from_root;
 use bizra_e2e::shell::{Shell, commands};
 
-/// Waits for what a command says by succeeding.
+/// Repeats a command until it succeeds.
 fn until(shell: &mut Shell, command: &str) {
-    shell.typed(&format!("for i in $(seq 240); do {command} && break; sleep 1; done; {command}"));
+    shell.run(&format!("for i in $(seq 240); do {command} && break; sleep 1; done; {command}"));
 }
 
 #[test]
-fn every_command_of_the_page_on_installing_works_as_it_stands() {
+fn every_command_of_the_installation_page_works_as_written() {
     let page = std::fs::read_to_string(from_root("docs/install.md")).unwrap();
     let page =
         page.replace("registry.example.com/bizra", "localhost/bizra").replace("image.tag=0.1.0", "image.tag=dev");
     let blocks = commands(&page);
-    let [image, install, network, moving, uninstalling, letting_go] = blocks.as_slice() else {
-        panic!("the page has other blocks of commands: {blocks:#?}")
+    let [image, install, network, moving, uninstalling, remove_finalizers] = blocks.as_slice() else {
+        panic!("unexpected command blocks in the page: {blocks:#?}")
     };
     assert!(
         image.iter().all(|command| command.starts_with("docker ") || command.starts_with("make release ")),
         "{image:#?}"
     );
 
-    let folder = tempfile::tempdir().unwrap();
-    let mut shell = Shell::open(folder.path(), "shell");
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::open(directory.path(), "shell");
     let programs = std::env::var("PATH").unwrap();
-    shell.typed(&format!("export KUBECONFIG={} PATH={programs}", std::env::var("KUBECONFIG").unwrap()));
-    // What the tests before have installed.
+    shell.run(&format!("export KUBECONFIG={} PATH={programs}", std::env::var("KUBECONFIG").unwrap()));
+    // Uninstall what the previous tests have installed.
     for command in uninstalling {
-        shell.typed(command);
+        shell.run(command);
     }
     for command in install.iter().chain(network) {
-        shell.typed(command);
+        shell.run(command);
     }
-    shell.typed("kubectl create namespace elsewhere");
+    shell.run("kubectl create namespace elsewhere");
     for command in moving {
-        shell.typed(command);
+        shell.run(command);
     }
-    assert!(shell.typed("kubectl get secrets --namespace elsewhere").contains("bizra-authority-"));
-    shell.typed("kubectl delete namespace elsewhere");
+    assert!(shell.run("kubectl get secrets --namespace elsewhere").contains("bizra-authority-"));
+    shell.run("kubectl delete namespace elsewhere");
 
-    shell.typed("kubectl create namespace ledger");
-    shell.typed("kubectl apply --namespace ledger --filename config/samples/network-demo.yaml");
+    shell.run("kubectl create namespace ledger");
+    shell.run("kubectl apply --namespace ledger --filename config/samples/network-demo.yaml");
     until(
         &mut shell,
         "kubectl get validators.bizra.io --namespace ledger demo-v3 --output jsonpath='{.metadata.finalizers}' | grep stake",
     );
     for command in uninstalling {
         if !command.contains("delete networks") {
-            shell.typed(command);
+            shell.run(command);
         }
     }
     until(&mut shell, "! kubectl get pods --namespace bizra-system --output name | grep bizra");
-    shell.typed("kubectl delete namespace ledger --wait=false");
+    shell.run("kubectl delete namespace ledger --wait=false");
     std::thread::sleep(Duration::from_secs(5));
-    shell.typed("kubectl get namespace ledger");
-    for command in letting_go {
-        shell.typed(command);
+    shell.run("kubectl get namespace ledger");
+    for command in remove_finalizers {
+        shell.run(command);
     }
     until(&mut shell, "! kubectl get namespace ledger");
 }

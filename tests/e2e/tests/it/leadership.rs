@@ -1,72 +1,73 @@
-//! Two operators: the leader is paused in the middle of a change, another one takes over, and then the first wakes up.
+//! Two operator replicas: the leader is paused during a rollout, the other replica takes over, and the first one
+//! resumes.
 
 use bizra_e2e::{
     operator,
     process::Process,
-    scene::SceneError,
-    stage::{NETWORK, Stage},
+    scenario::ScenarioError,
+    testbed::{NETWORK, Testbed},
 };
 use bizra_operator::api::Network;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; make test-all runs it"]
-async fn a_leader_that_was_paused_across_a_take_over_ends_itself_and_writes_nothing() -> Outcome {
-    let mut stage = Stage::start("leader", |_| {}).await?;
-    operator::scale(&stage.scene, 2).await?;
-    let outcome = paused_leader(&mut stage).await;
-    operator::scale(&stage.scene, 1).await?;
+async fn a_leader_that_was_paused_across_a_takeover_exits_without_writing() -> Outcome {
+    let mut testbed = Testbed::start("leader", |_| {}).await?;
+    operator::scale(&testbed.scenario, 2).await?;
+    let outcome = paused_leader(&mut testbed).await;
+    operator::scale(&testbed.scenario, 1).await?;
     outcome?;
-    stage.finish().await
+    testbed.finish().await
 }
 
-async fn paused_leader(stage: &mut Stage) -> Outcome {
-    let client = stage.scene.client.clone();
-    let old = operator::wait_leader(&stage.scene, |_| true, 30).await?;
+async fn paused_leader(testbed: &mut Testbed) -> Outcome {
+    let client = testbed.scenario.client.clone();
+    let old = operator::wait_leader(&testbed.scenario, |_| true, 30).await?;
     let restarts = operator::restarts(&client, &old).await?;
     let mut process = Process::of_pod(&operator::pod_uid(&client, &old).await?, "bizra-operator")?;
-    stage.begin();
+    testbed.begin();
 
-    // It has begun something: a permit is out.
-    stage.change(json!({ "resources": { "requests": { "cpu": "60m" }, "limits": { "memory": "512Mi" } } })).await?;
-    stage
-        .scene
+    // Pause the leader after it has started a rollout and granted a permit.
+    testbed.change(json!({ "resources": { "requests": { "cpu": "60m" }, "limits": { "memory": "512Mi" } } })).await?;
+    testbed
+        .scenario
         .wait("a permit is granted", 30, || async {
-            let status = stage.scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
+            let status = testbed.scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
             Ok(if status.permit.is_some() { Ok(()) } else { Err(format!("{:?}", status.conditions)) })
         })
         .await?;
     process.pause()?;
-    operator::wait_leader(&stage.scene, |leader| leader != old, 40).await?;
+    operator::wait_leader(&testbed.scenario, |leader| leader != old, 40).await?;
     let resumed = Timestamp::now();
     process.resume()?;
 
-    stage
-        .scene
-        .wait("the former leader has ended itself", 30, || async {
+    testbed
+        .scenario
+        .wait("the previous leader has exited", 30, || async {
             let now = operator::restarts(&client, &old).await?;
             Ok(if now > restarts { Ok(()) } else { Err(format!("{now} restarts")) })
         })
         .await?;
-    let words = operator::last_words(&client, &old).await?;
-    let end = words.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    assert!(end.contains("lease"), "it did not end for the lease: {end}");
-    let writes = operator::writes_since(&words, resumed);
+    let log = operator::previous_log(&client, &old).await?;
+    let end = log.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    assert!(end.contains("lease"), "the exit was not caused by the lease: {end}");
+    let writes = operator::writes_since(&log, resumed);
     assert!(writes.is_empty(), "the resumed leader wrote: {writes:?}");
 
-    // The new leader finishes what the old one has begun.
-    stage
-        .scene
-        .wait("the change has gone round", 240, || async {
-            let status = stage.scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
+    // The new leader completes the rollout.
+    testbed
+        .scenario
+        .wait("the rollout is complete", 240, || async {
+            let status = testbed.scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
             let is = |type_: &str| status.conditions.iter().any(|c| c.type_ == type_ && c.status == "True");
             let done = is("UpToDate") && is("Ready") && status.permit.is_none();
             Ok(if done { Ok(()) } else { Err(format!("{:?}", status.conditions)) })
         })
         .await?;
-    stage.end("leader paused across a take-over, in a rolling change").await?;
+    testbed.end("leader paused across a takeover, in a rolling change").await?;
     Ok(())
 }

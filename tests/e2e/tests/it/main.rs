@@ -1,4 +1,5 @@
-//! The end-to-end scenarios. They share one cluster and break its hosts, so `tests/e2e/test.sh` runs them one at a time.
+//! The end-to-end scenarios. They share one cluster and break its hosts, so `tests/e2e/test.sh` runs them one at a
+//! time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod alerts;

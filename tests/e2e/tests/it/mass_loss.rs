@@ -1,10 +1,10 @@
-//! Half of the validators lose their volumes for good, and the owners restart the chain by the runbook, whose commands for a cluster are typed as
-//! they stand. What was final stays.
+//! Half of the validators lose their volumes permanently, and the owners restart the chain with the runbook's
+//! Kubernetes commands, run as written. Finalized blocks are preserved.
 
 use std::fs;
 
 use bizra_e2e::{
-    scene::{Scene, SceneError, from_root, small_network},
+    scenario::{Scenario, ScenarioError, from_root, small_network},
     shell::{Shell, commands},
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -14,18 +14,18 @@ const LOST: [&str; 2] = ["demo-v2", "demo-v3"];
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; make test-all runs it"]
-async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_the_runbook() -> Result<(), SceneError>
-{
+async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_the_runbook()
+-> Result<(), ScenarioError> {
     let page = fs::read_to_string(from_root("docs/runbooks/mass-loss.md")).unwrap();
     let blocks = commands(&page);
-    let [stop, keys, start] = blocks.as_slice() else { panic!("the page has other blocks of commands: {blocks:#?}") };
+    let [stop, keys, start] = blocks.as_slice() else { panic!("unexpected command blocks in the page: {blocks:#?}") };
 
-    let scene = Scene::start("mass-loss").await?;
-    scene.apply(&small_network("mass-loss-1")?).await?;
-    scene.wait_ready("demo", 120).await?;
+    let scenario = Scenario::start("mass-loss").await?;
+    scenario.apply(&small_network("mass-loss-1")?).await?;
+    scenario.wait_ready("demo", 120).await?;
     let survivor = "demo-v0";
-    scene.wait_height(survivor, 50, 60).await?;
-    let (pods, claims) = (scene.api::<Pod>(), scene.api::<PersistentVolumeClaim>());
+    scenario.wait_height(survivor, 50, 60).await?;
+    let (pods, claims) = (scenario.api::<Pod>(), scenario.api::<PersistentVolumeClaim>());
     let mut volumes = Vec::new();
     for node in LOST {
         let claim = claims.delete(&format!("{node}-data"), &DeleteParams::default()).await?.left().unwrap();
@@ -36,52 +36,52 @@ async fn owners_restart_a_chain_that_has_lost_half_its_power_by_the_commands_of_
     }
     for (node, volume) in LOST.iter().zip(&volumes) {
         let again = format!("{node} has another volume");
-        scene
+        scenario
             .wait(&again, 60, || async {
                 let claim = claims.get_opt(&format!("{node}-data")).await?;
                 Ok(if claim.is_some_and(|claim| claim.uid() != *volume) { Ok(()) } else { Err("not yet".to_owned()) })
             })
             .await?;
     }
-    let height = scene.height(survivor).await?;
-    let hash = scene.block_hash(survivor, height).await?;
+    let height = scenario.height(survivor).await?;
+    let hash = scenario.block_hash(survivor, height).await?;
 
-    let folder = tempfile::tempdir().unwrap();
-    let mut shell = Shell::open(folder.path(), "shell");
-    // Beside the tests are the programs.
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::open(directory.path(), "shell");
+    // The binaries are in the parent of the test executable's directory.
     let programs = std::env::current_exe().unwrap();
     let programs = programs.parent().unwrap().parent().unwrap();
     let (path, kubeconfig) = (std::env::var("PATH").unwrap(), std::env::var("KUBECONFIG").unwrap());
-    let work = folder.path().join("work");
+    let work = directory.path().join("work");
     fs::create_dir(&work).unwrap();
-    shell.typed(&format!("export PATH={}:{path}; cp {kubeconfig} {}/kubeconfig", programs.display(), work.display()));
-    shell.typed(&format!("cd {} && export KUBECONFIG=$PWD/kubeconfig", work.display()));
-    shell.typed(&format!("kubectl config set-context --current --namespace {}", scene.namespace));
+    shell.run(&format!("export PATH={}:{path}; cp {kubeconfig} {}/kubeconfig", programs.display(), work.display()));
+    shell.run(&format!("cd {} && export KUBECONFIG=$PWD/kubeconfig", work.display()));
+    shell.run(&format!("kubectl config set-context --current --namespace {}", scenario.namespace));
 
-    let mut said = String::new();
+    let mut output = String::new();
     for command in stop {
-        said = shell.typed(command);
+        output = shell.run(command);
     }
-    let draft = &said[said.find("bizra-node recover draft").unwrap()..];
+    let draft = &output[output.find("bizra-node recover draft").unwrap()..];
     let draft: Vec<&str> = draft.lines().take_while(|line| !line.starts_with('[')).collect();
-    shell.typed(&draft.join("\n"));
+    shell.run(&draft.join("\n"));
 
     let files = "--document bizra-recover-demo/restart.json --genesis bizra-recover-demo/genesis.json";
-    let shown = shell.typed(&format!("bizra-node recover show {files} --output json"));
+    let shown = shell.run(&format!("bizra-node recover show {files} --output json"));
     let hash_of_document = shown.split("\"hash\": \"").nth(1).unwrap().split('"').next().unwrap();
     let [seed, first_key] = keys.as_slice() else { panic!("{keys:#?}") };
-    shell.typed(&seed.replace("namespace=default", &format!("namespace={}", scene.namespace)));
+    shell.run(&seed.replace("namespace=default", &format!("namespace={}", scenario.namespace)));
     for owner in ["demo-v0", "demo-v1", "demo-v2"] {
-        shell.typed(&first_key.replace("demo-v0", owner));
-        shell.typed(&format!("bizra-node recover sign {files} --key {owner}.key --hash {hash_of_document}"));
+        shell.run(&first_key.replace("demo-v0", owner));
+        shell.run(&format!("bizra-node recover sign {files} --key {owner}.key --hash {hash_of_document}"));
     }
     for command in start {
-        shell.typed(command);
+        shell.run(command);
     }
-    scene.wait_ready("demo", 180).await?;
-    scene.wait_height("demo-v3", height + 20, 60).await?;
+    scenario.wait_ready("demo", 180).await?;
+    scenario.wait_height("demo-v3", height + 20, 60).await?;
     for node in ["demo-v0", "demo-v1", "demo-v2", "demo-v3"] {
-        assert_eq!(scene.block_hash(node, height).await?, hash, "{node}");
+        assert_eq!(scenario.block_hash(node, height).await?, hash, "{node}");
     }
-    scene.remove().await
+    scenario.remove().await
 }

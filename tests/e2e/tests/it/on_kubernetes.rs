@@ -1,11 +1,11 @@
-//! A network's life on a real cluster.
+//! The lifecycle of a network in a real cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bizra_e2e::operator;
-use bizra_e2e::scene::{Scene, SceneError, from_root, hang_limit, sample, small_network};
-use bizra_e2e::stage::VALIDATORS;
+use bizra_e2e::scenario::{Scenario, ScenarioError, from_root, hang_limit, sample, small_network};
+use bizra_e2e::testbed::VALIDATORS;
 use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_operator::plugin::Verdict;
 use bizra_operator::plugin::doctor::doctor;
@@ -17,29 +17,29 @@ use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
-/// What else `kubectl bizra` does, to a network that is well.
-async fn orders(scene: &Scene) -> Outcome {
-    let (client, namespace) = (&scene.client, scene.namespace.as_str());
-    let patience = hang_limit(90);
-    let failed = |error: &dyn std::fmt::Display| SceneError::Unexpected(error.to_string());
+/// Runs the other `kubectl bizra` commands against a healthy network.
+async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
+    let (client, namespace) = (&scenario.client, scenario.namespace.as_str());
+    let timeout = hang_limit(90);
+    let failed = |error: &dyn std::fmt::Display| ScenarioError::Unexpected(error.to_string());
     let findings = doctor(client, Some(namespace), Some("demo")).await.map_err(|error| failed(&error))?;
     // This cluster has two zones, and one of them has half of the power.
     let others = findings[0].mistakes.iter().filter(|mistake| !mistake.contains("zone zone-"));
     assert_eq!((others.count(), findings[0].not_seen.len()), (0, 0), "{findings:?}");
 
-    // One may be fenced, and a second one would stop the chain.
-    fence(client, (namespace, "demo-v3"), false, patience).await.map_err(|error| failed(&error))?;
-    let second = fence(client, (namespace, "demo-v2"), false, patience).await;
+    // One validator can be fenced. Fencing a second one would halt the chain.
+    fence(client, (namespace, "demo-v3"), false, timeout).await.map_err(|error| failed(&error))?;
+    let second = fence(client, (namespace, "demo-v2"), false, timeout).await;
     assert!(matches!(&second, Err(OrderError::Refused(why)) if why.contains("the chain stops")), "{second:?}");
-    unfence(client, (namespace, "demo-v3"), patience).await.map_err(|error| failed(&error))?;
+    unfence(client, (namespace, "demo-v3"), timeout).await.map_err(|error| failed(&error))?;
 
     let mut steps = Vec::new();
-    restart(client, (namespace, "demo-v2"), patience, |step| steps.push(step)).await.map_err(|error| failed(&error))?;
+    restart(client, (namespace, "demo-v2"), timeout, |step| steps.push(step)).await.map_err(|error| failed(&error))?;
     assert!(steps.len() == 2 && steps[1].starts_with("demo-v2 is in sync"), "{steps:?}");
-    wait(client, (namespace, "demo"), Goal::Ready, patience).await.map_err(|error| failed(&error))?;
-    wait(client, (namespace, "demo"), Goal::Progress, patience).await.map_err(|error| failed(&error))?;
+    wait(client, (namespace, "demo"), Goal::Ready, timeout).await.map_err(|error| failed(&error))?;
+    wait(client, (namespace, "demo"), Goal::Progress, timeout).await.map_err(|error| failed(&error))?;
 
     let (mut lines, selection) = (Vec::new(), Selection { tail_lines: Some(5), ..Selection::default() });
     let take = |line: &Line| {
@@ -55,37 +55,37 @@ async fn orders(scene: &Scene) -> Outcome {
 
 #[tokio::test]
 async fn four_validators_agree_on_every_block_and_survive_a_killed_one() -> Outcome {
-    let scene = Scene::start("life").await?;
+    let scenario = Scenario::start("life").await?;
     let mut network = sample("network-demo")?;
     network["spec"]["storage"] = json!({ "size": "1Gi" });
-    scene.apply(&network).await?;
-    scene.wait_ready("demo", 120).await?;
+    scenario.apply(&network).await?;
+    scenario.wait_ready("demo", 120).await?;
 
-    // Transactions from outside the cluster are finalised.
-    let report = scene.transact("demo", 2_000, 1_000).await?;
+    // Transactions from outside the cluster are finalized.
+    let report = scenario.transact("demo", 2_000, 1_000).await?;
     assert!(report.contains("\"applied\": 2000"), "{report}");
 
-    scene
-        .wait("`kubectl bizra status` finds all well", 30, || async {
-            let told = scene.told().await?;
-            Ok(if told.verdict == Verdict::Well { Ok(()) } else { Err(format!("{:?}", told.troubles)) })
+    scenario
+        .wait("`kubectl bizra status` reports a healthy network", 30, || async {
+            let health = scenario.health().await?;
+            Ok(if health.verdict == Verdict::Well { Ok(()) } else { Err(format!("{:?}", health.troubles)) })
         })
         .await?;
 
-    orders(&scene).await?;
+    run_plugin_commands(&scenario).await?;
 
-    // A killed validator comes back under its own name, on its own volume, and votes; the chain never stops.
-    let pods = scene.api::<Pod>();
+    // A killed validator returns with the same name and volume, and votes. The chain does not halt.
+    let pods = scenario.api::<Pod>();
     let before = pods.get("demo-v1").await?;
-    let height = scene.height("demo-v0").await?;
+    let height = scenario.height("demo-v0").await?;
     pods.delete("demo-v1", &DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() }).await?;
-    let told = scene.told().await?;
-    assert!(told.troubles.iter().any(|trouble| trouble.starts_with("demo-v1 ")), "{told:?}");
-    scene.wait_height("demo-v0", height + 5, 30).await?;
-    scene
+    let health = scenario.health().await?;
+    assert!(health.troubles.iter().any(|trouble| trouble.starts_with("demo-v1 ")), "{health:?}");
+    scenario.wait_height("demo-v0", height + 5, 30).await?;
+    scenario
         .wait("demo-v1 is back and votes", 90, || async {
             let after = pods.get("demo-v1").await?;
-            let node = scene.api::<BizraNode>().get("demo-v1").await?.status.unwrap_or_default();
+            let node = scenario.api::<BizraNode>().get("demo-v1").await?.status.unwrap_or_default();
             let voted = node.last_voted_height.unwrap_or_default() > i64::try_from(height).unwrap_or(i64::MAX);
             let ready = node.conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True");
             let new = after.uid() != before.uid();
@@ -93,84 +93,84 @@ async fn four_validators_agree_on_every_block_and_survive_a_killed_one() -> Outc
         })
         .await?;
 
-    // Every block, by every node's own word.
+    // All nodes report the same hash for every block.
     let mut lowest = u64::MAX;
     for pod in VALIDATORS {
-        lowest = lowest.min(scene.height(pod).await?);
+        lowest = lowest.min(scenario.height(pod).await?);
     }
     assert!(lowest > height, "{lowest} is not above {height}");
     for height in 0..=lowest {
-        let first = scene.block_hash(VALIDATORS[0], height).await?;
+        let first = scenario.block_hash(VALIDATORS[0], height).await?;
         for pod in &VALIDATORS[1..] {
-            assert_eq!(scene.block_hash(pod, height).await?, first, "{pod} disagrees at height {height}");
+            assert_eq!(scenario.block_hash(pod, height).await?, first, "{pod} disagrees at height {height}");
         }
     }
-    scene.remove().await
+    scenario.remove().await
 }
 
 #[tokio::test]
-async fn an_operator_killed_over_and_over_while_it_creates_a_network_still_makes_one() -> Outcome {
-    let scene = Scene::start("killed").await?;
-    scene.apply(&small_network("killed-1")?).await?;
+async fn a_network_is_created_although_the_operator_is_killed_repeatedly() -> Outcome {
+    let scenario = Scenario::start("killed").await?;
+    scenario.apply(&small_network("killed-1")?).await?;
     for _ in 0..6 {
         tokio::time::sleep(Duration::from_millis(1_500)).await;
-        operator::kill(&scene.client).await?;
+        operator::kill(&scenario.client).await?;
     }
-    scene.wait_ready("demo", 150).await?;
-    let (claims, genesis) = scene.retained().await?;
+    scenario.wait_ready("demo", 150).await?;
+    let (claims, genesis) = scenario.retained().await?;
     assert_eq!(claims.len(), 4, "{claims:?}");
     assert!(genesis.is_some());
-    assert_eq!(scene.names::<BizraNode>().await?, VALIDATORS);
-    scene.remove().await
+    assert_eq!(scenario.names::<BizraNode>().await?, VALIDATORS);
+    scenario.remove().await
 }
 
 #[tokio::test]
 async fn a_deleted_network_keeps_its_data_and_continues_when_applied_again() -> Outcome {
-    let scene = Scene::start("retained").await?;
+    let scenario = Scenario::start("retained").await?;
     let network = small_network("retained-1")?;
-    scene.apply(&network).await?;
-    scene.wait_ready("demo", 120).await?;
-    scene.wait_height("demo-v0", 3, 30).await?;
-    let height = scene.height("demo-v0").await?;
-    let hash = scene.block_hash("demo-v0", 2).await?;
-    let (claims, genesis) = scene.retained().await?;
+    scenario.apply(&network).await?;
+    scenario.wait_ready("demo", 120).await?;
+    scenario.wait_height("demo-v0", 3, 30).await?;
+    let height = scenario.height("demo-v0").await?;
+    let hash = scenario.block_hash("demo-v0", 2).await?;
+    let (claims, genesis) = scenario.retained().await?;
 
-    scene.wait_deleted("demo").await?;
-    let (claims_after, genesis_after) = scene.retained().await?;
+    scenario.wait_deleted("demo").await?;
+    let (claims_after, genesis_after) = scenario.retained().await?;
     assert_eq!(claims_after, claims);
     assert_eq!(genesis_after.as_ref().map(|map| &map.data), genesis.as_ref().map(|map| &map.data));
-    let left: Vec<String> = scene.names::<ConfigMap>().await?;
+    let left: Vec<String> = scenario.names::<ConfigMap>().await?;
     assert!(left.iter().all(|name| name == "kube-root-ca.crt" || name.ends_with("-genesis")), "{left:?}");
 
-    scene.apply(&network).await?;
-    scene.wait_ready("demo", 120).await?;
-    scene.wait_height("demo-v0", height + 2, 30).await?;
-    assert_eq!(scene.block_hash("demo-v0", 2).await?, hash);
+    scenario.apply(&network).await?;
+    scenario.wait_ready("demo", 120).await?;
+    scenario.wait_height("demo-v0", height + 2, 30).await?;
+    assert_eq!(scenario.block_hash("demo-v0", 2).await?, hash);
 
-    // The same volumes under another chain are refused and not touched.
-    scene.wait_deleted("demo").await?;
-    scene.apply(&small_network("another-1")?).await?;
-    let message = scene.wait_condition("demo", "Stalled", "DataFromAnotherChain", 60).await?;
+    // A Network with a different chain ID is stalled and does not touch the volumes.
+    scenario.wait_deleted("demo").await?;
+    scenario.apply(&small_network("another-1")?).await?;
+    let message = scenario.wait_condition("demo", "Stalled", "DataFromAnotherChain", 60).await?;
     assert!(message.contains("retained-1"), "{message}");
-    let (claims_after, _) = scene.retained().await?;
+    let (claims_after, _) = scenario.retained().await?;
     assert_eq!(claims_after, claims);
-    scene.remove().await
+    scenario.remove().await
 }
 
 /// Runs `kubectl scale`, and waits until that many nodes are in sync.
-async fn scale_pool(scene: &Scene, replicas: i32) -> Outcome {
+async fn scale_pool(scenario: &Scenario, replicas: i32) -> Outcome {
     let output = std::process::Command::new("kubectl")
-        .args(["--namespace", &scene.namespace, "scale", "nodepool", "readers", &format!("--replicas={replicas}")])
+        .args(["--namespace", &scenario.namespace, "scale", "nodepool", "readers", &format!("--replicas={replicas}")])
         .output()
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    wait_for_pool(scene, replicas).await
+    wait_for_pool(scenario, replicas).await
 }
 
-async fn wait_for_pool(scene: &Scene, replicas: i32) -> Outcome {
-    scene
+async fn wait_for_pool(scenario: &Scenario, replicas: i32) -> Outcome {
+    scenario
         .wait(&format!("the pool has {replicas} nodes in sync"), 120, || async {
-            let pool = scene.api::<NodePool>().get("readers").await?;
+            let pool = scenario.api::<NodePool>().get("readers").await?;
             let status = pool.status.unwrap_or_default();
             let current = Some(status.observed_generation) == pool.metadata.generation;
             let ready = status.conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True");
@@ -181,58 +181,58 @@ async fn wait_for_pool(scene: &Scene, replicas: i32) -> Outcome {
 }
 
 #[tokio::test]
-async fn a_pool_of_full_nodes_takes_payments_is_scaled_by_kubectl_and_keeps_its_volumes() -> Outcome {
-    let scene = Scene::start("pool").await?;
+async fn a_pool_of_full_nodes_accepts_payments_is_scaled_by_kubectl_and_keeps_its_volumes() -> Outcome {
+    let scenario = Scenario::start("pool").await?;
     let mut network = small_network("pool-1")?;
     network["spec"]["genesis"] = sample("network-demo")?["spec"]["genesis"].clone();
     network["spec"]["service"] = json!({ "type": "NodePort", "backends": "FullNodes" });
-    scene.apply(&network).await?;
-    scene.apply_readers(json!({ "replicas": 1 })).await?;
-    scene.wait_ready("demo", 120).await?;
-    wait_for_pool(&scene, 1).await?;
+    scenario.apply(&network).await?;
+    scenario.apply_readers(json!({ "replicas": 1 })).await?;
+    scenario.wait_ready("demo", 120).await?;
+    wait_for_pool(&scenario, 1).await?;
 
-    scale_pool(&scene, 2).await?;
-    let height = scene.height("demo-v0").await?;
-    scene.wait_height("readers-1", height, 60).await?;
-    let hash = scene.block_hash("demo-v0", height).await?;
-    assert_eq!(scene.block_hash("readers-1", height).await?, hash, "a full node has the same chain");
-    let report = scene.transact("demo", 1_000, 500).await?;
+    scale_pool(&scenario, 2).await?;
+    let height = scenario.height("demo-v0").await?;
+    scenario.wait_height("readers-1", height, 60).await?;
+    let hash = scenario.block_hash("demo-v0", height).await?;
+    assert_eq!(scenario.block_hash("readers-1", height).await?, hash, "a full node has the same chain");
+    let report = scenario.transact("demo", 1_000, 500).await?;
     assert!(report.contains("\"applied\": 1000"), "{report}");
-    let claims = scene.names::<PersistentVolumeClaim>().await?;
+    let claims = scenario.names::<PersistentVolumeClaim>().await?;
 
-    scale_pool(&scene, 0).await?;
-    scene
+    scale_pool(&scenario, 0).await?;
+    scenario
         .wait("the pods of the pool are gone", 90, || async {
-            let pods = scene.names::<Pod>().await?;
+            let pods = scenario.names::<Pod>().await?;
             Ok(if pods == VALIDATORS { Ok(()) } else { Err(pods.join(", ")) })
         })
         .await?;
-    scale_pool(&scene, 1).await?;
-    assert_eq!(scene.names::<PersistentVolumeClaim>().await?, claims, "no volume was deleted or made anew");
-    scene.remove().await
+    scale_pool(&scenario, 1).await?;
+    assert_eq!(scenario.names::<PersistentVolumeClaim>().await?, claims, "no volume was deleted or recreated");
+    scenario.remove().await
 }
 
 #[tokio::test]
-async fn an_invalid_network_is_refused_with_a_sentence_that_helps() -> Outcome {
-    let scene = Scene::start("invalid").await?;
-    let refusal = |result: Result<Network, kube::Error>| match result {
+async fn an_invalid_network_is_rejected_with_a_helpful_message() -> Outcome {
+    let scenario = Scenario::start("invalid").await?;
+    let rejection = |result: Result<Network, kube::Error>| match result {
         Err(kube::Error::Api(status)) => status.message.clone(),
-        other => panic!("not refused: {other:?}"),
+        other => panic!("not rejected: {other:?}"),
     };
     let mut three = small_network("invalid-1")?;
     three["spec"]["validators"] = json!(3);
-    let message = refusal(scene.apply(&three).await);
+    let message = rejection(scenario.apply(&three).await);
     assert!(message.contains("at least four validators to tolerate one fault"), "{message}");
 
     let mut unknown = small_network("invalid-1")?;
     unknown["spec"]["colour"] = json!("red");
-    let message = refusal(scene.apply(&unknown).await);
+    let message = rejection(scenario.apply(&unknown).await);
     assert!(message.contains("colour"), "{message}");
 
-    scene.apply(&small_network("invalid-1")?).await?;
-    let message = refusal(scene.apply(&small_network("invalid-2")?).await);
+    scenario.apply(&small_network("invalid-1")?).await?;
+    let message = rejection(scenario.apply(&small_network("invalid-2")?).await);
     assert!(message.contains("chain id of a network cannot change"), "{message}");
-    scene.remove().await
+    scenario.remove().await
 }
 
 #[tokio::test]
@@ -252,11 +252,11 @@ async fn every_sample_is_accepted_by_the_api_server() -> Outcome {
 
 #[test]
 fn the_operator_installs_without_helm_too() {
-    let folder = from_root("config/default");
-    // The chart of this test run owns the CRDs; without it nothing would have to be forced.
+    let directory = from_root("config/default");
+    // The chart that this test run installed owns the CRDs. Without it, `--force-conflicts` would be unnecessary.
     let output = std::process::Command::new("kubectl")
         .args(["apply", "--server-side", "--force-conflicts", "--dry-run=server", "--output=name", "-k"])
-        .arg(&folder)
+        .arg(&directory)
         .output()
         .unwrap();
     let (listed, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -1,8 +1,8 @@
-//! Clusters that put something of their own into every pod.
+//! Clusters that inject containers, readiness gates and resource limits into every pod.
 
 use std::collections::BTreeMap;
 
-use bizra_e2e::scene::{Scene, SceneError, sample, small_network};
+use bizra_e2e::scenario::{Scenario, ScenarioError, sample, small_network};
 use bizra_operator::api::BizraNode;
 use k8s_openapi::{
     NamespaceResourceScope,
@@ -17,15 +17,15 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
-/// What the cluster's load balancer says of a pod.
+/// The readiness gate of the simulated load balancer.
 const GATE: &str = "test.bizra.io/registered";
-/// Name of the policy: it holds for the cluster, so that an interrupted test leaves it behind.
+/// Name of the admission policy. It is cluster-scoped, so an interrupted test leaves it behind.
 const POLICY: &str = "e2e-mesh";
 
-/// As a mesh does it: a proxy before the first container that prepares the pod, and an agent before the first that works. A load balancer's
-/// controller adds the gate.
+/// Simulates a service mesh, which inserts a proxy as the first init container and an agent as the first container.
+/// Also adds the readiness gate, as a load balancer controller does.
 fn policy(namespace: &str) -> (Value, Value) {
     let container = |kind: &str, name: &str, more: &str| {
         format!(
@@ -57,7 +57,7 @@ fn policy(namespace: &str) -> (Value, Value) {
     (policy, binding)
 }
 
-async fn make<K>(api: &Api<K>, object: Value) -> Outcome
+async fn create<K>(api: &Api<K>, object: Value) -> Outcome
 where
     K: Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned + serde::Serialize,
 {
@@ -69,30 +69,30 @@ fn has_proxy(pod: &Pod) -> bool {
     pod.spec.iter().flat_map(|spec| &spec.containers).any(|container| container.name == "mesh-agent")
 }
 
-async fn ids<K>(scene: &Scene) -> Result<BTreeMap<String, Option<String>>, SceneError>
+async fn ids<K>(scenario: &Scenario) -> Result<BTreeMap<String, Option<String>>, ScenarioError>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
         + Clone
         + std::fmt::Debug
         + serde::de::DeserializeOwned,
 {
-    Ok(scene.api::<K>().list(&ListParams::default()).await?.iter().map(|one| (one.name_any(), one.uid())).collect())
+    Ok(scenario.api::<K>().list(&ListParams::default()).await?.iter().map(|one| (one.name_any(), one.uid())).collect())
 }
 
 #[tokio::test]
-async fn a_network_runs_beside_the_containers_of_a_mesh_and_waits_for_a_load_balancer() -> Outcome {
-    let scene = Scene::start("mesh").await?;
-    let policies: Api<MutatingAdmissionPolicy> = Api::all(scene.client.clone());
-    let bindings: Api<MutatingAdmissionPolicyBinding> = Api::all(scene.client.clone());
+async fn a_network_runs_with_mesh_sidecars_and_a_readiness_gate() -> Outcome {
+    let scenario = Scenario::start("mesh").await?;
+    let policies: Api<MutatingAdmissionPolicy> = Api::all(scenario.client.clone());
+    let bindings: Api<MutatingAdmissionPolicyBinding> = Api::all(scenario.client.clone());
     let _ = bindings.delete(POLICY, &DeleteParams::default()).await;
     let _ = policies.delete(POLICY, &DeleteParams::default()).await;
-    let (policy, binding) = policy(&scene.namespace);
-    make(&policies, policy).await?;
-    make(&bindings, binding).await?;
+    let (policy, binding) = policy(&scenario.namespace);
+    create(&policies, policy).await?;
+    create(&bindings, binding).await?;
     let limits = json!({"metadata": {"name": "team"}, "spec": {"limits": [
         {"type": "Container", "default": {"cpu": "500m", "memory": "256Mi"}, "defaultRequest": {"cpu": "10m", "memory": "32Mi"}},
     ]}});
-    make(&scene.api::<LimitRange>(), limits).await?;
+    create(&scenario.api::<LimitRange>(), limits).await?;
     let container = |name: &str| {
         json!({
             "name": name, "image": "none",
@@ -108,10 +108,10 @@ async fn a_network_runs_beside_the_containers_of_a_mesh_and_waits_for_a_load_bal
     });
     let (probe, dry_run) =
         (serde_json::from_value(probe).unwrap(), PostParams { dry_run: true, ..PostParams::default() });
-    scene
-        .wait("the policy counts", 60, || async {
-            let pod = scene.api::<Pod>().create(&dry_run, &probe).await?;
-            Ok(if has_proxy(&pod) { Ok(()) } else { Err("it does not yet".to_owned()) })
+    scenario
+        .wait("the policy takes effect", 60, || async {
+            let pod = scenario.api::<Pod>().create(&dry_run, &probe).await?;
+            Ok(if has_proxy(&pod) { Ok(()) } else { Err("the pod was not mutated".to_owned()) })
         })
         .await?;
 
@@ -120,27 +120,27 @@ async fn a_network_runs_beside_the_containers_of_a_mesh_and_waits_for_a_load_bal
     for field in ["genesis", "service"] {
         network["spec"][field] = demo["spec"][field].clone();
     }
-    scene.apply(&network).await?;
-    // The chain begins without the load balancer.
-    scene.wait_height("demo-v0", 3, 120).await?;
-    let pods = scene.api::<Pod>();
-    let before = ids::<Pod>(&scene).await?;
+    scenario.apply(&network).await?;
+    // The chain starts before the load balancer has registered the pods.
+    scenario.wait_height("demo-v0", 3, 120).await?;
+    let pods = scenario.api::<Pod>();
+    let before = ids::<Pod>(&scenario).await?;
     assert_eq!(before.len(), 4);
     for name in before.keys() {
-        assert!(has_proxy(&pods.get(name).await?), "{name} was made without the mesh");
+        assert!(has_proxy(&pods.get(name).await?), "{name} was created without the mesh");
         let registered = json!({"status": {"conditions": [{"type": GATE, "status": "True"}]}});
         pods.patch_status(name, &PatchParams::default(), &Patch::Strategic(registered)).await?;
     }
-    scene.wait_ready("demo", 120).await?;
-    let report = scene.transact("demo", 200, 200).await?;
+    scenario.wait_ready("demo", 120).await?;
+    let report = scenario.transact("demo", 200, 200).await?;
     assert!(report.contains("\"applied\": 200"), "{report}");
-    // What was added is no change that somebody has to take back.
-    assert_eq!(ids::<Pod>(&scene).await?, before);
-    for node in scene.api::<BizraNode>().list(&ListParams::default()).await? {
+    // The operator must not treat the injected fields as drift.
+    assert_eq!(ids::<Pod>(&scenario).await?, before);
+    for node in scenario.api::<BizraNode>().list(&ListParams::default()).await? {
         let conditions = node.status.clone().unwrap_or_default().conditions;
         assert!(conditions.iter().any(|one| one.type_ == "UpToDate" && one.status == "True"), "{conditions:?}");
     }
     bindings.delete(POLICY, &DeleteParams::default()).await?;
     policies.delete(POLICY, &DeleteParams::default()).await?;
-    scene.remove().await
+    scenario.remove().await
 }

@@ -1,10 +1,10 @@
-//! A network whose chain is also in a database and on topics of somebody else's.
+//! Projects a network's chain into an external PostgreSQL database and external Kafka topics.
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 
 use bizra_e2e::{
-    scene::{Scene, SceneError, small_network},
-    stage::NETWORK,
+    scenario::{Scenario, ScenarioError, small_network},
+    testbed::NETWORK,
 };
 use bizra_operator::api::Network;
 use bizra_projections::{Kafka, PASSWORD, Postgres};
@@ -13,64 +13,65 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio_postgres::NoTls;
 
-type Outcome = Result<(), SceneError>;
+type Outcome = Result<(), ScenarioError>;
 
-/// An address of this machine that pods reach: the one from which it reaches their hosts.
+/// Returns an address of this machine that pods can reach: the source address of its route to a host.
 fn own_address(of_a_host: &str) -> Ipv4Addr {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap();
     socket.connect(of_a_host).unwrap();
     match socket.local_addr().unwrap().ip() {
         IpAddr::V4(address) => address,
-        IpAddr::V6(_) => unreachable!("a socket of the fourth version"),
+        IpAddr::V6(_) => unreachable!("the socket is IPv4"),
     }
 }
 
-async fn apply_secret(scene: &Scene, name: &str, data: Value) -> Outcome {
+async fn apply_secret(scenario: &Scenario, name: &str, data: Value) -> Outcome {
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data});
-    scene.api::<Secret>().patch(name, &PatchParams::apply("e2e").force(), &Patch::Apply(&secret)).await?;
+    scenario.api::<Secret>().patch(name, &PatchParams::apply("e2e").force(), &Patch::Apply(&secret)).await?;
     Ok(())
 }
 
-async fn tell(scene: &Scene, url: &str, ca: &str) -> Outcome {
-    apply_secret(scene, "chain-store", json!({"url": format!("{url}?sslmode=require"), "ca.crt": ca})).await
+async fn set_database_url(scenario: &Scenario, url: &str, ca: &str) -> Outcome {
+    apply_secret(scenario, "chain-store", json!({"url": format!("{url}?sslmode=require"), "ca.crt": ca})).await
 }
 
-/// Waits until the network says this of its projections.
-async fn wait_said(scene: &Scene, reason: &str, words: &str) -> Outcome {
-    scene
-        .wait(&format!("the condition says {reason}: {words}"), 120, || async {
-            let status = scene.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
-            let said = status.conditions.into_iter().find(|condition| condition.type_ == "ProjectionsReady");
-            let is_said = said.as_ref().is_some_and(|said| said.reason == reason && said.message.contains(words));
-            Ok(if is_said { Ok(()) } else { Err(format!("{said:?}")) })
+/// Waits until the `ProjectionsReady` condition has this reason and its message contains `fragment`.
+async fn wait_projections(scenario: &Scenario, reason: &str, fragment: &str) -> Outcome {
+    scenario
+        .wait(&format!("the condition reports {reason}: {fragment}"), 120, || async {
+            let status = scenario.api::<Network>().get(NETWORK).await?.status.unwrap_or_default();
+            let found = status.conditions.into_iter().find(|condition| condition.type_ == "ProjectionsReady");
+            let is_expected =
+                found.as_ref().is_some_and(|found| found.reason == reason && found.message.contains(fragment));
+            Ok(if is_expected { Ok(()) } else { Err(format!("{found:?}")) })
         })
         .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_chain_is_in_a_database_as_soon_as_the_password_is_right() -> Outcome {
-    let scene = Scene::start("read-models").await?;
+async fn a_chain_is_projected_as_soon_as_the_database_password_is_correct() -> Outcome {
+    let scenario = Scenario::start("read-models").await?;
     let mut network = small_network("read-models-1")?;
     network["spec"]["service"] = json!({"type": "NodePort"});
     network["spec"]["projections"] = json!([{
         "name": "sql", "sink": "PostgreSQL", "secret": {"name": "chain-store"},
         "resources": {"requests": {"cpu": "0.02", "memory": "64Mi"}},
     }]);
-    scene.apply(&network).await?;
-    scene.wait_ready(NETWORK, 120).await?;
-    wait_said(&scene, "Failing", "chain-store").await?;
+    scenario.apply(&network).await?;
+    scenario.wait_ready(NETWORK, 120).await?;
+    wait_projections(&scenario, "Failing", "chain-store").await?;
 
-    let hosts = scene.service_urls(NETWORK, "http").await?;
+    let hosts = scenario.service_urls(NETWORK, "http").await?;
     let address = own_address(hosts[0].trim_start_matches("http://"));
     let database = tokio::task::block_in_place(|| Postgres::start_at(address));
     let ca = std::fs::read_to_string(database.ca()).unwrap();
-    tell(&scene, &database.url().replace(PASSWORD, "wrong"), &ca).await?;
-    wait_said(&scene, "Failing", "password authentication failed").await?;
+    set_database_url(&scenario, &database.url().replace(PASSWORD, "wrong"), &ca).await?;
+    wait_projections(&scenario, "Failing", "password authentication failed").await?;
 
-    tell(&scene, &database.url(), &ca).await?;
-    wait_said(&scene, "NoFullNode", "NodePool").await?;
-    scene.apply_readers(json!({"replicas": 1})).await?;
-    wait_said(&scene, "InSync", "all projections").await?;
+    set_database_url(&scenario, &database.url(), &ca).await?;
+    wait_projections(&scenario, "NoFullNode", "NodePool").await?;
+    scenario.apply_readers(json!({"replicas": 1})).await?;
+    wait_projections(&scenario, "InSync", "all projections").await?;
 
     let (client, connection) = tokio_postgres::connect(&database.url(), NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -78,13 +79,13 @@ async fn a_chain_is_in_a_database_as_soon_as_the_password_is_right() -> Outcome 
     let kafka = tokio::task::block_in_place(|| Kafka::start_at(address, "read-models-1"));
     let settings = kafka.tls_settings("/etc/bizra/store/ca.crt");
     let authority = std::fs::read_to_string(kafka.ca()).unwrap();
-    apply_secret(&scene, "brokers", json!({"client.properties": settings, "ca.crt": authority})).await?;
+    apply_secret(&scenario, "brokers", json!({"client.properties": settings, "ca.crt": authority})).await?;
     let topics = json!({
         "name": "events", "sink": "Kafka", "secret": {"name": "brokers"}, "resources": sql["resources"],
     });
     let both = Patch::Merge(json!({"spec": {"projections": [sql, topics]}}));
-    scene.api::<Network>().patch(NETWORK, &PatchParams::default(), &both).await?;
-    scene
+    scenario.api::<Network>().patch(NETWORK, &PatchParams::default(), &both).await?;
+    scenario
         .wait("the topics have the chain", 90, || async {
             let height = tokio::task::block_in_place(|| kafka.progress());
             Ok(if height > 10 { Ok(()) } else { Err(format!("they are at height {height}")) })
@@ -97,21 +98,21 @@ async fn a_chain_is_in_a_database_as_soon_as_the_password_is_right() -> Outcome 
     assert!(heights[0] > 10 && heights == [heights[0]; 3], "{heights:?}");
 
     let history = format!("/v1/accounts/{}/transactions", "07".repeat(32));
-    scene
-        .wait("the full node knows what accounts did", 60, || async {
-            let answer = scene.ask("readers-0", &history).await;
-            let is_known = answer.as_ref().is_ok_and(|answer| answer["height"].as_i64() >= Some(heights[0]));
-            Ok(if is_known { Ok(()) } else { Err(format!("{answer:?}")) })
+    scenario
+        .wait("the full node serves account history", 60, || async {
+            let response = scenario.query("readers-0", &history).await;
+            let is_current = response.as_ref().is_ok_and(|response| response["height"].as_i64() >= Some(heights[0]));
+            Ok(if is_current { Ok(()) } else { Err(format!("{response:?}")) })
         })
         .await?;
 
     let without = Patch::Merge(json!({"spec": {"projections": Value::Null}}));
-    scene.api::<Network>().patch(NETWORK, &PatchParams::default(), &without).await?;
-    scene
-        .wait("nothing is left of the projection", 60, || async {
-            let left = scene.names::<Deployment>().await?;
+    scenario.api::<Network>().patch(NETWORK, &PatchParams::default(), &without).await?;
+    scenario
+        .wait("the projections' Deployments are gone", 60, || async {
+            let left = scenario.names::<Deployment>().await?;
             Ok(if left.is_empty() { Ok(()) } else { Err(left.join(", ")) })
         })
         .await?;
-    scene.remove().await
+    scenario.remove().await
 }

@@ -1,4 +1,4 @@
-//! A namespace with one network in it, removed when the test is over.
+//! A dedicated namespace for one test, with helpers to apply a Network, wait for conditions and clean up.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -12,55 +12,56 @@ use kube::{Client, Resource, ResourceExt as _};
 use serde_json::json;
 
 /// How often a condition is polled.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The limit for a wait that takes at most this many seconds on an idle machine. It only detects a hang.
 pub fn hang_limit(seconds: u64) -> Duration {
     Duration::from_secs(seconds * 4)
 }
 
-/// Label of a scene's namespace: the process that has made it.
+/// Label on a scenario's namespace that holds the ID of the process that created it.
 const PROCESS: &str = "bizra.io/test-process";
 
-/// A test could not go on.
+/// Why a test cannot continue.
 #[derive(Debug, thiserror::Error)]
-pub enum SceneError {
-    /// The API server refused.
+pub enum ScenarioError {
+    /// A request to the API server failed.
     #[error(transparent)]
     Kubernetes(#[from] kube::Error),
-    /// Something that should have come did not.
-    #[error("waited {seconds} s in vain until {what}; last seen: {seen}")]
-    Patience {
-        /// What was awaited.
+    /// A wait timed out.
+    #[error("timed out after {seconds} s waiting until {what}; last seen: {seen}")]
+    Timeout {
+        /// The awaited condition.
         what: String,
-        /// For how long.
+        /// The timeout.
         seconds: u64,
-        /// What was there instead.
+        /// The last observation.
         seen: String,
     },
-    /// A sample or an answer is not what it should be.
+    /// A sample or a response is not as expected.
     #[error("{0}")]
     Unexpected(String),
 }
 
-/// A namespace of its own.
-pub struct Scene {
-    /// The client.
+/// A test's dedicated namespace.
+pub struct Scenario {
+    /// The Kubernetes client.
     pub client: Client,
     /// The namespace.
     pub namespace: String,
 }
 
-impl Scene {
-    /// Makes a fresh namespace with restricted pod security, or empties the one that an interrupted test left.
-    pub async fn start(name: &str) -> Result<Self, SceneError> {
+impl Scenario {
+    /// Creates a namespace with the restricted Pod Security level, after deleting any that an interrupted test left
+    /// under the same name.
+    pub async fn start(name: &str) -> Result<Self, ScenarioError> {
         let client = Client::try_default().await?;
-        let scene = Self { client, namespace: format!("e2e-{name}") };
-        scene.remove().await?;
-        scene.remove_failed().await?;
+        let scenario = Self { client, namespace: format!("e2e-{name}") };
+        scenario.remove().await?;
+        scenario.remove_failed().await?;
         let namespace = Namespace {
             metadata: ObjectMeta {
-                name: Some(scene.namespace.clone()),
+                name: Some(scenario.namespace.clone()),
                 labels: Some(
                     [
                         ("pod-security.kubernetes.io/enforce".to_owned(), "restricted".to_owned()),
@@ -72,23 +73,24 @@ impl Scene {
             },
             ..Namespace::default()
         };
-        Api::<Namespace>::all(scene.client.clone()).create(&PostParams::default(), &namespace).await?;
-        Ok(scene)
+        Api::<Namespace>::all(scenario.client.clone()).create(&PostParams::default(), &namespace).await?;
+        Ok(scenario)
     }
 
-    /// Removes what scenes of earlier processes have left when they failed: their networks would take the processors from this one.
-    async fn remove_failed(&self) -> Result<(), SceneError> {
+    /// Deletes the namespaces that failed tests of earlier processes left behind, because their networks would compete
+    /// for CPU.
+    async fn remove_failed(&self) -> Result<(), ScenarioError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         let others = format!("{PROCESS},{PROCESS}!={}", std::process::id());
         for left in namespaces.list(&ListParams::default().labels(&others)).await? {
-            // Nobody waits for it.
+            // Do not wait for the deletion.
             let _ = namespaces.delete(&left.name_any(), &DeleteParams::default()).await;
         }
         Ok(())
     }
 
     /// Removes the namespace and waits until it is gone.
-    pub async fn remove(&self) -> Result<(), SceneError> {
+    pub async fn remove(&self) -> Result<(), ScenarioError> {
         let namespaces = Api::<Namespace>::all(self.client.clone());
         match namespaces.delete(&self.namespace, &DeleteParams::default()).await {
             Ok(_) => {}
@@ -120,32 +122,33 @@ impl Scene {
         self.api::<Network>().patch(name, &parameters, &Patch::Apply(network)).await
     }
 
-    /// Waits until `look` succeeds, at most for the [`hang_limit`] of `seconds`. Otherwise `look` describes what it observes.
-    pub async fn wait<F, L>(&self, what: &str, seconds: u64, look: F) -> Result<(), SceneError>
+    /// Polls `check` until it succeeds, at most for the [`hang_limit`] of `seconds`. A failing `check` describes what
+    /// it observed.
+    pub async fn wait<F, L>(&self, what: &str, seconds: u64, check: F) -> Result<(), ScenarioError>
     where
         F: Fn() -> L,
-        L: Future<Output = Result<Result<(), String>, SceneError>>,
+        L: Future<Output = Result<Result<(), String>, ScenarioError>>,
     {
         let deadline = Instant::now() + hang_limit(seconds);
         loop {
-            let seen = match look().await {
+            let seen = match check().await {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(seen)) => seen,
                 Err(error) => error.to_string(),
             };
             if Instant::now() >= deadline {
-                return Err(SceneError::Patience {
+                return Err(ScenarioError::Timeout {
                     what: what.to_owned(),
                     seconds: hang_limit(seconds).as_secs(),
                     seen,
                 });
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits until the Network is Ready for its current generation.
-    pub async fn wait_ready(&self, network: &str, seconds: u64) -> Result<(), SceneError> {
+    pub async fn wait_ready(&self, network: &str, seconds: u64) -> Result<(), ScenarioError> {
         self.wait(&format!("network {network} is ready"), seconds, || async {
             let network = self.api::<Network>().get(network).await?;
             let generation = network.metadata.generation;
@@ -157,14 +160,14 @@ impl Scene {
         .await
     }
 
-    /// Waits for a condition of the Network with this status and reason.
+    /// Waits until a condition of the Network is true with this reason, and returns its message.
     pub async fn wait_condition(
         &self,
         network: &str,
         type_: &str,
         reason: &str,
         seconds: u64,
-    ) -> Result<String, SceneError> {
+    ) -> Result<String, ScenarioError> {
         let api = self.api::<Network>();
         let find = |network: &Network| {
             let conditions = network.status.as_ref().map(|status| status.conditions.clone()).unwrap_or_default();
@@ -179,8 +182,8 @@ impl Scene {
         Ok(find(&network).map(|condition| condition.message).unwrap_or_default())
     }
 
-    /// Makes or changes the pool `readers` of small full nodes, which follow the network `demo`. The settings come on top.
-    pub async fn apply_readers(&self, settings: serde_json::Value) -> Result<(), SceneError> {
+    /// Applies the pool `readers` of small full nodes for the network `demo`. `settings` overrides fields of its spec.
+    pub async fn apply_readers(&self, settings: serde_json::Value) -> Result<(), ScenarioError> {
         let mut pool = sample("nodepool-readers")?;
         pool["metadata"]["name"] = "readers".into();
         pool["spec"]["networkRef"]["name"] = "demo".into();
@@ -196,15 +199,15 @@ impl Scene {
         Ok(())
     }
 
-    /// What `kubectl bizra status` shows of the network `demo`.
-    pub async fn told(&self) -> Result<NetworkHealth, SceneError> {
-        let pictures = ask(&self.client, Some(&self.namespace), Some("demo")).await;
-        let mut pictures = pictures.map_err(|error| SceneError::Unexpected(error.to_string()))?;
-        Ok(pictures.remove(0))
+    /// Returns what `kubectl bizra status` reports for the network `demo`.
+    pub async fn health(&self) -> Result<NetworkHealth, ScenarioError> {
+        let networks = ask(&self.client, Some(&self.namespace), Some("demo")).await;
+        let mut networks = networks.map_err(|error| ScenarioError::Unexpected(error.to_string()))?;
+        Ok(networks.remove(0))
     }
 
     /// Names of all objects of a kind.
-    pub async fn names<K>(&self) -> Result<Vec<String>, SceneError>
+    pub async fn names<K>(&self) -> Result<Vec<String>, ScenarioError>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
             + Clone
@@ -217,8 +220,8 @@ impl Scene {
         Ok(names)
     }
 
-    /// Waits until the Network and everything it controls is gone.
-    pub async fn wait_deleted(&self, network: &str) -> Result<(), SceneError> {
+    /// Deletes the Network and waits until it, its nodes and its pods are gone.
+    pub async fn wait_deleted(&self, network: &str) -> Result<(), ScenarioError> {
         self.api::<Network>().delete(network, &DeleteParams::default()).await?;
         self.wait("nodes, pods and the network are gone", 90, || async {
             let networks = self.names::<Network>().await?;
@@ -230,30 +233,30 @@ impl Scene {
         .await
     }
 
-    /// Claims and the genesis, which outlive a Network.
-    pub async fn retained(&self) -> Result<(Vec<String>, Option<ConfigMap>), SceneError> {
+    /// Returns the PVCs and the genesis, which outlive a Network.
+    pub async fn retained(&self) -> Result<(Vec<String>, Option<ConfigMap>), ScenarioError> {
         let claims = self.names::<PersistentVolumeClaim>().await?;
         let maps = self.api::<ConfigMap>().list(&ListParams::default()).await?;
         Ok((claims, maps.into_iter().find(|map| map.name_any().ends_with("-genesis"))))
     }
 }
 
-/// A file of this repository. Cargo says where that is when it runs tests; programs are run from its root.
+/// Resolves a path relative to the repository root. Tests find the root through Cargo; binaries are run from it.
 pub fn from_root(path: &str) -> PathBuf {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
     package.map_or_else(|| PathBuf::from(path), |package| package.join("../..").join(path))
 }
 
 /// A sample of `config/samples/` as JSON.
-pub fn sample(name: &str) -> Result<serde_json::Value, SceneError> {
+pub fn sample(name: &str) -> Result<serde_json::Value, ScenarioError> {
     let path = from_root(&format!("config/samples/{name}.yaml"));
-    let unexpected = |error: &dyn std::fmt::Display| SceneError::Unexpected(format!("{}: {error}", path.display()));
+    let unexpected = |error: &dyn std::fmt::Display| ScenarioError::Unexpected(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(&path).map_err(|error| unexpected(&error))?;
     serde_yaml_ng::from_str(&text).map_err(|error| unexpected(&error))
 }
 
 /// The smallest sample with settings that make tests cheap.
-pub fn small_network(chain_id: &str) -> Result<serde_json::Value, SceneError> {
+pub fn small_network(chain_id: &str) -> Result<serde_json::Value, ScenarioError> {
     let mut network = sample("network-smallest")?;
     network["metadata"]["name"] = json!("demo");
     network["spec"]["chainId"] = json!(chain_id);
