@@ -1,5 +1,6 @@
-//! A machine of somebody else's: a folder of programs that stands for its `PATH`, in which some are missing, old or only write down how
-//! they were called; a home folder that shows whether anything was changed; and a checkout without sources, for what scripts write there.
+//! Simulates a user's machine for tests of the scripts. It has a `PATH` directory in which programs can be missing,
+//! outdated or stubs that record their calls; a home directory that reveals any changes; and a checkout without sources
+//! for the scripts to write to.
 
 use std::fs;
 use std::io;
@@ -7,7 +8,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// What every machine has.
+/// Programs that every machine has.
 const ORDINARY: [&str; 49] = [
     "awk",
     "basename",
@@ -60,7 +61,7 @@ const ORDINARY: [&str; 49] = [
     "xargs",
 ];
 
-/// What scripts read of a checkout: files, and folders of which only the files in them count.
+/// The parts of a checkout that scripts read. Directories are copied without their subdirectories.
 const SCRIPTS: [&str; 12] = [
     "Makefile",
     "Cargo.lock",
@@ -76,46 +77,47 @@ const SCRIPTS: [&str; 12] = [
     "crds",
 ];
 
-/// A machine with ordinary programs and nothing that builds.
+/// A simulated machine with standard programs and no build tools.
 #[derive(Debug)]
 pub struct Machine {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
-/// What a command did.
+/// The result of a command.
 #[derive(Debug)]
-pub struct Done {
-    /// Whether it ended with 0.
+pub struct CommandResult {
+    /// True if the exit code was 0.
     pub succeeded: bool,
     /// Standard output and standard error.
-    pub said: String,
+    pub output: String,
 }
 
 impl Machine {
-    /// A new one.
+    /// Creates a machine. Requires root.
     pub fn new() -> io::Result<Self> {
         if fs::metadata("/proc/self")?.uid() != 0 {
             return Err(io::Error::other("these tests need root: tests/cargo-test.sh --as-root --test scripts"));
         }
-        let machine = Self { folder: tempfile::tempdir()? };
+        let machine = Self { directory: tempfile::tempdir()? };
         fs::create_dir(machine.programs())?;
         fs::create_dir(machine.home())?;
         for path in SCRIPTS {
-            // Tests run in this package's folder. Where it was when they were compiled does not count: build products move with caches.
+            // Tests run in this package's directory. Its compile-time path is unreliable, because caches move build
+            // artifacts.
             copy(&Path::new("../..").join(path), &machine.checkout().join(path))?;
         }
         for program in ORDINARY {
-            let found = ["/usr/bin", "/bin", "/usr/sbin", "/sbin"].map(|folder| Path::new(folder).join(program));
+            let found = ["/usr/bin", "/bin", "/usr/sbin", "/sbin"].map(|directory| Path::new(directory).join(program));
             if let Some(path) = found.iter().find(|path| path.exists()) {
                 symlink(path, machine.programs().join(program))?;
             }
         }
-        // Everybody may look, so that commands can run as somebody else.
-        fs::set_permissions(machine.folder.path(), fs::Permissions::from_mode(0o755))?;
+        // Make the directory world-readable, so that commands can run as another user.
+        fs::set_permissions(machine.directory.path(), fs::Permissions::from_mode(0o755))?;
         Ok(machine)
     }
 
-    /// One that has all that builds and the embedded cluster need.
+    /// Creates a machine with all prerequisites of the build and the embedded cluster.
     pub fn complete() -> io::Result<Self> {
         let machine = Self::new()?;
         for program in
@@ -134,24 +136,24 @@ impl Machine {
         Ok(machine)
     }
 
-    /// The folder of its programs.
+    /// The directory that serves as `PATH`.
     pub fn programs(&self) -> PathBuf {
-        self.folder.path().join("bin")
+        self.directory.path().join("bin")
     }
 
     /// The checkout in which commands run.
     pub fn checkout(&self) -> PathBuf {
-        self.folder.path().join("bizra")
+        self.directory.path().join("bizra")
     }
 
-    /// Its only user's home folder, empty at first.
+    /// The home directory of the only user, initially empty.
     pub fn home(&self) -> PathBuf {
-        self.folder.path().join("home")
+        self.directory.path().join("home")
     }
 
-    /// Puts a program there that does what the script says, after it has written down how it was called.
+    /// Installs a stub program that records its arguments and then runs `script`.
     pub fn install(&self, program: &str, script: &str) -> io::Result<()> {
-        // What is there may be a link to the real one.
+        // The existing file may be a symbolic link to the real program.
         self.remove(program)?;
         let path = self.programs().join(program);
         let calls = self.calls_file();
@@ -160,7 +162,7 @@ impl Machine {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755))
     }
 
-    /// Takes a program away, if it is there.
+    /// Removes a program if it exists.
     pub fn remove(&self, program: &str) -> io::Result<()> {
         match fs::remove_file(self.programs().join(program)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -169,16 +171,16 @@ impl Machine {
     }
 
     fn calls_file(&self) -> PathBuf {
-        self.folder.path().join("calls")
+        self.directory.path().join("calls")
     }
 
-    /// How installed programs were called, in order.
+    /// Returns the calls of the stub programs, in order.
     pub fn calls(&self) -> Vec<String> {
         fs::read_to_string(self.calls_file()).unwrap_or_default().lines().map(str::to_owned).collect()
     }
 
-    /// A command in the checkout, with nothing in its environment but this machine. It has its own network namespace, too: a cluster may
-    /// run on the real one.
+    /// Builds a command that runs in the checkout, with an environment that refers only to this machine. It gets its
+    /// own network namespace, because a cluster may be running in the real one.
     pub fn command(&self, script: &str) -> Command {
         let mut command = Command::new("/usr/bin/unshare");
         command.args(["--net", "/bin/bash", "-c", script]).current_dir(self.checkout()).env_clear();
@@ -187,19 +189,19 @@ impl Machine {
     }
 
     /// Runs a script in the checkout.
-    pub fn run(&self, script: &str) -> io::Result<Done> {
+    pub fn run(&self, script: &str) -> io::Result<CommandResult> {
         let Output { status, stdout, stderr } = self.command(script).output()?;
-        let said = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-        Ok(Done { succeeded: status.success(), said })
+        let output = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+        Ok(CommandResult { succeeded: status.success(), output })
     }
 
-    /// What lies in the home folder.
-    pub fn left_at_home(&self) -> io::Result<Vec<PathBuf>> {
+    /// Lists the contents of the home directory.
+    pub fn home_entries(&self) -> io::Result<Vec<PathBuf>> {
         fs::read_dir(self.home())?.map(|entry| Ok(entry?.path())).collect()
     }
 }
 
-/// Copies a file, or the files of a folder.
+/// Copies a file, or the files directly in a directory.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if from.is_dir() {
         fs::create_dir_all(to)?;

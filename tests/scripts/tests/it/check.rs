@@ -1,78 +1,83 @@
-//! `make check` names what is in the way, with its remedy, and changes nothing. Obstacles are real, in separate namespaces.
+//! `make check` reports each unmet prerequisite with its remedy, and changes nothing. The problems are real, and are
+//! created in separate namespaces.
 
 use bizra_script_tests::Machine;
 
-/// Runs a check and returns what it said.
+/// Runs a check and returns its output.
 fn check(machine: &Machine, script: &str, passes: bool) -> String {
-    let done = machine.run(script).unwrap();
-    assert_eq!(done.succeeded, passes, "{}", done.said);
-    assert_eq!(machine.left_at_home().unwrap(), Vec::<std::path::PathBuf>::new());
-    done.said
+    let result = machine.run(script).unwrap();
+    assert_eq!(result.succeeded, passes, "{}", result.output);
+    assert_eq!(machine.home_entries().unwrap(), Vec::<std::path::PathBuf>::new());
+    result.output
 }
 
-/// Asserts that an obstacle is named and that the line below it has the remedy.
+/// Asserts that the output reports a problem, with the remedy on the next line.
 #[track_caller]
-fn names(said: &str, obstacle: &str, remedy: &str) {
-    let mut lines = said.lines().skip_while(|line| !line.contains(obstacle));
-    assert!(lines.next().is_some(), "{obstacle:?} is not named in:\n{said}");
-    let told = lines.next().unwrap_or_default();
-    assert!(told.contains(remedy), "{remedy:?} is not the remedy in:\n{said}");
+fn assert_reports(output: &str, problem: &str, remedy: &str) {
+    let mut lines = output.lines().skip_while(|line| !line.contains(problem));
+    assert!(lines.next().is_some(), "{problem:?} is not reported in:\n{output}");
+    let line = lines.next().unwrap_or_default();
+    assert!(line.contains(remedy), "{remedy:?} is not the remedy in:\n{output}");
 }
 
 #[test]
-fn a_complete_machine_has_nothing_in_the_way() {
-    let said = check(&Machine::complete().unwrap(), "scripts/check.sh", true);
-    assert!(said.contains("Nothing is in the way"), "{said}");
+fn a_complete_machine_passes_the_check() {
+    let output = check(&Machine::complete().unwrap(), "scripts/check.sh", true);
+    assert!(output.contains("Nothing is in the way"), "{output}");
 }
 
 #[test]
 fn a_user_without_root_and_sudo_is_offered_the_devnet() {
     let machine = Machine::complete().unwrap();
-    let said = check(&machine, "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh", false);
-    names(&said, "you are not root, and there is no sudo", "have sudo installed");
-    assert!(said.contains("`make devnet` works here"), "{said}");
+    let output = check(&machine, "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh", false);
+    assert_reports(&output, "you are not root, and there is no sudo", "have sudo installed");
+    assert!(output.contains("`make devnet` works here"), "{output}");
 }
 
 #[test]
-fn missing_programs_are_named_and_installed_where_that_is_possible() {
+fn missing_programs_are_reported_and_installed_if_possible() {
     let machine = Machine::complete().unwrap();
     machine.remove("clang").unwrap();
     machine.remove("buildah").unwrap();
-    let said = check(&machine, "scripts/check.sh", true);
-    names(&said, "missing, and installed by the first build: clang", "apt-get install clang");
-    names(&said, "missing, and installed by the first build: buildah", "apt-get install buildah");
+    let output = check(&machine, "scripts/check.sh", true);
+    assert_reports(&output, "missing, and installed by the first build: clang", "apt-get install clang");
+    assert_reports(&output, "missing, and installed by the first build: buildah", "apt-get install buildah");
     machine.remove("apt-get").unwrap();
-    let said = check(&machine, "scripts/check.sh", false);
-    names(&said, "missing: clang", "install them");
-    names(&said, "missing: buildah", "install them");
+    let output = check(&machine, "scripts/check.sh", false);
+    assert_reports(&output, "missing: clang", "install them");
+    assert_reports(&output, "missing: buildah", "install them");
 }
 
 #[test]
-fn old_tools_are_named() {
+fn outdated_tools_are_reported() {
     let machine = Machine::complete().unwrap();
     machine.install("protoc", "echo libprotoc 3.12.4").unwrap();
     machine.install("go", "echo go1.19.8").unwrap();
     machine.remove("rustup").unwrap();
     machine.install("cargo", "echo cargo 1.63.0").unwrap();
-    let said = check(&machine, "scripts/check.sh", false);
-    names(&said, "protoc 3.12.4 is older than 3.15", "the first build fetches a newer one");
-    names(&said, "Go 1.19.8 is older than", "https://go.dev/dl");
-    names(&said, "Rust 1.63.0 is older than", "https://rustup.rs");
+    let output = check(&machine, "scripts/check.sh", false);
+    assert_reports(&output, "protoc 3.12.4 is older than 3.15", "the first build fetches a newer one");
+    assert_reports(&output, "Go 1.19.8 is older than", "https://go.dev/dl");
+    assert_reports(&output, "Rust 1.63.0 is older than", "https://rustup.rs");
     machine.remove("cargo").unwrap();
-    names(&check(&machine, "scripts/check.sh devnet", false), "no cargo in PATH", "https://rustup.rs");
+    assert_reports(&check(&machine, "scripts/check.sh devnet", false), "no cargo in PATH", "https://rustup.rs");
 }
 
 #[test]
-fn a_shells_kubeconfig_is_named_and_not_used() {
-    let said = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
-    names(&said, "KUBECONFIG is set (/home/me/production), and not used", "make demo KUBECONFIG=/home/me/production");
+fn the_shells_kubeconfig_is_reported_and_not_used() {
+    let output = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
+    assert_reports(
+        &output,
+        "KUBECONFIG is set (/home/me/production), and not used",
+        "make demo KUBECONFIG=/home/me/production",
+    );
 }
 
 #[test]
-fn a_path_with_blanks_is_named() {
+fn a_path_with_spaces_is_reported() {
     let machine = Machine::complete().unwrap();
-    let said = check(&machine, "CARGO_TARGET_DIR='/home/me/my projects/target' scripts/check.sh devnet", false);
-    names(&said, "a path with blanks: /home/me/my projects/target", "move it");
+    let output = check(&machine, "CARGO_TARGET_DIR='/home/me/my projects/target' scripts/check.sh devnet", false);
+    assert_reports(&output, "a path with blanks: /home/me/my projects/target", "move it");
 }
 
 #[test]
@@ -82,21 +87,25 @@ fn prerequisites_of_the_tests_stop_only_the_tests() {
     machine.remove("redis-check-rdb").unwrap();
     // The package lists exist, but have no candidate.
     machine.install("apt-cache", "echo ' 500 main amd64 Packages'; echo ' Candidate: (none)'").unwrap();
-    let said = check(&machine, "scripts/check.sh test", false);
-    names(&said, "Java 11 is older than 17", "first in PATH");
-    names(&said, "apt has no package called redis-tools", "apt-get update");
+    let output = check(&machine, "scripts/check.sh test", false);
+    assert_reports(&output, "Java 11 is older than 17", "first in PATH");
+    assert_reports(&output, "apt has no package called redis-tools", "apt-get update");
     check(&machine, "scripts/check.sh demo", true);
 }
 
 #[test]
 fn micromamba_is_optional_except_for_the_complete_suite() {
     let machine = Machine::complete().unwrap();
-    names(&check(&machine, "scripts/check.sh demo", true), "Kubernetes is compiled instead", "install micromamba");
-    names(&check(&machine, "scripts/check.sh test-all", false), "no micromamba", "install micromamba");
+    assert_reports(
+        &check(&machine, "scripts/check.sh demo", true),
+        "Kubernetes is compiled instead",
+        "install micromamba",
+    );
+    assert_reports(&check(&machine, "scripts/check.sh test-all", false), "no micromamba", "install micromamba");
 }
 
-/// Obstacles that are planted in namespaces: what is done there, what is named, and its remedy.
-const PLANTED: [(&str, &str, &str, &str); 10] = [
+/// Problems that are injected in namespaces: a name, the setup command, the expected report and the expected remedy.
+const INJECTED: [(&str, &str, &str, &str); 10] = [
     ("no FUSE", "mount -t tmpfs none /dev && touch /dev/null", "no /dev/fuse", "modprobe fuse"),
     (
         "no loop devices",
@@ -150,15 +159,15 @@ const PLANTED: [(&str, &str, &str, &str); 10] = [
 ];
 
 #[test]
-fn planted_obstacles_are_named() {
+fn injected_problems_are_reported() {
     let machine = Machine::complete().unwrap();
-    // The module may be there without being loaded.
+    // The kernel module may be available without being loaded.
     machine.remove("modprobe").unwrap();
-    for (name, plant, obstacle, remedy) in PLANTED {
+    for (name, setup, problem, remedy) in INJECTED {
         let script =
-            format!("/usr/bin/unshare --mount bash -c '{} && $exec_as scripts/check.sh'", plant.replace('\'', "'\\''"));
+            format!("/usr/bin/unshare --mount bash -c '{} && $exec_as scripts/check.sh'", setup.replace('\'', "'\\''"));
         let passes = name == "a firewall made with iptables";
         println!("{name}");
-        names(&check(&machine, &script, passes), obstacle, remedy);
+        assert_reports(&check(&machine, &script, passes), problem, remedy);
     }
 }

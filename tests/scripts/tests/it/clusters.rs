@@ -1,5 +1,6 @@
-//! Which Kubernetes the demo uses, and that it touches no other. Programs that cannot run on every machine (Docker, kind, k3d, minikube)
-//! are stand-ins that write down how they were called: this shows the commands and their order, not that those tools do what they say.
+//! The demo uses the selected Kubernetes cluster and touches no other. Docker, kind, k3d and minikube cannot run on
+//! every machine, so they are stubs that record their calls. The tests verify the commands and their order, not the
+//! behavior of those tools.
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use bizra_script_tests::Machine;
 fn with(tool: &str) -> Machine {
     let machine = Machine::complete().unwrap();
     machine.remove("apt-get").unwrap();
-    // What builds leave.
+    // Create the build's artifacts.
     machine
         .install("cargo", "mkdir -p target/release && touch target/release/bizra-image target/release/bizra-node")
         .unwrap();
@@ -17,13 +18,13 @@ fn with(tool: &str) -> Machine {
     let version = fs::read_to_string(machine.checkout().join("Cargo.lock")).unwrap();
     let version = version.split("name = \"librocksdb-sys\"\nversion = \"").nth(1).unwrap();
     let version = version.split(['+', '"']).nth(1).unwrap().to_owned();
-    let folder = format!(".cache/bizra/native/rocksdb-{version}-{}", std::env::consts::ARCH);
-    fs::create_dir(machine.home().join(folder)).unwrap();
+    let directory = format!(".cache/bizra/native/rocksdb-{version}-{}", std::env::consts::ARCH);
+    fs::create_dir(machine.home().join(directory)).unwrap();
     for program in ["docker", "helm"] {
         machine.install(program, "").unwrap();
     }
     machine.install("sleep", "").unwrap();
-    // There is no cluster yet, and making one leaves a kubeconfig.
+    // No cluster exists yet, and creating one writes a kubeconfig.
     let kubeconfig = format!("$HOME/.cache/bizra/{tool}/kubeconfig");
     let made = format!(
         "case $1\\ $2 in cluster\\ get) exit 1 ;; create* | start*) touch \"{kubeconfig}\" ;; esac; cat >/dev/null"
@@ -38,7 +39,7 @@ fn with(tool: &str) -> Machine {
     machine
 }
 
-/// The calls of some programs, without what differs from machine to machine.
+/// Returns the calls of these programs, with machine-specific paths normalized.
 fn calls(machine: &Machine, programs: &[&str]) -> Vec<String> {
     let home = machine.home().display().to_string();
     let mut calls = machine.calls();
@@ -46,11 +47,11 @@ fn calls(machine: &Machine, programs: &[&str]) -> Vec<String> {
     calls.iter().map(|call| call.replace(&home, "~").trim_end().to_owned()).collect()
 }
 
-/// Runs a demo and its end on a cluster that a tool makes, and compares the calls of everything that changes one.
+/// Starts and removes a demo on a cluster that `tool` creates, and compares all calls that modify a cluster.
 fn demo_on(tool: &str, up: &[&str], load: &str, down: &str) {
     let machine = with(tool);
-    let done = machine.run(&format!("KUBECONFIG=/home/me/production make demo CLUSTER={tool}")).unwrap();
-    assert!(done.succeeded, "{}", done.said);
+    let result = machine.run(&format!("KUBECONFIG=/home/me/production make demo CLUSTER={tool}")).unwrap();
+    assert!(result.succeeded, "{}", result.output);
     let image = [
         "docker build --tag localhost/bizra:dev",
         "docker save --output ~/.cache/bizra/image/bizra.tar localhost/bizra:dev",
@@ -63,17 +64,17 @@ fn demo_on(tool: &str, up: &[&str], load: &str, down: &str) {
     for (step, expected) in steps.iter().zip(expected) {
         assert!(step.starts_with(expected), "{step:?} instead of {expected:?}");
     }
-    // Nobody was sent to the cluster of the shell.
+    // No command used the shell's kubeconfig.
     let seen = fs::read_to_string(machine.home().join("seen")).unwrap();
     assert!(seen.lines().all(|line| line.ends_with(&format!("/.cache/bizra/{tool}/kubeconfig"))), "{seen}");
-    assert!(done.said.contains(&format!("make demo-down CLUSTER={tool}")), "{}", done.said);
+    assert!(result.output.contains(&format!("make demo-down CLUSTER={tool}")), "{}", result.output);
 
     assert!(machine.run(&format!("make demo-down CLUSTER={tool}")).unwrap().succeeded);
     assert_eq!(calls(&machine, &[tool]).pop().unwrap(), down);
 }
 
 #[test]
-fn a_demo_on_kind_has_a_cluster_of_its_own() {
+fn a_demo_on_kind_uses_a_dedicated_cluster() {
     demo_on(
         "kind",
         &["kind create cluster --name bizra --kubeconfig ~/.cache/bizra/kind/kubeconfig --wait 120s --config -"],
@@ -83,7 +84,7 @@ fn a_demo_on_kind_has_a_cluster_of_its_own() {
 }
 
 #[test]
-fn a_demo_on_k3d_has_a_cluster_of_its_own() {
+fn a_demo_on_k3d_uses_a_dedicated_cluster() {
     demo_on(
         "k3d",
         &["k3d cluster create bizra --agents 4 --wait --kubeconfig-update-default=false", "k3d kubeconfig get bizra"],
@@ -93,7 +94,7 @@ fn a_demo_on_k3d_has_a_cluster_of_its_own() {
 }
 
 #[test]
-fn a_demo_on_minikube_has_a_cluster_of_its_own() {
+fn a_demo_on_minikube_uses_a_dedicated_cluster() {
     demo_on(
         "minikube",
         &[
@@ -106,31 +107,31 @@ fn a_demo_on_minikube_has_a_cluster_of_its_own() {
 }
 
 #[test]
-fn removing_what_is_not_there_builds_nothing() {
+fn removing_an_absent_demo_builds_nothing() {
     let machine = Machine::complete().unwrap();
-    let done = machine.run("make demo-down").unwrap();
-    assert!(done.succeeded && done.said.contains("there is no embedded cluster"), "{}", done.said);
+    let result = machine.run("make demo-down").unwrap();
+    assert!(result.succeeded && result.output.contains("there is no embedded cluster"), "{}", result.output);
     assert_eq!(machine.calls(), Vec::<String>::new());
 }
 
 #[test]
 fn an_operator_that_others_use_is_not_replaced_by_a_demo() {
     let machine = with("kind");
-    let done = machine.run("make demo KUBECONFIG=/home/me/production").unwrap();
+    let result = machine.run("make demo KUBECONFIG=/home/me/production").unwrap();
     assert!(
-        !done.succeeded && done.said.contains("BIZRA is installed in the cluster of /home/me/production already"),
+        !result.succeeded && result.output.contains("BIZRA is installed in the cluster of /home/me/production already"),
         "{}",
-        done.said
+        result.output
     );
     let changes = calls(&machine, &["helm", "kubectl"]);
     assert!(changes.iter().all(|call| call.starts_with("kubectl get ")), "{changes:#?}");
 }
 
 #[test]
-fn a_demo_that_is_not_there_is_not_removed_from_a_cluster() {
+fn removing_an_absent_demo_does_not_modify_the_cluster() {
     let machine = with("kind");
-    let done = machine.run("make demo-down KUBECONFIG=/home/me/production").unwrap();
-    assert!(done.succeeded && done.said.contains("there is no demo in the cluster"), "{}", done.said);
+    let result = machine.run("make demo-down KUBECONFIG=/home/me/production").unwrap();
+    assert!(result.succeeded && result.output.contains("there is no demo in the cluster"), "{}", result.output);
     let changes = calls(&machine, &["helm", "kubectl"]);
     assert!(changes.iter().all(|call| call.starts_with("kubectl get ")), "{changes:#?}");
 }

@@ -2,8 +2,8 @@
 
 use bizra_script_tests::Machine;
 
-/// Runs the cluster's build script with a micromamba that installs archives with these checksums (`$sum` is the pinned one), and returns
-/// its output and whether Kubernetes was compiled.
+/// Runs the cluster's build script with a micromamba that installs archives with these checksums (`$sum` is the pinned
+/// one), and returns its output and whether Kubernetes was compiled.
 fn provide_cluster(checksum: Option<&str>) -> (String, bool) {
     let machine = Machine::complete().unwrap();
     machine.install("uname", "echo Linux x86_64").unwrap();
@@ -23,30 +23,30 @@ fn provide_cluster(checksum: Option<&str>) -> (String, bool) {
         );
         machine.install("micromamba", &micromamba).unwrap();
     }
-    let done = machine
+    let result = machine
         .run(
             "mkdir -p tools/cluster/{cmd/{kubeplane,coredns,cluster,agent,pause},csi,internal,policy}
         test -f $(tools/cluster/build.sh)/kube-apiserver",
         )
         .unwrap();
-    assert!(done.succeeded, "{}", done.said);
-    (done.said, machine.calls().iter().any(|call| call.contains("./cmd/kubeplane")))
+    assert!(result.succeeded, "{}", result.output);
+    (result.output, machine.calls().iter().any(|call| call.contains("./cmd/kubeplane")))
 }
 
 #[test]
 fn kubernetes_is_not_compiled_if_the_pinned_packages_can_be_downloaded() {
-    let (said, compiled) = provide_cluster(Some("$sum"));
-    assert!(!compiled, "{said}");
+    let (output, compiled) = provide_cluster(Some("$sum"));
+    assert!(!compiled, "{output}");
 }
 
 #[test]
 fn a_package_with_another_checksum_is_not_used() {
-    let (said, compiled) = provide_cluster(Some("0123"));
-    assert!(compiled && said.contains("the checksum of kubernetes-server"), "{said}");
+    let (output, compiled) = provide_cluster(Some("0123"));
+    assert!(compiled && output.contains("the checksum of kubernetes-server"), "{output}");
 }
 
 #[test]
 fn kubernetes_is_compiled_without_micromamba() {
-    let (said, compiled) = provide_cluster(None);
-    assert!(compiled && said.contains("needs micromamba"), "{said}");
+    let (output, compiled) = provide_cluster(None);
+    assert!(compiled && output.contains("needs micromamba"), "{output}");
 }

@@ -1,14 +1,14 @@
-//! Nothing that a machine has is lost to a demo.
+//! The demo does not remove anything from the user's machine.
 
 use std::fs;
 
 use bizra_script_tests::Machine;
 
 #[test]
-fn nothing_is_removed_from_the_machine_to_install_what_is_missing() {
+fn installing_missing_packages_removes_no_package() {
     let machine = Machine::complete().unwrap();
     let install = "scripts/packages.sh scripts/packages.txt tools/cluster/packages.txt";
-    // Docker brings a runc of its own, whose package conflicts with Debian's.
+    // Docker ships its own runc, whose package conflicts with Debian's.
     assert!(machine.run(install).unwrap().succeeded);
     assert_eq!(machine.calls(), Vec::<String>::new());
     machine.remove("buildah").unwrap();
@@ -16,7 +16,7 @@ fn nothing_is_removed_from_the_machine_to_install_what_is_missing() {
     assert_eq!(machine.calls(), ["apt-get install --yes --no-install-recommends --no-remove buildah"]);
 }
 
-/// The programs of the embedded cluster, as stand-ins, and the state of one that runs.
+/// Installs a stub of the embedded cluster's binary and the state file of a running cluster.
 fn embedded(machine: &Machine) -> String {
     let state = machine.home().join(".cache/bizra/cluster/run");
     fs::create_dir_all(&state).unwrap();
@@ -26,11 +26,12 @@ fn embedded(machine: &Machine) -> String {
 }
 
 #[test]
-fn the_demo_is_removed_from_the_shell_that_its_hints_lead_to() {
+fn demo_down_works_with_the_demos_kubeconfig_exported() {
     let machine = Machine::complete().unwrap();
     let programs = embedded(&machine);
     let kubeconfig = machine.home().join(".cache/bizra/cluster/run/admin.kubeconfig");
-    let done = machine.run(&format!("export KUBECONFIG={}; {programs} make demo-down", kubeconfig.display())).unwrap();
-    assert!(done.succeeded, "{}", done.said);
+    let result =
+        machine.run(&format!("export KUBECONFIG={}; {programs} make demo-down", kubeconfig.display())).unwrap();
+    assert!(result.succeeded, "{}", result.output);
     assert_eq!(machine.calls(), ["cluster down"]);
 }

@@ -1,4 +1,4 @@
-//! What is interrupted ends with everything that it started.
+//! An interrupted `make` terminates every process that it started.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use bizra_script_tests::Machine;
 
-/// Processes with this machine's home folder in their environment.
+/// Returns the processes that have this machine's home directory in their environment.
 fn running(machine: &Machine) -> Vec<String> {
     let mark = format!("HOME={}", machine.home().display());
     let processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
@@ -26,7 +26,7 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// `make test` at a point where a compiler runs for long.
+/// Starts `make test` and waits until it is in a long compilation.
 fn testing(machine: &Machine) -> Child {
     let version = fs::read_to_string(machine.checkout().join("Cargo.lock")).unwrap();
     let version = version
@@ -43,7 +43,7 @@ fn testing(machine: &Machine) -> Child {
     .unwrap();
     machine.install("cargo", "touch \"$HOME/compiling\"; sleep 1000").unwrap();
     machine.install("go", "[[ $1 != build ]] && echo go1.26.8 || sleep 1000").unwrap();
-    // Whoever runs these tests in the background has them ignore Ctrl-C.
+    // Restore SIGINT, which is ignored if the tests run in the background.
     let mut command = machine.command("exec env --default-signal=INT BIZRA_CLUSTER_SOURCE=1 make test");
     let child =
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
@@ -52,17 +52,17 @@ fn testing(machine: &Machine) -> Child {
 }
 
 #[test]
-fn ctrl_c_ends_all_that_make_test_has_started() {
+fn ctrl_c_terminates_every_process_of_make_test() {
     let machine = Machine::complete().unwrap();
     let mut make = testing(&machine);
-    // A terminal tells the whole group.
+    // A terminal signals the whole process group.
     assert!(Command::new("kill").args(["-INT", "--", &format!("-{}", make.id())]).status().unwrap().success());
     assert!(!make.wait().unwrap().success());
     wait_until("nothing is left", || running(&machine).is_empty());
 }
 
 #[test]
-fn ending_make_alone_ends_all_that_it_has_started() {
+fn terminating_only_make_terminates_all_its_descendants() {
     let machine = Machine::complete().unwrap();
     let mut make = testing(&machine);
     assert!(Command::new("kill").args(["-TERM", &make.id().to_string()]).status().unwrap().success());

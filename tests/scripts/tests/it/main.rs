@@ -1,4 +1,5 @@
-//! Tests of the scripts behind `make`. They create namespaces, so they run as root: `tests/cargo-test.sh --as-root --test scripts`.
+//! Tests of the scripts behind `make`. They create namespaces, so they run as root:
+//! `tests/cargo-test.sh --as-root --test scripts`.
 #![allow(clippy::unwrap_used)]
 
 mod check;

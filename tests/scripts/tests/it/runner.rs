@@ -28,18 +28,18 @@ fn ignoring(reason: &str) -> String {
 #[test]
 fn a_test_that_is_left_to_the_complete_suite_is_listed_and_must_run_there() {
     let machine = with_steps(&ignoring(", slow; make test-all runs it"));
-    let done = machine.run("CI=true make test").unwrap();
+    let result = machine.run("CI=true make test").unwrap();
     let summary = "skipped: b (slow; make test-all runs it)\n1 passed, 0 failed, 1 skipped";
-    assert!(done.succeeded && done.said.contains(summary), "{}", done.said);
-    let done = machine.run("make test-all").unwrap();
-    assert!(!done.succeeded && done.said.contains("UNEXPECTED SKIP: b"), "{}", done.said);
+    assert!(result.succeeded && result.output.contains(summary), "{}", result.output);
+    let result = machine.run("make test-all").unwrap();
+    assert!(!result.succeeded && result.output.contains("UNEXPECTED SKIP: b"), "{}", result.output);
 }
 
 #[test]
 fn an_unexpected_skip_fails_in_ci() {
     let machine = with_steps(&ignoring(""));
-    let done = machine.run("make test").unwrap();
-    assert!(done.succeeded && done.said.contains("UNEXPECTED SKIP: b (no reason given)"), "{}", done.said);
+    let result = machine.run("make test").unwrap();
+    assert!(result.succeeded && result.output.contains("UNEXPECTED SKIP: b (no reason given)"), "{}", result.output);
     assert!(!machine.run("CI=true make test").unwrap().succeeded);
 }
 
@@ -48,11 +48,15 @@ fn the_complete_suite_repeats_only_steps_that_have_not_passed_with_these_sources
     let machine = with_steps("step first first\nstep second second");
     machine.install("first", "").unwrap();
     machine.install("second", "exit 1").unwrap();
-    let done = machine.run("make test-all").unwrap();
-    assert!(!done.succeeded && done.said.contains("failed steps: second\n1 passed, 1 failed"), "{}", done.said);
+    let result = machine.run("make test-all").unwrap();
+    assert!(
+        !result.succeeded && result.output.contains("failed steps: second\n1 passed, 1 failed"),
+        "{}",
+        result.output
+    );
     machine.install("second", "").unwrap();
-    let done = machine.run("make test-all").unwrap();
-    assert!(done.succeeded && done.said.contains("2 passed, 0 failed"), "{}", done.said);
+    let result = machine.run("make test-all").unwrap();
+    assert!(result.succeeded && result.output.contains("2 passed, 0 failed"), "{}", result.output);
     assert!(machine.run("echo '# changed' >>Makefile && make test-all").unwrap().succeeded);
     let mut calls = machine.calls();
     calls.retain(|call| !call.starts_with("git "));
@@ -65,8 +69,12 @@ fn a_long_step_prints_progress_without_a_terminal() {
     // The command ends when its progress has been printed.
     let build = r"printf ' Building [=>  ] 12/345: tokio\r'; for ((i = 0; i < 1200; i++)); do grep -q crates out && exit; sleep 0.1; done";
     machine.install("build", build).unwrap();
-    let done = machine
+    let result = machine
         .run("STEP_POSITION='2 of 7' STEP_PROGRESS_SECONDS=0.1 scripts/step.sh build build >out; cat out")
         .unwrap();
-    assert!(done.said.starts_with("[2 of 7] build: ") && done.said.contains(" s, 12 of 345 crates\n"), "{}", done.said);
+    assert!(
+        result.output.starts_with("[2 of 7] build: ") && result.output.contains(" s, 12 of 345 crates\n"),
+        "{}",
+        result.output
+    );
 }
