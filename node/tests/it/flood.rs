@@ -1,5 +1,5 @@
-//! A validator turned hostile: the right certificate, the right key, and everything it may say said as fast as it can. The
-//! three honest ones go on, and every transfer of their clients is applied.
+//! A Byzantine validator with a valid certificate and key floods its peers with every kind of message it may send. The
+//! three honest validators must continue and apply every transfer of their clients.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,12 +12,12 @@ use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 
 const HONEST: usize = 3;
-/// What the budget of a peer lets through in the consensus lane: so many frames at once, and as many a second.
+/// A peer's budget in the consensus lane: both the burst size and the rate in frames per second.
 const FRAMES: f64 = 2_048.0;
-/// What a pod may hold unless its owner says otherwise.
+/// The default memory limit of a pod.
 const RESIDENT_MAX_KIBIBYTES: u64 = 1 << 20;
 
-/// Every transfer at the honest ones is applied.
+/// Sends transfers to the honest validators and asserts that all are applied.
 fn pay(devnet: &Devnet) {
     let arguments = ["--count", "1500", "--rate", "300", "--accounts", "50", "--drain", "100", "--require-all"];
     let output = devnet.load(HONEST, &arguments).output().unwrap();
@@ -29,14 +29,14 @@ fn metric(devnet: &Devnet, node: usize, name: &str, labels: &[&str]) -> f64 {
     wait("metrics", || devnet.metrics(node)).sum(name, labels)
 }
 
-/// Waits until every honest node has counted something.
+/// Waits until the counter `name` is above zero on every honest node.
 fn counted(devnet: &Devnet, name: &str) {
     for node in 0..HONEST {
         wait(&format!("{name} of v{node}"), || (metric(devnet, node, name, &[]) > 0.0).then_some(()));
     }
 }
 
-/// The most memory that a node has held.
+/// Returns the peak resident memory of a node.
 fn resident_kibibytes(devnet: &Devnet, node: usize) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", devnet.pid(node))).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -44,7 +44,7 @@ fn resident_kibibytes(devnet: &Devnet, node: usize) -> u64 {
 }
 
 #[test]
-fn three_honest_validators_go_on_while_the_fourth_floods_them() {
+fn three_honest_validators_continue_while_the_fourth_floods_them() {
     let mut devnet = Devnet::make(4, &["--accounts", "50"]);
     (0..HONEST).for_each(|node| devnet.run(node));
     devnet.wait_height(0, 2);
@@ -63,9 +63,9 @@ fn three_honest_validators_go_on_while_the_fourth_floods_them() {
     for (node, before) in before.into_iter().enumerate() {
         let frames = received(node) - before;
         let budget = FRAMES * (1.0 + start.elapsed().as_secs_f64());
-        assert!(frames <= HONEST as f64 * budget, "v{node} took {frames} frames, {budget} may come from a peer");
+        assert!(frames <= HONEST as f64 * budget, "v{node} accepted {frames} frames; the budget per peer is {budget}");
         let shut_out = metric(&devnet, node, "bizra_network_peers_shut_out_total", &[]);
-        assert!(shut_out < 1.0, "so far it was only too curious");
+        assert!(shut_out < 1.0, "a peer must not be banned only for sending too many requests");
     }
     drop(asking);
 
@@ -80,8 +80,8 @@ fn three_honest_validators_go_on_while_the_fourth_floods_them() {
     for node in 0..HONEST {
         let log = devnet.log(node);
         let mut shut_out = log.lines().filter(|line| line.contains("a peer is banned"));
-        assert!(shut_out.all(|line| line.contains("v3")), "an honest peer is shut out:\n{log}");
+        assert!(shut_out.all(|line| line.contains("v3")), "an honest peer was banned:\n{log}");
         let resident = resident_kibibytes(&devnet, node);
-        assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} held {resident} KiB");
+        assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} used {resident} KiB");
     }
 }

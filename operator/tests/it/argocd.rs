@@ -1,4 +1,5 @@
-//! A real Argo CD with the scripts of `config/argocd`: operator and network come from a Git repository, and what holds data outlives both.
+//! Tests a real Argo CD with the scripts in `config/argocd`. The operator and the network come from a Git repository,
+//! and the objects that hold data outlive both.
 
 use std::path::{Path, PathBuf};
 
@@ -57,7 +58,7 @@ fn application(repository: &Repository, path: &str, namespace: &str) -> Value {
     })
 }
 
-/// Starts Argo CD with what it needs, as far as that is there without pods.
+/// Starts the Argo CD components and Redis as local processes, because the test cluster runs no pods.
 async fn install(own: &Cluster, folder: &Path) -> Vec<Process> {
     let (client, programs) = (own.admin(), program("BIZRA_ARGOCD"));
     for file in std::fs::read_dir(programs.join("crds")).unwrap() {
@@ -175,7 +176,7 @@ async fn install(own: &Cluster, folder: &Path) -> Vec<Process> {
     ]
 }
 
-/// Waits until an application has what is committed, and is as well as this.
+/// Waits until an application is synced to the latest commit and has the given health.
 async fn synced(applications: &Api<DynamicObject>, name: &str, health: &str) {
     let look = json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "hard"}}});
     applications.patch(name, &PatchParams::default(), &Patch::Merge(look)).await.unwrap();
@@ -195,7 +196,7 @@ async fn synced(applications: &Api<DynamicObject>, name: &str, health: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Argo CD; make test-all runs it"]
-async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() {
+async fn argo_cd_installs_upgrades_heals_and_deletes_without_losing_data() {
     let own = bare_cluster().await;
     let admin = own.admin();
     let there = async || definitions(&admin).await;
@@ -206,8 +207,8 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     let cascade = ["resources-finalizer.argocd.argoproj.io"];
     let operator = application(&repository, "operator", OPERATOR_NAMESPACE);
     create(&applications, "Application", "operator", &cascade, operator).await;
-    eventually("the chart is there", || async { if there().await == 4 { Ok(()) } else { Err("not yet") } }).await;
-    // Nobody runs pods here: the operator is in this process, and its Deployment is told so.
+    eventually("the CRDs are installed", || async { if there().await == 4 { Ok(()) } else { Err("not yet") } }).await;
+    // The cluster runs no pods. The operator runs in this process, so mark its Deployment as available by hand.
     let deployments: Api<Deployment> = Api::namespaced(admin.clone(), OPERATOR_NAMESPACE);
     eventually("the Deployment runs", || async {
         let live = deployments.get_opt("operator").await.unwrap().ok_or("none")?;
@@ -219,7 +220,7 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     .await;
     synced(&applications, "operator", "Healthy").await;
 
-    // First sync, with the health that our scripts tell.
+    // The first sync. Health comes from the scripts in `config/argocd`.
     let networks = application(&repository, "networks", CHAINS);
     create(&applications, "Application", "networks", &cascade, networks).await;
     let spaces: Api<Namespace> = Api::all(admin.clone());
@@ -234,7 +235,7 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     };
     assert_eq!(image().await, "1");
 
-    // Upgrade by commit, and back.
+    // Upgrade with a commit, then revert it.
     repository.commit("2");
     synced(&applications, "networks", "Healthy").await;
     assert_eq!(image().await, "2");
@@ -242,7 +243,7 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     synced(&applications, "networks", "Healthy").await;
     assert_eq!(image().await, "1");
 
-    // Drift is healed, and nobody fights with anybody afterwards.
+    // Argo CD reverts drift, and afterward it and the operator do not overwrite each other's changes.
     let drift = Patch::Merge(json!({"spec": {"updateDeadlineSeconds": 99}}));
     scenario.api::<Network>().patch("demo", &PatchParams::default(), &drift).await.unwrap();
     let healed = eventually("the drift is healed", || async {
@@ -255,9 +256,9 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
         synced(&applications, "networks", "Healthy").await;
     }
     let later = scenario.api::<Network>().get("demo").await.unwrap();
-    assert_eq!(later.metadata.generation, healed.metadata.generation, "somebody goes on changing it");
+    assert_eq!(later.metadata.generation, healed.metadata.generation, "the Network spec keeps changing");
 
-    // A chart that does not bring the definitions any more takes none away.
+    // Disabling the CRDs in the chart does not delete them.
     let without = json!({"spec": {"source": {"helm": {"valuesObject": {"crds": {"install": false}}}}}});
     applications.patch("operator", &PatchParams::default(), &Patch::Merge(without)).await.unwrap();
     // Argo CD requests an automatic sync before it removes the refresh annotation, and clears the request afterward.
@@ -274,7 +275,7 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     }
     assert_eq!(there().await, 4);
 
-    // With the applications go network and operator, and nothing that holds data.
+    // Deleting the applications removes the network and the operator, but no object that holds data.
     let claims = async || {
         let all = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap().items;
         all.iter().map(kube::ResourceExt::uid).collect::<Vec<_>>()
@@ -293,5 +294,5 @@ async fn argo_cd_installs_changes_heals_and_deletes_and_what_holds_data_stays() 
     scenario.api::<ConfigMap>().get("demo-genesis").await.unwrap();
     let secrets: Api<Secret> = Api::namespaced(admin.clone(), OPERATOR_NAMESPACE);
     let owners = secrets.list(&ListParams::default().labels("bizra.io/owners")).await.unwrap();
-    assert_eq!(owners.items.len(), 1, "the owners' keys");
+    assert_eq!(owners.items.len(), 1, "the owners' keys are retained");
 }

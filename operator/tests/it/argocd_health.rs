@@ -1,4 +1,5 @@
-//! The scripts of `config/argocd`, run as Argo CD runs them: Lua 5.1, the object as a global, a table returned.
+//! Runs the scripts in `config/argocd` as Argo CD does: in Lua 5.1, with the object as a global and a table as the
+//! result.
 
 use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_proto::exit::ExitReason;
@@ -46,10 +47,10 @@ fn status_of(kind: &str, object: &Value) -> String {
 }
 
 #[test]
-fn what_the_operator_has_not_seen_is_progressing() {
+fn an_object_that_the_operator_has_not_observed_is_progressing() {
     for kind in ["network", "nodepool", "bizranode", "validator"] {
         assert_eq!(status_of(kind, &json!({"metadata": {"generation": 1}})), "Progressing");
-        // The default of the definition.
+        // The CRD's default status.
         let fresh = json!({"metadata": {"generation": 1}, "status": {"observedGeneration": -1}});
         assert_eq!(status_of(kind, &fresh), "Progressing");
         assert_eq!(status_of(kind, &object(1, None, &[("Ready", "True", "InSync")])), "Progressing");
@@ -70,7 +71,7 @@ fn ready_is_healthy_and_stalled_is_degraded_with_the_message() {
 }
 
 #[test]
-fn a_network_is_degraded_without_quorum_but_not_while_it_is_made() {
+fn a_network_without_quorum_is_degraded_except_during_creation() {
     let conditions = [("Ready", "False", "ValidatorsNotReady"), ("QuorumSafe", "False", "NoQuorum")];
     assert_eq!(status_of("network", &object(2, None, &conditions)), "Progressing");
     assert_eq!(status_of("network", &object(2, Some(7), &conditions)), "Degraded");
@@ -79,7 +80,7 @@ fn a_network_is_degraded_without_quorum_but_not_while_it_is_made() {
 }
 
 #[test]
-fn a_node_that_stopped_by_itself_is_degraded() {
+fn a_node_that_exited_is_degraded() {
     for reason in ExitReason::ALL {
         let stopped = object(2, None, &[("Ready", "False", &reason.to_string())]);
         assert_eq!(status_of("bizranode", &stopped), "Degraded", "{reason}");
@@ -90,7 +91,7 @@ fn a_node_that_stopped_by_itself_is_degraded() {
 }
 
 #[test]
-fn what_was_told_to_stand_still_is_suspended_unless_something_is_wrong() {
+fn a_paused_hibernated_fenced_or_replaced_object_is_suspended_unless_degraded() {
     let not_ready = ("Ready", "False", "ValidatorsNotReady");
     for (kind, order) in [
         ("network", "Paused"),
@@ -115,9 +116,9 @@ fn what_was_told_to_stand_still_is_suspended_unless_something_is_wrong() {
     assert_eq!(health("bizranode", &object(2, None, &degraded)), ("Degraded".to_owned(), "CrashLoop".to_owned()));
 }
 
-/// The order that an action writes into a spec must be one that the kind has, and undone by the other action.
+/// Each action must set a spec value that the kind supports, and its counterpart must undo the change.
 #[test]
-fn every_action_gives_an_order_that_its_kind_knows() {
+fn every_action_sets_a_spec_value_that_its_kind_supports() {
     let network = json!({"networkRef": {"name": "demo"}});
     for (kind, spec, reads) in [
         ("network", json!({"chainId": "demo-1"}), reads::<Network> as fn(&Value) -> Value),
@@ -153,7 +154,7 @@ fn every_action_gives_an_order_that_its_kind_knows() {
     }
 }
 
-/// As the kind has it, with its defaults.
+/// Round-trips an object through the type `K`, which applies the defaults.
 fn reads<K: serde::Serialize + serde::de::DeserializeOwned>(object: &Value) -> Value {
     let mut whole = json!({"apiVersion": "bizra.io/v1alpha1", "kind": std::any::type_name::<K>().rsplit("::").next()});
     whole.as_object_mut().unwrap().extend(object.as_object().unwrap().clone());

@@ -1,4 +1,4 @@
-//! From one Network to a chain whose nodes say that they are in sync.
+//! Tests the path from a new Network to a chain whose nodes report that they are in sync.
 
 use std::sync::atomic::Ordering;
 
@@ -48,7 +48,7 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     let map: ConfigMap = scenario.api().get("demo-genesis").await.unwrap();
     assert_eq!((map.immutable, map.owner_references().len()), (Some(true), 0));
     for name in &names {
-        let claim: PersistentVolumeClaim = eventually("the claim is labelled with the genesis", || async {
+        let claim: PersistentVolumeClaim = eventually("the PVC has the genesis annotation", || async {
             let claim = scenario.api::<PersistentVolumeClaim>().get(&format!("{name}-data")).await.unwrap();
             if claim.annotations().contains_key("bizra.io/genesis-hash") { Ok(claim) } else { Err("not yet") }
         })
@@ -61,8 +61,8 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     assert_eq!(scenario.api::<Service>().list(&ListParams::default()).await.unwrap().items.len(), 2);
     let secrets: Api<Secret> = Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let selector = ListParams::default().labels("bizra.io/network-namespace=ceremony");
-    assert_eq!(secrets.list(&selector).await.unwrap().items.len(), 2, "the authority, and the seed of the owners");
-    let told = eventually("events are told", || async {
+    assert_eq!(secrets.list(&selector).await.unwrap().items.len(), 2, "the CA and the owners' seed");
+    let told = eventually("Events are emitted", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
         if reasons.iter().any(|reason| reason == "GenesisCreated") { Ok(reasons) } else { Err("not yet") }
@@ -79,10 +79,10 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
         if written.is_empty() {
             break;
         }
-        assert!(period < 4, "writes at rest: {written:?}");
+        assert!(period < 4, "writes while idle: {written:?}");
     }
 
-    // Nor by an operator that has just started and knows nothing yet: no status is shaken.
+    // A newly started operator with empty caches writes nothing either, so no status flaps.
     drop(operator);
     let (client, ledger) = counting(cluster().operator());
     let _operator = scenario.operator_with(client);
@@ -90,12 +90,12 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     scenario.reconcile("demo").await;
     assert_eq!(*ledger.written.lock().unwrap(), Vec::<String>::new(), "writes of a new operator");
 
-    // A deleted pod comes back on its volume, with its key.
+    // A deleted pod is recreated with the same volume and key.
     let key = scenario.api::<BizraNode>().get("demo-v2").await.unwrap().status.unwrap().public_key;
     let pods = scenario.api::<Pod>();
     let uid = pods.get("demo-v2").await.unwrap().uid();
     pods.delete("demo-v2", &DeleteParams::default()).await.unwrap();
-    eventually("the pod is made anew", || async {
+    eventually("the pod is recreated", || async {
         match pods.get_opt("demo-v2").await.unwrap() {
             Some(pod) if pod.uid() != uid => Ok(()),
             _ => Err("not yet"),
@@ -109,7 +109,7 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn why_a_node_stopped_is_in_its_condition() {
+async fn a_nodes_exit_reason_appears_in_its_condition() {
     let scenario = Scenario::new("last-words").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let message = r#"{"reason":"DatabaseCorrupt","message":"the database is damaged"}"#;
@@ -119,7 +119,7 @@ async fn why_a_node_stopped_is_in_its_condition() {
     let node = scenario.wait_for_node("demo-v1", condition::READY, "False", "DatabaseCorrupt").await;
     let told = node.status.unwrap().conditions;
     assert!(told.iter().any(|condition| condition.message == "the database is damaged"));
-    let network = eventually("the network names the offender", || async {
+    let network = eventually("the Network lists the failed node", || async {
         let network: Network = scenario.api().get("demo").await.unwrap();
         let offenders = network.status.clone().unwrap_or_default().offenders;
         match offenders.iter().find(|offender| offender.reason == "DatabaseCorrupt") {
@@ -135,7 +135,7 @@ async fn why_a_node_stopped_is_in_its_condition() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_that_is_taken_is_left_alone() {
+async fn a_foreign_object_with_the_same_name_is_not_modified() {
     let scenario = Scenario::new("name-taken").await;
     let foreign = ConfigMap {
         metadata: kube::api::ObjectMeta { name: Some("demo-v0-config".to_owned()), ..Default::default() },

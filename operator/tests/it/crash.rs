@@ -1,4 +1,4 @@
-//! Clients that count writes, and clients that die after some.
+//! Kubernetes clients that count writes and can simulate a crash after a given number of them.
 
 use std::{
     sync::{
@@ -17,37 +17,37 @@ use tonic::codegen::{
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// What a client has done, and how much it still may.
+/// The writes of a client, and its write limit.
 #[derive(Default)]
-pub(crate) struct Ledger {
-    /// Writes that reached the API server, events aside.
+pub(crate) struct WriteLog {
+    /// The number of writes that reached the API server, excluding Events.
     pub writes: AtomicUsize,
-    /// What they were, for the message of a test that expected none.
+    /// The method and path of each write, for assertion messages.
     pub written: Mutex<Vec<String>>,
     limit: Option<usize>,
-    /// True once the limit was reached: nothing gets through any more.
+    /// True once the limit is reached. All later requests fail.
     pub crashed: AtomicBool,
 }
 
-/// A client whose writes are counted.
-pub(crate) fn counting(client: Client) -> (Client, Arc<Ledger>) {
+/// Wraps a client to count its writes.
+pub(crate) fn counting(client: Client) -> (Client, Arc<WriteLog>) {
     wrap(client, None)
 }
 
-/// A client that dies after this many writes: the last one reaches the API server, but its answer is lost.
-pub(crate) fn crashing(client: Client, writes: usize) -> (Client, Arc<Ledger>) {
+/// Wraps a client to crash after `writes` writes. The last write reaches the API server, but its response is lost.
+pub(crate) fn crashing(client: Client, writes: usize) -> (Client, Arc<WriteLog>) {
     wrap(client, Some(writes))
 }
 
-fn wrap(client: Client, limit: Option<usize>) -> (Client, Arc<Ledger>) {
-    let ledger = Arc::new(Ledger { limit, ..Ledger::default() });
+fn wrap(client: Client, limit: Option<usize>) -> (Client, Arc<WriteLog>) {
+    let ledger = Arc::new(WriteLog { limit, ..WriteLog::default() });
     let service = Counted { inner: client, ledger: Arc::clone(&ledger) };
     (Client::new(service, "default"), ledger)
 }
 
 struct Counted {
     inner: Client,
-    ledger: Arc<Ledger>,
+    ledger: Arc<WriteLog>,
 }
 
 impl Service<Request<Body>> for Counted {

@@ -1,4 +1,4 @@
-//! The operator may die after any write; whoever comes next converges to the same.
+//! The operator may crash after any write. Its successor must converge to the same state.
 
 use std::{
     sync::atomic::Ordering,
@@ -16,7 +16,7 @@ use crate::crash::crashing;
 /// Shorter than the periodic reconcile, which would hide a missed watch event.
 const STALL_TIMEOUT: Duration = Duration::from_secs(55);
 
-/// Runs operators that die after `writes` writes each, until the network is ready; returns how many died.
+/// Runs operators that each crash after `writes` writes until the network is ready. Returns the number of crashes.
 async fn converge_with_crashes(scenario: &Scenario, writes: usize) -> usize {
     let mut deaths = 0;
     loop {
@@ -43,9 +43,9 @@ async fn crash_after_every(namespace: &str, writes: usize) {
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     let deaths = converge_with_crashes(&scenario, writes).await;
-    assert!(deaths > 5, "only {deaths} operators died: the test does not test");
+    assert!(deaths > 5, "only {deaths} operators crashed, too few for a meaningful test");
 
-    // What is there is what one undisturbed operator would have made, and it stays.
+    // The objects match those of an uninterrupted operator, and a new operator leaves them unchanged.
     let genesis = scenario.genesis("demo").await;
     let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
     let claims = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap().items;
@@ -60,15 +60,15 @@ async fn crash_after_every(namespace: &str, writes: usize) {
     let mut after: Vec<_> = after.iter().map(ResourceExt::uid).collect();
     before.sort();
     after.sort();
-    assert_eq!(before, after, "no pod was made anew");
+    assert_eq!(before, after, "no pod may be recreated");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_that_dies_after_each_write_converges() {
+async fn an_operator_that_crashes_after_each_write_converges() {
     crash_after_every("crash-1", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_that_dies_after_every_third_write_converges() {
+async fn an_operator_that_crashes_after_every_third_write_converges() {
     crash_after_every("crash-3", 3).await;
 }

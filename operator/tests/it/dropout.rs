@@ -1,4 +1,4 @@
-//! A node drops out between the grant of a permit and its use.
+//! A node becomes unreachable after a permit is granted and before it is used.
 
 use std::{
     sync::{
@@ -28,8 +28,8 @@ use tonic::codegen::{
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// A client that silences a node at the very moment when the first permit has been written, before the operator hears that it was.
-/// It notes every eviction.
+/// A client that silences a node right after the first permit is written, before the operator receives the response. It
+/// also records every eviction.
 #[derive(Clone)]
 struct Silencing {
     inner: Client,
@@ -76,7 +76,7 @@ impl Service<Request<Body>> for Silencing {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_permit_is_not_used_once_another_node_has_stopped_answering() {
+async fn a_permit_is_not_used_once_another_node_has_stopped_responding() {
     let scenario = Arc::new(Scenario::new("dropout").await);
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let evictions = Arc::new(Mutex::new(Vec::new()));
@@ -95,7 +95,7 @@ async fn a_permit_is_not_used_once_another_node_has_stopped_answering() {
     let patch = json!({"spec": {"image": {"repository": "localhost/bizra", "tag": "next"}}});
     let networks = scenario.api::<Network>();
     networks.patch("demo", &PatchParams::default(), &Patch::Merge(patch)).await.unwrap();
-    // The permit is acted on: its node has the new template, so that all it waits for is the last check.
+    // Once the permitted node has the new template, only the final quorum check precedes its eviction.
     let permitted = eventually("the permitted node has the new template", || async {
         let permit = networks.get("demo").await.unwrap().status.unwrap_or_default().permit;
         let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
@@ -110,11 +110,11 @@ async fn a_permit_is_not_used_once_another_node_has_stopped_answering() {
     scenario.wait_for_node("demo-v2", condition::READY, "Unknown", "Unreachable").await;
     scenario.wait_for_probes(4, 10).await;
     scenario.reconcile("demo").await;
-    assert_eq!(*evictions.lock().unwrap(), Vec::<String>::new(), "three of four would not have been left");
+    assert_eq!(*evictions.lock().unwrap(), Vec::<String>::new(), "an eviction would break the quorum");
     let held = networks.get("demo").await.unwrap().status.unwrap().permit;
-    assert_eq!(held.as_ref(), Some(&permitted), "the permit was there to be used all the time");
+    assert_eq!(held.as_ref(), Some(&permitted), "the permit must remain available throughout");
 
-    // The node answers again, and the change goes on.
+    // The node responds again, and the rollout continues.
     kubelet.silent.lock().unwrap().clear();
     let first = eventually("an eviction", || async {
         evictions.lock().unwrap().first().cloned().ok_or_else(|| "none".to_owned())

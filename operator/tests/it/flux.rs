@@ -1,4 +1,4 @@
-//! The chart as a real Flux packs it from a Git repository: under a version that names the commit.
+//! Tests the chart as a real Flux packages it from a Git repository, with the commit in its version.
 
 use std::{
     path::{Path, PathBuf},
@@ -31,7 +31,7 @@ use crate::{
 
 const HOME: &str = "default";
 
-/// What Flux cannot do is read a repository from a folder. This is the part of Git's own protocol that fetches.
+/// Serves a repository over the fetch part of Git's HTTP protocol, because Flux cannot read a local directory.
 async fn serve(folder: PathBuf) -> String {
     let upload_pack = async |folder: &Path, more: &[&str], request: &[u8]| {
         let mut git = tokio::process::Command::new("git")
@@ -73,7 +73,7 @@ async fn create(client: &Client, kind: &str, spec: Value) {
     api(client, kind).create(&PostParams::default(), &serde_json::from_value(object).unwrap()).await.unwrap();
 }
 
-/// Starts Flux's source controller, which keeps what it packs in this folder.
+/// Starts Flux's source controller, which stores its artifacts in `folder`.
 async fn install(own: &Cluster, folder: &Path) -> Process {
     let programs = PathBuf::from(std::env::var_os("BIZRA_FLUX").expect("BIZRA_FLUX is set by `make e2e-flux`"));
     for file in std::fs::read_dir(programs.join("crds")).unwrap() {
@@ -91,11 +91,11 @@ async fn install(own: &Cluster, folder: &Path) -> Process {
     start_addon("flux", &variables, &programs.join("source-controller"), &arguments)
 }
 
-/// The chart of the newest commit, once Flux has packed it.
+/// Waits until Flux has packaged the chart of the latest commit, and returns its path.
 async fn packed(client: &Client, repository: &Repository, folder: &Path) -> PathBuf {
     let commit = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(repository.path("")).output().unwrap();
     let commit = String::from_utf8(commit.stdout).unwrap();
-    eventually("Flux has packed the chart", || async {
+    eventually("Flux has packaged the chart", || async {
         let chart = api(client, "HelmChart").get("bizra").await.unwrap();
         let artifact = &chart.data["status"]["artifact"];
         match (artifact["revision"].as_str(), artifact["path"].as_str()) {
@@ -108,7 +108,7 @@ async fn packed(client: &Client, repository: &Repository, folder: &Path) -> Path
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Flux; make test-all runs it"]
-async fn the_chart_is_installed_and_upgraded_as_flux_packs_it() {
+async fn the_chart_packaged_by_flux_can_be_installed_and_upgraded() {
     let own = bare_cluster().await;
     let admin = own.admin();
     let (folder, repository) = (tempfile::tempdir().unwrap(), Repository::new());
@@ -138,8 +138,8 @@ async fn the_chart_is_installed_and_upgraded_as_flux_packs_it() {
         let deployment = &deployments.list(&kube::api::ListParams::default()).await.unwrap().items[0];
         versions.push(deployment.metadata.labels.as_ref().unwrap()["helm.sh/chart"].clone());
     }
-    assert_ne!(versions[0], versions[1], "each names its commit");
+    assert_ne!(versions[0], versions[1], "each chart version contains its commit");
     assert_eq!(definitions(&admin).await, 4);
     run(&["uninstall", "bizra"]).await;
-    assert_eq!(definitions(&admin).await, 4, "they hold networks");
+    assert_eq!(definitions(&admin).await, 4, "uninstalling must keep the CRDs, which hold the Networks");
 }

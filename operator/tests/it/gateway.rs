@@ -1,4 +1,5 @@
-//! The parts of a gateway on a real API server: accepted as they are written, kept, and gone with the wish for them.
+//! Tests the gateway's objects on a real API server: they are accepted unchanged, restored after drift and deleted when
+//! the gateway is removed from the spec.
 
 use std::sync::atomic::Ordering;
 
@@ -24,14 +25,14 @@ async fn set(scenario: &Scenario, gateway: Value) {
     scenario.api::<Network>().patch("demo", &PatchParams::default(), &patch).await.unwrap();
 }
 
-/// Whom the clients' Service leads to.
+/// Returns the name of the application that the client Service selects.
 async fn behind_the_service(scenario: &Scenario) -> String {
     let service = scenario.api::<Service>().get("demo-api").await.unwrap();
     service.spec.unwrap().selector.unwrap()["app.kubernetes.io/name"].clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
+async fn a_gateway_is_added_to_and_removed_from_a_running_network_without_downtime() {
     let scenario = Scenario::new("gateway").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let (client, ledger) = counting(cluster().operator());
@@ -44,16 +45,16 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
         .await;
     scenario.wait_for_condition("demo", condition::GATEWAY_READY, "False", Some("Starting")).await;
     let deployments = scenario.api::<Deployment>();
-    eventually("everything is there", || async {
+    eventually("all gateway objects exist", || async {
         let there: Vec<String> =
             deployments.list(&ListParams::default()).await.unwrap().iter().map(ResourceExt::name_any).collect();
         let scaled = scenario.api::<HorizontalPodAutoscaler>().get_opt("demo-gateway").await.unwrap().is_some();
         if there == ["demo-gateway", "demo-ratelimit", "demo-redis"] && scaled { Ok(()) } else { Err(there.join(", ")) }
     })
     .await;
-    assert_eq!(behind_the_service(&scenario).await, "bizra-node", "nobody is sent to a gateway that does not serve");
+    assert_eq!(behind_the_service(&scenario).await, "bizra-node", "clients must not reach an unready gateway");
 
-    // What the API server made of it is what was asked for: nothing is written at rest.
+    // The stored objects match the desired ones, so an idle operator writes nothing.
     scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let poke = Patch::Merge(json!({"metadata": {"labels": {"example.org/poke": "1"}}}));
@@ -62,11 +63,11 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
     let written = ledger.written.lock().unwrap()[before..].to_vec();
     assert!(written.iter().all(|write| !write.contains("deployments")), "{written:?}");
 
-    // An autoscaler has its way.
+    // The operator does not override the replica count that an autoscaler sets.
     let scale = Patch::Merge(json!({"spec": {"replicas": 3}}));
     deployments.patch("demo-gateway", &PatchParams::default(), &scale).await.unwrap();
     let removed = deployments.delete("demo-redis", &DeleteParams::default()).await.unwrap();
-    eventually("Redis is back", || async {
+    eventually("Redis is recreated", || async {
         let now = deployments.get_opt("demo-redis").await.unwrap();
         if now.is_some_and(|now| now.uid() != removed.clone().left().and_then(|old| old.uid())) {
             Ok(())
@@ -77,11 +78,11 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
     .await;
     assert_eq!(deployments.get("demo-gateway").await.unwrap().spec.replicas, Some(3));
 
-    // The first gateway serves.
+    // The first gateway pod becomes ready.
     let serves = json!({"status": {"replicas": 3, "readyReplicas": 1, "availableReplicas": 1}});
     deployments.patch_status("demo-gateway", &PatchParams::default(), &Patch::Merge(&serves)).await.unwrap();
     scenario.wait_for_condition("demo", condition::GATEWAY_READY, "True", Some("Serving")).await;
-    eventually("clients meet it", || async {
+    eventually("the Service selects the gateway", || async {
         let behind = behind_the_service(&scenario).await;
         if behind == "bizra-gateway" { Ok(()) } else { Err(behind) }
     })
@@ -92,7 +93,7 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
         let of_clients = rules.into_iter().filter(|rule| serde_json::to_string(rule).unwrap().contains("7200"));
         of_clients.map(|rule| serde_json::to_value(rule.from).unwrap()).collect::<Vec<_>>()
     };
-    eventually("the nodes are closed to others", || async {
+    eventually("only the gateway may reach the nodes' client ports", || async {
         let callers = callers().await;
         if callers.len() == 1 && callers[0].to_string().contains("bizra-gateway") {
             Ok(())
@@ -102,28 +103,28 @@ async fn a_gateway_comes_to_a_network_in_use_and_goes_again_without_a_gap() {
     })
     .await;
 
-    // A gateway that still answers holds its Deployment, as the garbage collector knows.
+    // The finalizer stands in for the garbage collector, which keeps a Deployment while its pods still serve requests.
     let finalizers = |names: Value| Patch::Merge(json!({"metadata": {"finalizers": names}}));
     let held = finalizers(json!(["example.org/answers"]));
     deployments.patch("demo-gateway", &PatchParams::default(), &held).await.unwrap();
     set(&scenario, Value::Null).await;
-    eventually("the nodes answer, and gateways end", || async {
+    eventually("the Service selects the nodes and the gateway is terminating", || async {
         let ends = deployments.get("demo-gateway").await.unwrap().metadata.deletion_timestamp.is_some();
         let behind = behind_the_service(&scenario).await;
         if ends && behind == "bizra-node" { Ok(()) } else { Err(format!("{ends}, {behind}")) }
     })
     .await;
     let services = scenario.api::<Service>();
-    assert!(services.get_opt("demo-backends").await.unwrap().is_some(), "who is still connected needs the way");
+    assert!(services.get_opt("demo-backends").await.unwrap().is_some(), "open connections need this Service");
     assert!(callers().await.iter().any(|from| from.to_string().contains("bizra-gateway")));
     deployments.patch("demo-gateway", &PatchParams::default(), &finalizers(Value::Null)).await.unwrap();
-    eventually("nothing is left", || async {
+    eventually("all gateway objects are deleted", || async {
         let left = deployments.list(&ListParams::default()).await.unwrap().items.len();
         let way = services.get_opt("demo-backends").await.unwrap().is_some();
         if left == 0 && !way { Ok(()) } else { Err(format!("{left} left, {way}")) }
     })
     .await;
-    eventually("the nodes are open to clients alone", || async {
+    eventually("the NetworkPolicy no longer admits the gateway", || async {
         let callers = format!("{:?}", callers().await);
         if callers.contains("bizra-gateway") { Err(callers) } else { Ok(()) }
     })

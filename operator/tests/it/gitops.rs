@@ -1,4 +1,4 @@
-//! What the tests with Argo CD and with Flux share: a Git repository, and a cluster that knows nothing of us.
+//! Fixtures for the Argo CD and Flux tests: a Git repository and a cluster without BIZRA.
 
 use std::{path::PathBuf, process::Command};
 
@@ -13,19 +13,19 @@ use kube::{
 };
 use serde_json::json;
 
-/// How many of our definitions the cluster has.
+/// Returns the number of BIZRA CRDs in the cluster.
 pub(crate) async fn definitions(admin: &Client) -> usize {
     let all = Api::<CustomResourceDefinition>::all(admin.clone()).list(&ListParams::default()).await.unwrap().items;
     all.iter().filter(|definition| definition.spec.group == "bizra.io").count()
 }
 
-/// A cluster without our definitions: the chart brings them.
+/// Starts a cluster without the BIZRA CRDs, so that the chart installs them.
 pub(crate) async fn bare_cluster() -> Cluster {
     let own = tokio::task::spawn_blocking(|| Cluster::start(&Additions::default())).await.unwrap();
     let admin = own.admin();
     let all: Api<CustomResourceDefinition> = Api::all(admin.clone());
     all.delete_collection(&DeleteParams::default(), &ListParams::default()).await.unwrap();
-    eventually("no definition is left", || async { if definitions(&admin).await == 0 { Ok(()) } else { Err("some") } })
+    eventually("all CRDs are deleted", || async { if definitions(&admin).await == 0 { Ok(()) } else { Err("some") } })
         .await;
     own
 }
@@ -34,7 +34,7 @@ pub(crate) async fn bare_cluster() -> Cluster {
 pub(crate) struct Repository(tempfile::TempDir);
 
 impl Repository {
-    /// With the chart, not yet committed.
+    /// Creates a repository with an uncommitted copy of the chart.
     pub(crate) fn new() -> Self {
         let repository = Self(tempfile::tempdir().unwrap());
         let copied =
@@ -45,19 +45,19 @@ impl Repository {
         repository
     }
 
-    /// Where a file of its work tree is.
+    /// Returns the path of a file in the work tree.
     pub(crate) fn path(&self, inside: &str) -> PathBuf {
         self.0.path().join(inside)
     }
 
-    /// Runs git in it.
+    /// Runs Git in the repository.
     pub(crate) fn git(&self, arguments: &[&str]) {
         let identity = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
         let done = Command::new("git").args(identity).args(arguments).current_dir(self.0.path()).output().unwrap();
         assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     }
 
-    /// Commits the network with this image.
+    /// Commits the network with this image tag.
     pub(crate) fn commit(&self, tag: &str) {
         let network = json!({
             "apiVersion": "bizra.io/v1alpha1", "kind": "Network", "metadata": {"name": "demo"},

@@ -1,4 +1,4 @@
-//! What is wrong with a node, and what is done about it.
+//! Tests how the operator detects and repairs faults of nodes.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use bizra_operator::{
 };
 use bizra_test_support::{
     Progress,
-    kubelet::{Kubelet, Trouble},
+    kubelet::{Fault, Kubelet},
     scenario::{Scenario, eventually},
 };
 use k8s_openapi::{
@@ -27,7 +27,7 @@ async fn pod_uid(scenario: &Scenario, name: &str) -> Option<String> {
     scenario.api::<Pod>().get_opt(name).await.unwrap()?.uid()
 }
 
-async fn is_well(scenario: &Scenario, name: &str) {
+async fn wait_until_healthy(scenario: &Scenario, name: &str) {
     scenario.wait_for_node(name, condition::READY, "True", "InSync").await;
     eventually(&format!("{name} is not degraded"), || async {
         let node = scenario.api::<BizraNode>().get(name).await.unwrap();
@@ -48,7 +48,7 @@ async fn full_node(scenario: &Scenario, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync() {
+async fn a_corrupt_database_is_rebuilt_only_while_the_other_nodes_form_a_quorum() {
     let scenario = Scenario::new("corrupt").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -57,9 +57,9 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
     full_node(&scenario, "watcher").await;
     let claim = scenario.api::<PersistentVolumeClaim>().get("demo-v1-data").await.unwrap().uid();
 
-    // Two of four at once: what one of them has may be the last copy.
+    // Two of four databases are corrupt at once. One of them may hold the last copy of some data.
     for name in ["demo-v1", "demo-v2"] {
-        kubelet.troubles.lock().unwrap().insert(name.to_owned(), Trouble::Corrupt);
+        kubelet.faults.lock().unwrap().insert(name.to_owned(), Fault::Corrupt);
     }
     for name in ["demo-v1", "demo-v2"] {
         scenario.wait_for_node(name, condition::DEGRADED, "True", "DatabaseCorrupt").await;
@@ -67,14 +67,14 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
     }
     let before = (pod_uid(&scenario, "demo-v1").await.unwrap(), pod_uid(&scenario, "demo-v2").await.unwrap());
 
-    // A full node holds nothing that others need.
+    // A full node holds no data that other nodes need.
     let watcher = pod_uid(&scenario, "watcher").await.unwrap();
-    kubelet.troubles.lock().unwrap().insert("watcher".to_owned(), Trouble::Corrupt);
+    kubelet.faults.lock().unwrap().insert("watcher".to_owned(), Fault::Corrupt);
     eventually("the full node is rebuilt", || async {
         if kubelet.resets.lock().unwrap().is_empty() { Err("not yet") } else { Ok(()) }
     })
     .await;
-    is_well(&scenario, "watcher").await;
+    wait_until_healthy(&scenario, "watcher").await;
     let order = |pod: &str| -> Vec<String> {
         ["reset-database", "--data-dir", "/var/lib/bizra", "--order", pod, "--if-corrupt"].map(str::to_owned).into()
     };
@@ -82,13 +82,13 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
 
     scenario.reconcile("demo").await;
     let now = (pod_uid(&scenario, "demo-v1").await.unwrap(), pod_uid(&scenario, "demo-v2").await.unwrap());
-    assert_eq!(now, before, "neither was given up");
+    assert_eq!(now, before, "neither validator may be replaced");
     assert_eq!(scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().permit, None);
 
-    // One comes back by itself: now the other may be rebuilt.
-    kubelet.troubles.lock().unwrap().remove("demo-v2");
-    is_well(&scenario, "demo-v1").await;
-    is_well(&scenario, "demo-v2").await;
+    // One validator recovers without a repair, so the other may be rebuilt.
+    kubelet.faults.lock().unwrap().remove("demo-v2");
+    wait_until_healthy(&scenario, "demo-v1").await;
+    wait_until_healthy(&scenario, "demo-v2").await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert_eq!(kubelet.resets.lock().unwrap()[1..], [("demo-v1".to_owned(), order(&before.0))]);
     assert_eq!(pod_uid(&scenario, "demo-v2").await.unwrap(), before.1);
@@ -96,9 +96,9 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
     let repair = node.status.unwrap().repair.unwrap();
     assert_eq!((repair.cause, repair.attempt), (RepairCause::DatabaseCorrupt, 1));
     let again = scenario.api::<PersistentVolumeClaim>().get("demo-v1-data").await.unwrap().uid();
-    assert_eq!(again, claim, "the volume with its keys stays");
+    assert_eq!(again, claim, "the volume and its keys are kept");
 
-    // A later pod of the same node has no order.
+    // A later pod of the same node does not repeat the reset.
     eventually("the permit is returned", || async {
         let network = scenario.api::<Network>().get("demo").await.unwrap();
         if network.status.unwrap().permit.is_none() { Ok(()) } else { Err("not yet") }
@@ -112,18 +112,18 @@ async fn a_damaged_database_is_rebuilt_only_while_a_quorum_without_it_is_in_sync
         Ok::<(), &str>(())
     })
     .await;
-    is_well(&scenario, "demo-v1").await;
+    wait_until_healthy(&scenario, "demo-v1").await;
     assert_eq!(kubelet.resets.lock().unwrap().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stuck_validator_is_restarted_and_then_fetches_its_database_anew() {
+async fn a_stuck_validator_is_restarted_and_then_resynced() {
     let scenario = Scenario::new("stuck").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
-    let _operator = scenario.impatient_operator(3);
+    let _operator = scenario.operator_with_repair_timeout(3);
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
-    kubelet.troubles.lock().unwrap().insert("demo-v1".to_owned(), Trouble::Stuck);
+    kubelet.faults.lock().unwrap().insert("demo-v1".to_owned(), Fault::Stuck);
     let mut seen: Vec<(i32, RepairAction)> = Vec::new();
     let mut before = pod_uid(&scenario, "demo-v1").await.unwrap();
     let mut replaced = 0;
@@ -148,12 +148,12 @@ async fn a_stuck_validator_is_restarted_and_then_fetches_its_database_anew() {
     }
     assert_eq!(seen, [(1, RepairAction::Restart), (2, RepairAction::Restart), (3, RepairAction::Resync)]);
     assert!(replaced <= 3);
-    is_well(&scenario, "demo-v1").await;
+    wait_until_healthy(&scenario, "demo-v1").await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let (_, arguments) = kubelet.resets.lock().unwrap()[0].clone();
     assert!(!arguments.contains(&"--if-corrupt".to_owned()));
-    // Well for long enough, it begins anew.
-    eventually("the repair is forgotten", || async {
+    // The repair state is cleared once the node has been healthy for long enough.
+    eventually("the repair state is cleared", || async {
         let node = scenario.api::<BizraNode>().get("demo-v1").await.unwrap();
         node.status.unwrap().repair.map_or(Ok(()), |repair| Err(format!("{repair:?}")))
     })
@@ -161,7 +161,7 @@ async fn a_stuck_validator_is_restarted_and_then_fetches_its_database_anew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crash_loop_is_told_with_the_last_words_and_is_the_kubelets() {
+async fn a_crash_loop_is_reported_with_the_termination_message_and_left_to_the_kubelet() {
     let scenario = Scenario::new("crash-loop").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     kubelet.failures.lock().unwrap().insert("demo-v1".to_owned(), (101, "thread 'main' panicked".to_owned()));
@@ -176,7 +176,7 @@ async fn a_crash_loop_is_told_with_the_last_words_and_is_the_kubelets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_that_are_gone_are_replaced_of_a_full_node_and_not_of_a_validator_that_nobody_could_rotate() {
+async fn lost_keys_are_replaced_on_a_full_node_but_not_on_a_validator_that_cannot_rotate_them() {
     let scenario = Scenario::new("keyless").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -188,18 +188,18 @@ async fn keys_that_are_gone_are_replaced_of_a_full_node_and_not_of_a_validator_t
     let before = (key().await, claim().await, pod_uid(&scenario, "watcher").await.unwrap());
     let validator = pod_uid(&scenario, "demo-v1").await;
     for name in ["watcher", "demo-v1"] {
-        kubelet.troubles.lock().unwrap().insert(name.to_owned(), Trouble::Keyless);
+        kubelet.faults.lock().unwrap().insert(name.to_owned(), Fault::Keyless);
     }
-    eventually("the full node has other keys", || async {
+    eventually("the full node has new keys", || async {
         if kubelet.resets.lock().unwrap().is_empty() { Err("not yet") } else { Ok(()) }
     })
     .await;
-    is_well(&scenario, "watcher").await;
+    wait_until_healthy(&scenario, "watcher").await;
     let (name, arguments) = kubelet.resets.lock().unwrap()[0].clone();
     assert_eq!(
         (name.as_str(), arguments.last()),
         ("watcher", Some(&before.2)),
-        "the order is the pod that was replaced"
+        "the repair ID is the UID of the replaced pod"
     );
     assert_ne!(key().await, before.0);
     assert_eq!(claim().await, before.1, "on the same volume");
@@ -210,7 +210,7 @@ async fn keys_that_are_gone_are_replaced_of_a_full_node_and_not_of_a_validator_t
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_node_whose_volume_is_deleted_gets_a_new_one_and_a_validator_goes_on() {
+async fn a_full_node_whose_pvc_is_deleted_gets_a_new_one_but_a_validator_keeps_running() {
     let scenario = Scenario::new("lost-volume").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -218,14 +218,14 @@ async fn a_full_node_whose_volume_is_deleted_gets_a_new_one_and_a_validator_goes
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     full_node(&scenario, "watcher").await;
     let claims = scenario.api::<PersistentVolumeClaim>();
-    // Kubernetes keeps a claim while a scheduled pod uses it; the pods here are never scheduled.
+    // Kubernetes keeps a PVC while a scheduled pod uses it. These pods are never scheduled, so add a finalizer instead.
     let hold = |finalizers: Value| Patch::Merge(json!({"metadata": {"finalizers": finalizers}}));
     for name in ["watcher-data", "demo-v2-data"] {
         claims.patch(name, &PatchParams::default(), &hold(json!(["test.bizra.io/hold"]))).await.unwrap();
     }
     let claim = claims.get("watcher-data").await.unwrap().uid();
     claims.delete("watcher-data", &DeleteParams::default()).await.unwrap();
-    eventually("the full node's pod lets go of its volume", || async {
+    eventually("the full node's pod releases its volume", || async {
         if scenario.api::<Pod>().get_opt("watcher").await.unwrap().is_none() { Ok(()) } else { Err("not yet") }
     })
     .await;
@@ -237,24 +237,24 @@ async fn a_full_node_whose_volume_is_deleted_gets_a_new_one_and_a_validator_goes
         }
     })
     .await;
-    is_well(&scenario, "watcher").await;
+    wait_until_healthy(&scenario, "watcher").await;
 
     let (claim, pod) = (claims.get("demo-v2-data").await.unwrap().uid(), pod_uid(&scenario, "demo-v2").await);
     claims.delete("demo-v2-data", &DeleteParams::default()).await.unwrap();
     scenario.wait_for_node("demo-v2", condition::READY, "False", "VolumeTerminating").await;
     scenario.reconcile("demo").await;
     assert_eq!(claims.get("demo-v2-data").await.unwrap().uid(), claim);
-    assert_eq!(pod_uid(&scenario, "demo-v2").await, pod, "its pod, and so its volume, is not touched");
+    assert_eq!(pod_uid(&scenario, "demo-v2").await, pod, "the pod and its volume must be kept");
 }
 
-async fn comes_back<K>(scenario: &Scenario, name: &str)
+async fn assert_recreated<K>(scenario: &Scenario, name: &str)
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
 {
     let api = scenario.api::<K>();
     let before = api.get(name).await.unwrap().uid();
     api.delete(name, &DeleteParams::background()).await.unwrap();
-    eventually(&format!("{} {name} is made anew", K::kind(&())), || async {
+    eventually(&format!("{} {name} is recreated", K::kind(&())), || async {
         match api.get_opt(name).await.unwrap() {
             Some(now) if now.uid() != before => Ok(()),
             _ => Err("not yet"),
@@ -263,7 +263,7 @@ where
     .await;
 }
 
-async fn is_put_back<K>(scenario: &Scenario, name: &str, change: Value, pointer: &str)
+async fn assert_restored<K>(scenario: &Scenario, name: &str, change: Value, pointer: &str)
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
         + Clone
@@ -276,7 +276,7 @@ where
     let before = value(&api.get(name).await.unwrap());
     let patched = api.patch(name, &PatchParams::default(), &Patch::Merge(change)).await.unwrap();
     assert_ne!(value(&patched), before);
-    eventually(&format!("{} {name} is as before", K::kind(&())), || async {
+    eventually(&format!("{} {name} is restored", K::kind(&())), || async {
         let now = value(&api.get(name).await.unwrap());
         if now == before { Ok(()) } else { Err(format!("{now:?}")) }
     })
@@ -284,7 +284,7 @@ where
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_deleted_or_changed_by_hand_comes_back() {
+async fn manually_deleted_or_changed_objects_are_restored() {
     let scenario = Scenario::new("drift").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -292,7 +292,7 @@ async fn what_is_deleted_or_changed_by_hand_comes_back() {
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let claim = scenario.api::<PersistentVolumeClaim>().get("demo-v1-data").await.unwrap().uid();
 
-    is_put_back::<Service>(
+    assert_restored::<Service>(
         &scenario,
         "demo-api",
         json!({"spec": {"selector": {"bizra.io/network": "b"}}}),
@@ -300,26 +300,26 @@ async fn what_is_deleted_or_changed_by_hand_comes_back() {
     )
     .await;
     let budget = json!({"spec": {"minAvailable": 0}});
-    is_put_back::<PodDisruptionBudget>(&scenario, "demo-validators", budget, "/spec/minAvailable").await;
+    assert_restored::<PodDisruptionBudget>(&scenario, "demo-validators", budget, "/spec/minAvailable").await;
     let file = json!({"data": {"node.toml": "empty"}});
-    is_put_back::<ConfigMap>(&scenario, "demo-v1-config", file, "/data").await;
+    assert_restored::<ConfigMap>(&scenario, "demo-v1-config", file, "/data").await;
     let certificate = json!({"data": {"ca.crt": "none"}});
-    is_put_back::<ConfigMap>(&scenario, "demo-certificates", certificate, "/data/ca.crt").await;
+    assert_restored::<ConfigMap>(&scenario, "demo-certificates", certificate, "/data/ca.crt").await;
 
-    comes_back::<Service>(&scenario, "demo-api").await;
-    comes_back::<Service>(&scenario, "demo-nodes").await;
-    comes_back::<PodDisruptionBudget>(&scenario, "demo-validators").await;
-    comes_back::<ConfigMap>(&scenario, "demo-v1-config").await;
-    comes_back::<ConfigMap>(&scenario, "demo-certificates").await;
-    comes_back::<Pod>(&scenario, "demo-v1").await;
-    comes_back::<BizraNode>(&scenario, "demo-v1").await;
-    is_well(&scenario, "demo-v1").await;
+    assert_recreated::<Service>(&scenario, "demo-api").await;
+    assert_recreated::<Service>(&scenario, "demo-nodes").await;
+    assert_recreated::<PodDisruptionBudget>(&scenario, "demo-validators").await;
+    assert_recreated::<ConfigMap>(&scenario, "demo-v1-config").await;
+    assert_recreated::<ConfigMap>(&scenario, "demo-certificates").await;
+    assert_recreated::<Pod>(&scenario, "demo-v1").await;
+    assert_recreated::<BizraNode>(&scenario, "demo-v1").await;
+    wait_until_healthy(&scenario, "demo-v1").await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert_eq!(scenario.api::<PersistentVolumeClaim>().get("demo-v1-data").await.unwrap().uid(), claim);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_volume_that_fills_up_is_grown_by_steps_to_its_limit_and_one_that_cannot_grow_stops_nothing() {
+async fn a_filling_volume_grows_in_steps_to_its_limit_and_a_failed_expansion_blocks_nothing() {
     let scenario = Scenario::new("growth").await;
     let class = |name: &str, expands: bool| -> StorageClass {
         serde_json::from_value(json!({
@@ -349,7 +349,7 @@ async fn a_volume_that_fills_up_is_grown_by_steps_to_its_limit_and_one_that_cann
     let before = pod_uid(&scenario, "demo-v1").await;
     for name in ["demo-v1", "watcher"] {
         kubelet.usage.lock().unwrap().insert(name.to_owned(), 85);
-        // Wakes the controller; it would look by itself a minute later.
+        // Trigger a reconcile instead of waiting a minute for the periodic one.
         let note = json!({"metadata": {"annotations": {"test": "look"}}});
         let nodes = scenario.api::<BizraNode>();
         scenario.wait_for_probes(5, 3).await;
@@ -377,7 +377,7 @@ async fn a_volume_that_fills_up_is_grown_by_steps_to_its_limit_and_one_that_cann
     assert_eq!(pod_uid(&scenario, "demo-v1").await, before, "the pod is not touched");
     let unchanged = claims.get("demo-v0-data").await.unwrap().spec.unwrap().resources.unwrap().requests.unwrap();
     assert_eq!(unchanged["storage"].0, "1Gi");
-    // The other one's storage class allows no growth: it is refused, and everything else goes on.
+    // The full node's storage class does not allow expansion. The request is rejected, and reconciliation continues.
     let refused = claims.get("watcher-data").await.unwrap().spec.unwrap().resources.unwrap().requests.unwrap();
     assert_eq!(refused["storage"].0, "1Gi");
     scenario.api::<Pod>().delete("watcher", &DeleteParams::default()).await.unwrap();

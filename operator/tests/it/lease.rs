@@ -1,4 +1,4 @@
-//! Leadership on a real Lease: one leads, the other takes over, and the loser knows.
+//! Tests leader election on a real Lease: one elector leads, another takes over, and the previous leader notices.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ const SETTINGS: LeaseSettings = LeaseSettings {
     retry: Duration::from_millis(200),
 };
 
-/// Of who leads however busy the machine is; nobody waits until it runs out.
-const PATIENT: LeaseSettings =
+/// Timeouts for a leader that must keep its lease on a busy machine. No test waits for them to expire.
+const LONG_LEASE: LeaseSettings =
     LeaseSettings { duration: Duration::from_mins(2), renew_deadline: Duration::from_mins(1), ..SETTINGS };
 
 fn elector(lease: &str, identity: &str, settings: LeaseSettings) -> Elector {
@@ -26,9 +26,9 @@ fn elector(lease: &str, identity: &str, settings: LeaseSettings) -> Elector {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_one_leads_and_another_takes_over_when_it_is_gone() {
+async fn only_one_elector_leads_and_another_takes_over_after_it() {
     let scenario = Scenario::new("lease").await;
-    let (mut first, mut second) = (elector("lease-a", "first", PATIENT), elector("lease-a", "second", PATIENT));
+    let (mut first, mut second) = (elector("lease-a", "first", LONG_LEASE), elector("lease-a", "second", LONG_LEASE));
     first.acquire().await;
     let leases: kube::Api<Lease> = kube::Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     // Both electors retry at the same interval, so the second one tries about as often as the first one renews.
@@ -44,20 +44,20 @@ async fn only_one_leads_and_another_takes_over_when_it_is_gone() {
         lost = first.keep() => panic!("lost: {lost}"),
         () = renewals => {}
     }
-    // Released, it is taken at once; abandoned, after its duration.
+    // A released lease is acquired immediately. An abandoned lease is acquired after its duration.
     first.release().await;
-    tokio::time::timeout(PATIENT.duration, second.acquire()).await.unwrap();
+    tokio::time::timeout(LONG_LEASE.duration, second.acquire()).await.unwrap();
     let mut third = elector("lease-a", "third", SETTINGS);
     let begun = tokio::time::Instant::now();
     third.acquire().await;
-    assert!(begun.elapsed() >= SETTINGS.duration, "taken from a holder that may still work");
+    assert!(begun.elapsed() >= SETTINGS.duration, "acquired the lease while its holder could still be active");
     assert!(matches!(second.keep().await, LeaseError::Taken { holder, .. } if holder == "third"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_overwritten_ends() {
+async fn a_leader_stops_when_its_lease_is_overwritten() {
     let scenario = Scenario::new("lease-overwritten").await;
-    let mut leader = elector("lease-b", "leader", PATIENT);
+    let mut leader = elector("lease-b", "leader", LONG_LEASE);
     leader.acquire().await;
     let leases: kube::Api<Lease> = kube::Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let patch = Patch::Merge(json!({"spec": {"holderIdentity": "other"}}));
@@ -66,12 +66,12 @@ async fn a_leader_that_is_overwritten_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_is_given_back_although_its_version_is_another_than_the_one_known() {
+async fn a_lease_is_released_even_if_its_resource_version_has_changed() {
     let scenario = Scenario::new("lease-given-back").await;
-    let mut leader = elector("lease-d", "leader", PATIENT);
+    let mut leader = elector("lease-d", "leader", LONG_LEASE);
     leader.acquire().await;
     let leases: kube::Api<Lease> = kube::Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
-    // As after a renewal whose answer was not waited for.
+    // Change the resource version, like a renewal whose response was not awaited.
     let patch = Patch::Merge(json!({"metadata": {"annotations": {"example.com/renewed": "once more"}}}));
     leases.patch("lease-d", &PatchParams::default(), &patch).await.unwrap();
     leader.release().await;
@@ -80,17 +80,17 @@ async fn a_lease_is_given_back_although_its_version_is_another_than_the_one_know
 }
 
 #[tokio::test]
-async fn a_lease_is_kept_while_the_leader_has_no_time_for_it_and_given_back_when_it_goes() {
+async fn a_lease_is_renewed_while_the_leaders_runtime_is_blocked_and_released_on_exit() {
     let _scenario = Scenario::new("lease-busy").await;
-    let settings = LeaseSettings { renew_deadline: Duration::from_secs(5), ..PATIENT };
+    let settings = LeaseSettings { renew_deadline: Duration::from_secs(5), ..LONG_LEASE };
     let config = cluster().operator_config();
     let mut leader = Leadership::seek(config, OPERATOR_NAMESPACE, "lease-c", "leader", settings).unwrap();
     let tenure = leader.taken().await.unwrap();
-    // Nothing else of this runtime runs meanwhile.
+    // Block every other task of this runtime.
     std::thread::sleep(settings.renew_deadline * 2);
-    assert!(tenure.lasts(), "lost by being busy");
+    assert!(tenure.lasts(), "the lease was lost while the runtime was blocked");
     let mut next = Elector::new(cluster().operator(), OPERATOR_NAMESPACE, "lease-c", "next", settings);
     let begun = tokio::time::Instant::now();
     tokio::join!(leader.release(), next.acquire());
-    assert!(begun.elapsed() < settings.duration, "not given back");
+    assert!(begun.elapsed() < settings.duration, "the lease was not released");
 }

@@ -1,13 +1,13 @@
-//! What the operator's program writes, as a collector of logs reads it.
+//! Tests the operator binary's log output as a log collector reads it.
 
 use std::process::Command;
 
 use serde_json::Value;
 
 #[test]
-fn why_it_stops_is_a_line_of_its_log() {
+fn a_fatal_error_is_logged_as_json() {
     let mut operator = Command::new(env!("CARGO_BIN_EXE_bizra-operator"));
-    // No cluster is known.
+    // No cluster is configured.
     operator.env_clear().env("KUBECONFIG", "/dev/null");
     let output = operator.arg("run").output().unwrap();
     assert_eq!(output.status.code(), Some(1));

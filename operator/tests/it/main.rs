@@ -1,5 +1,5 @@
-//! The operator against a real etcd and kube-apiserver (and the controller manager's garbage collector). The nodes are
-//! played by a small kubelet of the test: real keys, real reports, a real admin port over mutual TLS.
+//! Tests the operator against a real etcd, kube-apiserver and the controller manager's garbage collector. A small test
+//! kubelet simulates the nodes, with real keys, real key reports and a real admin port over mutual TLS.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -1,4 +1,4 @@
-//! Orders besides the desired state: paused, fenced, hibernated.
+//! Tests the modes that override normal operation: paused, fenced and hibernated.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-async fn order<K>(scenario: &Scenario, name: &str, spec: Value)
+async fn patch_spec<K>(scenario: &Scenario, name: &str, spec: Value)
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
 {
@@ -29,7 +29,7 @@ where
     scenario.api::<K>().patch(name, &PatchParams::default(), &patch).await.unwrap();
 }
 
-/// Name → uid of everything of a kind.
+/// Returns the UID of every object of a kind, by name.
 async fn uids<K>(scenario: &Scenario) -> BTreeMap<String, String>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
@@ -57,13 +57,13 @@ async fn a_paused_network_is_reported_and_left_alone_until_it_is_resumed() {
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 
-    order::<Network>(&scenario, "demo", json!({"reconciliation": "Paused"})).await;
+    patch_spec::<Network>(&scenario, "demo", json!({"reconciliation": "Paused"})).await;
     scenario.wait_for_condition("demo", condition::PAUSED, "True", Some("Paused")).await;
     scenario.wait_for_node("demo-v1", condition::PAUSED, "True", "Paused").await;
     scenario.api::<Pod>().delete("demo-v1", &DeleteParams::default()).await.unwrap();
     scenario.api::<Service>().delete("demo-api", &DeleteParams::default()).await.unwrap();
-    order::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
-    // It goes on to say how things are.
+    patch_spec::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
+    // The operator still updates the status.
     scenario.wait_for_node("demo-v1", condition::READY, "False", "PodMissing").await;
     scenario.wait_for_condition("demo", condition::READY, "False", Some("ValidatorsNotReady")).await;
     scenario.wait_for_condition("demo", condition::RECONCILING, "False", Some("Paused")).await;
@@ -73,7 +73,7 @@ async fn a_paused_network_is_reported_and_left_alone_until_it_is_resumed() {
     let tags = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
     assert!(tags.iter().all(|node| node.spec.template.image.tag.as_deref() == Some("dev")));
 
-    order::<Network>(&scenario, "demo", json!({"reconciliation": "Active"})).await;
+    patch_spec::<Network>(&scenario, "demo", json!({"reconciliation": "Active"})).await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", Some("RevisionCurrent")).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     assert!(scenario.api::<Service>().get_opt("demo-api").await.unwrap().is_some());
@@ -82,7 +82,7 @@ async fn a_paused_network_is_reported_and_left_alone_until_it_is_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fenced_validator_keeps_its_pod_stays_fenced_in_a_new_one_and_holds_up_changes_of_others() {
+async fn a_fenced_validator_keeps_its_pod_stays_fenced_in_a_new_one_and_blocks_other_updates() {
     let scenario = Scenario::new("fenced").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -90,16 +90,16 @@ async fn a_fenced_validator_keeps_its_pod_stays_fenced_in_a_new_one_and_holds_up
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let before = uids::<Pod>(&scenario).await;
 
-    order::<BizraNode>(&scenario, "demo-v3", json!({"signing": "Fenced"})).await;
+    patch_spec::<BizraNode>(&scenario, "demo-v3", json!({"signing": "Fenced"})).await;
     scenario.wait_for_node("demo-v3", condition::FENCED, "True", "Fenced").await;
     scenario.wait_for_node("demo-v3", condition::READY, "False", "Fenced").await;
     scenario.wait_for_condition("demo", condition::READY, "False", Some("ValidatorsNotReady")).await;
     assert_eq!(uids::<Pod>(&scenario).await, before, "nothing was restarted");
 
-    // One of four is fenced: nobody else may go, and the fenced one needs no permit.
-    order::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
+    // With one of four validators fenced, no other may be taken down. The fenced one needs no permit.
+    patch_spec::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "False", Some("WaitingForQuorum")).await;
-    eventually("only the fenced one is changed", || async {
+    eventually("only the fenced validator is updated", || async {
         let now = uids::<Pod>(&scenario).await;
         let changed: Vec<&String> =
             now.iter().filter(|(name, uid)| before[*name] != **uid).map(|(name, _)| name).collect();
@@ -109,16 +109,16 @@ async fn a_fenced_validator_keeps_its_pod_stays_fenced_in_a_new_one_and_holds_up
     .await;
     scenario.wait_for_node("demo-v3", condition::FENCED, "True", "Fenced").await;
     let node = scenario.api::<BizraNode>().get("demo-v3").await.unwrap();
-    assert_eq!(node.spec.signing, bizra_operator::api::Signing::Fenced, "the Network does not take the order back");
+    assert_eq!(node.spec.signing, bizra_operator::api::Signing::Fenced, "the Network must not undo the fence");
 
-    order::<BizraNode>(&scenario, "demo-v3", json!({"signing": "Allowed"})).await;
+    patch_spec::<BizraNode>(&scenario, "demo-v3", json!({"signing": "Allowed"})).await;
     scenario.wait_for_node("demo-v3", condition::READY, "True", "InSync").await;
     gone(&scenario, "demo-v3", condition::FENCED).await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", Some("RevisionCurrent")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hibernated_network_has_no_pods_and_goes_on_where_it_was() {
+async fn a_hibernated_network_has_no_pods_and_resumes_with_its_data() {
     let scenario = Scenario::new("hibernated").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -127,22 +127,22 @@ async fn a_hibernated_network_has_no_pods_and_goes_on_where_it_was() {
     let (genesis, claims) = (scenario.genesis("demo").await, uids::<PersistentVolumeClaim>(&scenario).await);
     let key = scenario.api::<BizraNode>().get("demo-v0").await.unwrap().status.unwrap().public_key;
 
-    order::<Network>(&scenario, "demo", json!({"activity": "Hibernated"})).await;
+    patch_spec::<Network>(&scenario, "demo", json!({"activity": "Hibernated"})).await;
     scenario.wait_for_condition("demo", condition::HIBERNATED, "True", Some("Hibernated")).await;
     scenario.wait_for_condition("demo", condition::READY, "False", Some("Hibernated")).await;
     scenario.wait_for_condition("demo", condition::RECONCILING, "False", Some("Hibernated")).await;
     scenario.wait_for_condition("demo", condition::QUORUM_SAFE, "Unknown", Some("Hibernated")).await;
-    // A changed template waits, and no permit is given or failed for it.
-    order::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
+    // A template change is deferred. No permit is granted for it, and none fails.
+    patch_spec::<Network>(&scenario, "demo", json!({"image": {"repository": "localhost/bizra", "tag": "next"}})).await;
     scenario.wait_for_condition("demo", condition::UP_TO_DATE, "False", Some("Hibernated")).await;
     scenario.reconcile("demo").await;
     assert_eq!(uids::<Pod>(&scenario).await, BTreeMap::new());
     assert_eq!(uids::<PersistentVolumeClaim>(&scenario).await, claims);
     assert_eq!(scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().permit, None);
 
-    order::<Network>(&scenario, "demo", json!({"activity": "Running"})).await;
-    // What worked before comes back, and only then one after the other is changed.
-    eventually("all are there again", || async {
+    patch_spec::<Network>(&scenario, "demo", json!({"activity": "Running"})).await;
+    // The pods return with the last working template, and only then are they updated one at a time.
+    eventually("all pods are recreated", || async {
         let pods = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
         let image = |pod: &Pod| pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
         let images: Vec<String> = pods.iter().map(image).collect();

@@ -1,4 +1,4 @@
-//! What the operator says of hosts and zones, told by the API server's own admission.
+//! Tests the operator's reports on hosts and zones. The API server's admission control supplies the zone of each pod.
 
 use bizra_operator::{
     api::{Network, condition},
@@ -13,7 +13,7 @@ use kube::{Api, api::PostParams};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_host_or_zone_with_a_third_of_the_power_is_told_of() {
+async fn a_host_or_zone_with_a_third_of_the_power_is_reported() {
     let scenario = Scenario::new("placement").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -26,7 +26,7 @@ async fn a_host_or_zone_with_a_third_of_the_power_is_told_of() {
         let host = json!({"metadata": {"name": host, "labels": {"topology.kubernetes.io/zone": zone}}});
         hosts.create(&PostParams::default(), &serde_json::from_value(host).unwrap()).await.unwrap();
     }
-    // As the scheduler does it.
+    // Bind a pod as the scheduler does.
     let bind = |pod: &'static str, host: &'static str| {
         let pods = scenario.api::<Pod>();
         let binding = json!({
@@ -45,11 +45,11 @@ async fn a_host_or_zone_with_a_third_of_the_power_is_told_of() {
 
     bind("demo-v3", "placement-a").await;
     let knows_zones = scenario.has_kubernetes(35).await;
-    let message = eventually("the host is told of", || async {
+    let message = eventually("the host is reported", || async {
         let told = scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().conditions;
         let found = find(&told, condition::POWER_CONCENTRATED).ok_or("no condition")?;
         assert_eq!((found.status.as_str(), found.reason.as_str()), ("True", "HostHoldsThird"));
-        // The zone comes with the binding, from the host's label.
+        // The binding copies the zone from the host's label.
         if found.message.contains("zone east") || !knows_zones { Ok(found.message.clone()) } else { Err("no zone yet") }
     })
     .await;

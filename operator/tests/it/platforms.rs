@@ -1,4 +1,5 @@
-//! What people and platform teams do to a cluster: quotas, tidied manifests, mistakes that are taken back, a second operator.
+//! Tests common actions of users and platform teams: quotas, reformatted manifests, reverted mistakes and a second
+//! operator.
 
 use std::collections::BTreeMap;
 
@@ -30,9 +31,9 @@ async fn change(scenario: &Scenario, spec: Value) {
     scenario.api::<Network>().patch("demo", &PatchParams::default(), &patch).await.unwrap();
 }
 
-/// Waits until the operator has seen the spec as it is now.
-async fn is_seen(scenario: &Scenario) -> Network {
-    eventually("the spec is seen", || async {
+/// Waits until the operator has observed the current spec.
+async fn wait_until_observed(scenario: &Scenario) -> Network {
+    eventually("the spec is observed", || async {
         let network = scenario.api::<Network>().get("demo").await.unwrap();
         let seen = network.status.as_ref().map(|status| status.observed_generation);
         if seen == network.metadata.generation { Ok(network) } else { Err(format!("{seen:?}")) }
@@ -41,14 +42,14 @@ async fn is_seen(scenario: &Scenario) -> Network {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_network_that_a_quota_keeps_from_being_made_says_which() {
+async fn a_network_blocked_by_a_quota_names_the_quota() {
     let scenario = Scenario::new("quota").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let hard = json!({"limits.cpu": "8"});
     let quota = json!({"metadata": {"name": "team"}, "spec": {"hard": hard}});
     let quotas = scenario.api::<ResourceQuota>();
     quotas.create(&PostParams::default(), &serde_json::from_value(quota).unwrap()).await.unwrap();
-    // As the controller of quotas does it.
+    // Set the status as the quota controller does.
     let counted = json!({"status": {"hard": hard, "used": {"limits.cpu": "0"}}});
     quotas.patch_status("team", &PatchParams::default(), &Patch::Merge(counted)).await.unwrap();
 
@@ -66,7 +67,7 @@ async fn a_network_that_a_quota_keeps_from_being_made_says_which() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_same_amounts_in_other_words_restart_nobody() {
+async fn equal_quantities_in_another_notation_restart_no_pod() {
     let scenario = Scenario::new("words").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -78,17 +79,17 @@ async fn the_same_amounts_in_other_words_restart_nobody() {
     let before = scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", None).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     change(&scenario, resources(json!(1), "1Gi")).await;
-    let after = is_seen(&scenario).await;
+    let after = wait_until_observed(&scenario).await;
     let revision = |network: &Network| network.status.as_ref().unwrap().revision.clone();
     assert_eq!(revision(&after), revision(&before));
     assert!(find(&after.status.unwrap().conditions, condition::UP_TO_DATE).unwrap().status == "True");
-    // An amount that is another is another revision.
+    // A different quantity creates a new revision.
     change(&scenario, resources(json!(1), "1G")).await;
-    assert_ne!(revision(&is_seen(&scenario).await), revision(&before));
+    assert_ne!(revision(&wait_until_observed(&scenario).await), revision(&before));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_size_that_was_a_mistake_can_be_taken_back() {
+async fn a_mistaken_volume_size_can_be_reverted() {
     let scenario = Scenario::new("typo").await;
     let class = json!({
         "metadata": {"name": "typo"}, "provisioner": "test.bizra.io/none", "allowVolumeExpansion": true,
@@ -104,7 +105,7 @@ async fn a_size_that_was_a_mistake_can_be_taken_back() {
     scenario.create_network("demo", spec).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let asked = async |wanted: &str| {
-        eventually(&format!("every claim asks for {wanted}"), || async {
+        eventually(&format!("every PVC requests {wanted}"), || async {
             let all = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap().items;
             let request = |claim: PersistentVolumeClaim| claim.spec?.resources?.requests?.get("storage").cloned();
             let found: Vec<String> = all.into_iter().filter_map(request).map(|size| size.0).collect();
@@ -116,19 +117,19 @@ async fn a_size_that_was_a_mistake_can_be_taken_back() {
     asked("100Ti").await;
     change(&scenario, sized("10Gi")).await;
     if !scenario.has_kubernetes(32).await {
-        // Such an API server lets no claim ask for less. Nothing else waits for that.
+        // Before Kubernetes 1.32, the request of a PVC cannot be reduced. That must not block other changes.
         change(&scenario, json!({"log": "debug"})).await;
-        is_seen(&scenario).await;
+        wait_until_observed(&scenario).await;
         scenario.wait_for_condition("demo", condition::UP_TO_DATE, "True", None).await;
         scenario.wait_for_condition("demo", condition::READY, "True", None).await;
         return;
     }
     asked("10241Mi").await;
-    // What has grown stays.
+    // A volume that has already grown keeps its size.
     change(&scenario, sized("20Gi")).await;
     asked("20Gi").await;
     change(&scenario, sized("10Gi")).await;
-    is_seen(&scenario).await;
+    wait_until_observed(&scenario).await;
     asked("20Gi").await;
 }
 
@@ -152,8 +153,8 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
     let namespace = ObjectMeta { name: Some(elsewhere.to_owned()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata: namespace, ..Namespace::default() };
     Api::<Namespace>::all(scenario.admin.clone()).create(&PostParams::default(), &namespace).await.unwrap();
-    let _second = scenario.operator_at_home_in(elsewhere);
-    eventually("the second says that it leaves the network alone", || async {
+    let _second = scenario.operator_installed_in(elsewhere);
+    eventually("the second operator reports that it ignores the network", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
         if reasons.iter().any(|reason| reason == "OperatedElsewhere") { Ok(()) } else { Err(reasons.join(", ")) }
@@ -162,7 +163,7 @@ async fn a_second_operator_leaves_the_networks_of_the_first_alone() {
     scenario.reconcile("demo").await;
     assert_eq!(state().await, before);
     let secrets = Api::<Secret>::namespaced(scenario.admin.clone(), elsewhere).list(&ListParams::default()).await;
-    assert!(secrets.unwrap().items.is_empty(), "it has made an authority of its own");
+    assert!(secrets.unwrap().items.is_empty(), "the second operator created its own CA");
     let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap();
     assert_eq!(nodes.items.len(), 4);
 }
@@ -180,12 +181,12 @@ async fn a_full_node_whose_host_was_deleted_is_replaced() {
     let pools = scenario.api::<NodePool>();
     pools.create(&PostParams::default(), &serde_json::from_value(pool).unwrap()).await.unwrap();
     scenario.wait_for_node("readers-0", condition::READY, "True", "InSync").await;
-    // Whoever removes a host removes its pods.
+    // Deleting a Kubernetes node also deletes its pods.
     kubelet.stranded.lock().unwrap().insert("readers-0".to_owned());
     scenario.api::<Pod>().delete("readers-0", &DeleteParams::default().grace_period(0)).await.unwrap();
     scenario.wait_for_node("readers-0", condition::DEGRADED, "True", "HostUnreachable").await;
     scenario.wait_for_node("readers-1", condition::READY, "True", "InSync").await;
-    eventually("the lost one is gone, and its volume is not", || async {
+    eventually("the lost BizraNode is deleted", || async {
         let node = scenario.api::<BizraNode>().get_opt("readers-0").await.unwrap();
         if node.is_none() { Ok(()) } else { Err("still there") }
     })
@@ -194,10 +195,10 @@ async fn a_full_node_whose_host_was_deleted_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_that_gives_ids_to_pods_takes_those_of_the_operator() {
+async fn pods_are_admitted_on_a_platform_that_assigns_user_ids() {
     let scenario = Scenario::new("ids").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
-    // As OpenShift's restricted profile, as far as a policy can be like it.
+    // Approximate OpenShift's restricted profile with an admission policy.
     let policy = json!({
         "metadata": {"name": "no-own-ids"},
         "spec": {
@@ -219,11 +220,11 @@ async fn a_cluster_that_gives_ids_to_pods_takes_those_of_the_operator() {
     policies.create(&PostParams::default(), &serde_json::from_value(policy).unwrap()).await.unwrap();
     let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(scenario.admin.clone());
     bindings.create(&PostParams::default(), &serde_json::from_value(binding).unwrap()).await.unwrap();
-    // A policy counts a moment after it was made.
+    // A policy takes effect shortly after it is created.
     let own = json!({"metadata": {"name": "own"}, "spec": {"securityContext": {"runAsUser": 1}, "containers": [{"name": "a", "image": "a"}]}});
     let own: Pod = serde_json::from_value(own).unwrap();
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    eventually("the policy counts", || async {
+    eventually("the policy takes effect", || async {
         if scenario.api::<Pod>().create(&dry_run, &own).await.is_err() { Ok(()) } else { Err("not yet") }
     })
     .await;
@@ -237,7 +238,7 @@ async fn a_cluster_that_gives_ids_to_pods_takes_those_of_the_operator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn definitions_that_lack_a_field_are_told_from_those_that_have_all() {
+async fn fields_missing_from_the_installed_crds_are_detected() {
     let scenario = Scenario::new("fields").await;
     let mut ours = definitions().unwrap();
     assert_eq!(unknown_fields(&scenario.admin, &ours).await.unwrap(), Vec::<String>::new());

@@ -1,4 +1,4 @@
-//! The network policy on a real API server: there, kept, and gone when it is not wanted.
+//! Tests the `NetworkPolicy` on a real API server: it is created, restored after drift and deleted when disabled.
 
 use std::sync::atomic::Ordering;
 
@@ -23,7 +23,7 @@ async fn set(scenario: &Scenario, spec: serde_json::Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_not_wanted() {
+async fn the_network_policy_is_restored_after_drift_and_deleted_when_disabled() {
     let scenario = Scenario::new("policy").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let (client, ledger) = counting(cluster().operator());
@@ -35,7 +35,7 @@ async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_no
     let spec = made.spec.clone().unwrap();
     assert_eq!(spec.policy_types.as_deref(), Some(&["Ingress".to_owned(), "Egress".to_owned()][..]));
 
-    // What the API server made of it is what was asked for: nothing is written at rest.
+    // The stored policy matches the desired one, so an idle operator writes nothing.
     scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let poke = Patch::Merge(json!({"metadata": {"labels": {"example.org/poke": "1"}}}));
@@ -44,7 +44,7 @@ async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_no
     let written = ledger.written.lock().unwrap()[before..].to_vec();
     assert!(written.iter().all(|write| !write.contains("networkpolicies")), "{written:?}");
 
-    // Another hand that opens it, beside what the operator asks for or instead of it.
+    // Manual edits that loosen the policy are reverted, whether they add to the operator's rules or replace them.
     for hole in [
         json!({"spec": {"ingress": [{}]}}),
         json!({"spec": {"egress": [{}]}}),
@@ -52,20 +52,20 @@ async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_no
         json!({"spec": {"podSelector": {"matchLabels": {"no": "body"}}}}),
     ] {
         policies.patch("demo-nodes", &PatchParams::default(), &Patch::Merge(&hole)).await.unwrap();
-        eventually("the hole is closed", || async {
+        eventually("the policy is restored", || async {
             let now = policies.get("demo-nodes").await.unwrap().spec.unwrap();
             if now == spec { Ok(()) } else { Err(format!("{hole}: {now:?}")) }
         })
         .await;
     }
     policies.delete("demo-nodes", &DeleteParams::default()).await.unwrap();
-    eventually("it is back", || async {
+    eventually("the policy is recreated", || async {
         let now = policies.get_opt("demo-nodes").await.unwrap();
         if now.is_some_and(|now| now.uid() != made.uid()) { Ok(()) } else { Err("not there") }
     })
     .await;
 
-    // A peer that cannot be: nobody is let in by it, and the Network says so until it is mended.
+    // An invalid peer admits no traffic, and the Network reports it until it is fixed.
     set(&scenario, json!({"clients": [{"ipBlock": {"cidr": "10.0.0.1/8"}}]})).await;
     let network =
         scenario.wait_for_condition("demo", condition::STALLED, "True", Some("InvalidNetworkPolicyPeer")).await;
@@ -75,10 +75,11 @@ async fn the_policy_of_a_network_is_kept_against_drift_and_removed_when_it_is_no
     scenario.wait_for_condition("demo", condition::STALLED, "False", None).await;
 
     set(&scenario, json!({"mode": "Disabled"})).await;
-    eventually("it is gone", || async {
+    eventually("the policy is deleted", || async {
         if policies.get_opt("demo-nodes").await.unwrap().is_none() { Ok(()) } else { Err("there") }
     })
     .await;
     set(&scenario, json!({"mode": "DefaultDeny"})).await;
-    eventually("it is back", || async { policies.get("demo-nodes").await.map_err(|error| error.to_string()) }).await;
+    eventually("the policy exists", || async { policies.get("demo-nodes").await.map_err(|error| error.to_string()) })
+        .await;
 }

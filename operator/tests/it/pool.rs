@@ -1,4 +1,4 @@
-//! Pools of full nodes: made, scaled as `kubectl scale` and as a real autoscaler do it, changed, removed.
+//! Tests pools of full nodes: creation, scaling by `kubectl scale` and by a real autoscaler, updates and deletion.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
     scenario.api::<NodePool>().create(&PostParams::default(), &pool).await.unwrap();
 }
 
-/// Waits until the pool has this condition for its present spec.
+/// Waits until the pool has this condition for its current spec.
 async fn wait_for_pool(scenario: &Scenario, name: &str, type_: &str, status: &str, reason: &str) -> NodePool {
     eventually(&format!("{name}: {type_}={status} {reason}"), || async {
         let pool = scenario.api::<NodePool>().get(name).await.unwrap();
@@ -60,13 +60,13 @@ async fn wait_until_ready(scenario: &Scenario, name: &str, replicas: i32) -> Nod
     .await
 }
 
-/// What `kubectl scale nodepool NAME --replicas N` sends.
+/// Sends the same request as `kubectl scale nodepool NAME --replicas N`.
 async fn scale(scenario: &Scenario, name: &str, replicas: i32) -> Result<(), kube::Error> {
     let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
     scenario.api::<NodePool>().patch_scale(name, &PatchParams::default(), &patch).await.map(drop)
 }
 
-/// Names of the pool's nodes, and the uids of their volume claims by name.
+/// Returns the names of the pool's nodes and the UIDs of their PVCs by name.
 async fn nodes_and_claims(scenario: &Scenario, pool: &str) -> (Vec<String>, BTreeMap<String, String>) {
     let prefix = format!("{pool}-");
     let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
@@ -76,9 +76,9 @@ async fn nodes_and_claims(scenario: &Scenario, pool: &str) -> (Vec<String>, BTre
     (nodes, claims.map(|claim| (claim.name_any(), claim.uid().unwrap())).collect())
 }
 
-/// Waits until a validator's configuration lists exactly these nodes among those that follow.
+/// Waits until a validator's configuration lists exactly these full nodes as peers.
 async fn wait_until_listed(scenario: &Scenario, expected: &[&str]) {
-    eventually("a validator lists the nodes that follow", || async {
+    eventually("a validator lists the full nodes", || async {
         let config = scenario.api::<ConfigMap>().get("demo-v0-config").await.unwrap();
         let file: toml::Table = toml::from_str(&config.data.unwrap()["node.toml"]).unwrap();
         let peers = file["peers"].as_array().unwrap().iter().map(|peer| peer["name"].as_str().unwrap());
@@ -94,7 +94,7 @@ async fn pods(scenario: &Scenario, selector: &str) -> Vec<Pod> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pool_is_scaled_through_its_subresource_and_volumes_stay() {
+async fn a_pool_is_scaled_through_its_subresource_and_keeps_its_volumes() {
     let scenario = Scenario::new("pool").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -116,7 +116,7 @@ async fn a_pool_is_scaled_through_its_subresource_and_volumes_stay() {
     wait_until_listed(&scenario, &["readers-0", "readers-1", "readers-2"]).await;
     let seen = scenario.api::<NodePool>().get_scale("readers").await.unwrap().status.unwrap();
     assert_eq!(seen.replicas, 3);
-    assert_eq!(pods(&scenario, &seen.selector.unwrap()).await.len(), 3, "the selector of autoscalers finds the pods");
+    assert_eq!(pods(&scenario, &seen.selector.unwrap()).await.len(), 3, "the scale selector matches the pods");
     let (_, claims) = nodes_and_claims(&scenario, "readers").await;
     assert_eq!(claims.len(), 3);
 
@@ -124,8 +124,8 @@ async fn a_pool_is_scaled_through_its_subresource_and_volumes_stay() {
     wait_until_ready(&scenario, "readers", 1).await;
     wait_until_listed(&scenario, &["readers-0"]).await;
     let (nodes, left) = nodes_and_claims(&scenario, "readers").await;
-    assert_eq!(nodes, ["readers-0"], "the highest ordinals have gone");
-    assert_eq!(left, claims, "every volume stays");
+    assert_eq!(nodes, ["readers-0"], "the highest ordinals are removed");
+    assert_eq!(left, claims, "every volume is kept");
     eventually("their pods are gone", || async {
         let names: Vec<String> =
             pods(&scenario, "bizra.io/pool=readers").await.iter().map(ResourceExt::name_any).collect();
@@ -135,7 +135,7 @@ async fn a_pool_is_scaled_through_its_subresource_and_volumes_stay() {
 
     scale(&scenario, "readers", 2).await.unwrap();
     wait_until_ready(&scenario, "readers", 2).await;
-    assert_eq!(nodes_and_claims(&scenario, "readers").await.1, claims, "a node that comes back has its volume back");
+    assert_eq!(nodes_and_claims(&scenario, "readers").await.1, claims, "a recreated node reuses its volume");
     let refused = scale(&scenario, "readers", 101).await.unwrap_err().to_string();
     assert!(refused.contains("a pool has at most 100 nodes; set spec.replicas to 100 or less"), "{refused}");
 
@@ -147,7 +147,7 @@ async fn a_pool_is_scaled_through_its_subresource_and_volumes_stay() {
     })
     .await;
     wait_until_listed(&scenario, &[]).await;
-    assert_eq!(validators().await, validators_before, "no validator is made anew for who follows");
+    assert_eq!(validators().await, validators_before, "scaling a pool must not recreate validator pods");
     assert_eq!(nodes_and_claims(&scenario, "readers").await.1, claims);
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 }
@@ -160,7 +160,7 @@ async fn an_autoscaler_scales_a_pool() {
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     create_pool(&scenario, "readers", json!({"replicas": 1})).await;
     wait_until_ready(&scenario, "readers", 1).await;
-    // Without metrics it keeps to its bounds, and finds and writes the scale as ever.
+    // Without metrics, the autoscaler only enforces its bounds, but it reads and writes the scale subresource as usual.
     let scaler = json!({
         "apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "readers"},
         "spec": {
@@ -236,13 +236,13 @@ async fn a_new_image_reaches_one_full_node_at_a_time_and_a_broken_one_only_one()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pool_that_cannot_be_made_keeps_no_other_from_being_made() {
+async fn an_invalid_pool_does_not_block_other_pools() {
     let scenario = Scenario::new("pool-malformed").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     create_pool(&scenario, "astray", json!({"networkRef": {"name": "no-such-network"}})).await;
-    // No pod can be made from this; the schema does not know.
+    // The CRD schema accepts this toleration, but pod validation rejects it.
     create_pool(&scenario, "refused", json!({"tolerations": [{"key": "not a key"}]})).await;
     let held: BizraNode = serde_json::from_value(json!({
         "apiVersion": "bizra.io/v1alpha1", "kind": "BizraNode", "metadata": {"name": "held-0"},
@@ -259,6 +259,6 @@ async fn a_pool_that_cannot_be_made_keeps_no_other_from_being_made() {
     wait_for_pool(&scenario, "held", condition::STALLED, "True", "NameTaken").await;
     scenario.wait_for_node("held-1", condition::READY, "True", "InSync").await;
     let untouched = scenario.api::<BizraNode>().get("held-0").await.unwrap();
-    assert_eq!(untouched.metadata.owner_references, None, "what is somebody else's stays so");
+    assert_eq!(untouched.metadata.owner_references, None, "a foreign BizraNode must not be adopted");
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
 }

@@ -1,4 +1,5 @@
-//! Projections on a real API server: accepted as they are written, kept, and gone with the wish for them.
+//! Tests projections on a real API server: their objects are accepted unchanged, restored after drift and deleted when
+//! they are removed from the spec.
 
 use std::sync::atomic::Ordering;
 
@@ -25,9 +26,9 @@ fn projection(name: &str, sink: &str) -> Value {
     json!({"name": name, "sink": sink, "secret": {"name": "store"}, "resources": {"requests": {"cpu": "0.5"}}})
 }
 
-/// Waits until there are these Deployments and no others.
+/// Waits until exactly these Deployments exist.
 async fn deployed(scenario: &Scenario, wanted: &[&str]) {
-    eventually(&format!("there are {wanted:?}"), || async {
+    eventually(&format!("the Deployments are {wanted:?}"), || async {
         let there = scenario.api::<Deployment>().list(&ListParams::default()).await.unwrap();
         let there: Vec<String> = there.iter().map(ResourceExt::name_any).collect();
         if there == wanted { Ok(()) } else { Err(there.join(", ")) }
@@ -36,7 +37,7 @@ async fn deployed(scenario: &Scenario, wanted: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn projections_come_one_by_one_and_go_again() {
+async fn projections_are_created_and_removed_individually() {
     let scenario = Scenario::new("projections").await;
     let (client, ledger) = counting(cluster().operator());
     let _operator = scenario.operator_with(client);
@@ -45,7 +46,7 @@ async fn projections_come_one_by_one_and_go_again() {
     deployed(&scenario, &["demo-projection-events", "demo-projection-sql"]).await;
     scenario.wait_for_condition("demo", condition::PROJECTIONS_READY, "False", Some("NoFullNode")).await;
 
-    // What the API server made of them is what was asked for: nothing is written at rest.
+    // The stored objects match the desired ones, so an idle operator writes nothing.
     scenario.reconcile("demo").await;
     let before = ledger.writes.load(Ordering::SeqCst);
     let deployments = scenario.api::<Deployment>();
@@ -67,7 +68,7 @@ async fn projections_come_one_by_one_and_go_again() {
     deployed(&scenario, &["demo-projection-sql"]).await;
     set(&scenario, Value::Null).await;
     deployed(&scenario, &[]).await;
-    eventually("nothing else is left", || async {
+    eventually("the Service and NetworkPolicy are deleted", || async {
         let service = scenario.api::<Service>().get_opt("demo-full-nodes").await.unwrap().is_some();
         let policy = scenario.api::<NetworkPolicy>().get_opt("demo-projections").await.unwrap().is_some();
         if service || policy { Err(format!("{service}, {policy}")) } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! What outlives a deletion, and who may use it again.
+//! Tests which objects outlive the deletion of a Network, and which Networks may reuse them.
 
 use bizra_operator::{
     api::{BizraNode, Network, StorageSpec, condition},
@@ -38,7 +38,7 @@ where
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_network_applied_again_continues_its_chain_and_another_chain_is_refused() {
+async fn a_recreated_network_continues_its_chain_and_another_chain_is_rejected() {
     let scenario = Scenario::new("retention").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -57,7 +57,7 @@ async fn a_network_applied_again_continues_its_chain_and_another_chain_is_refuse
     let claims = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap().items;
     assert_eq!(claims.len(), 4, "the volumes are retained");
 
-    // Another chain, or the same one from other money, does not get the data.
+    // A Network with another chain ID, or with other genesis accounts, cannot use the data.
     scenario.create_network("demo", json!({"chainId": "demo-2"})).await;
     let refused = scenario.wait_for_condition("demo", condition::STALLED, "True", Some("DataFromAnotherChain")).await;
     assert_eq!(refused.status.unwrap().validators.ready, 0);
@@ -77,7 +77,7 @@ async fn a_network_applied_again_continues_its_chain_and_another_chain_is_refuse
     let uids = |claims: &[PersistentVolumeClaim]| claims.iter().map(ResourceExt::uid).collect::<Vec<_>>();
     assert_eq!(uids(&again), uids(&claims));
 
-    // A genesis that is lost is not made anew.
+    // A lost genesis is not regenerated.
     networks.delete("demo", &DeleteParams::background()).await.unwrap();
     gone::<Pod>(&scenario, "the pods are gone again").await;
     scenario.api::<ConfigMap>().delete("demo-genesis", &DeleteParams::default()).await.unwrap();
@@ -87,7 +87,7 @@ async fn a_network_applied_again_continues_its_chain_and_another_chain_is_refuse
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mistaken_network_that_is_deleted_with_its_data_leaves_those_of_the_former_chain() {
+async fn deleting_a_mistaken_network_with_its_data_keeps_the_data_of_the_previous_chain() {
     let scenario = Scenario::new("mistaken").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -105,7 +105,7 @@ async fn a_mistaken_network_that_is_deleted_with_its_data_leaves_those_of_the_fo
     gone::<BizraNode>(&scenario, "the BizraNodes are gone").await;
     gone::<Pod>(&scenario, "the pods are gone").await;
 
-    // Stalled from the beginning, it holds nothing back that its deletion would have to wait for.
+    // This Network is stalled from the start. It owns no data, so it has no finalizer.
     let mistaken = json!({"chainId": "demo-2", "deletionPolicy": "Delete", "validators": 7});
     scenario.create_network("demo", mistaken.clone()).await;
     let stalled = scenario.wait_for_condition("demo", condition::STALLED, "True", Some("DataFromAnotherChain")).await;
@@ -114,14 +114,14 @@ async fn a_mistaken_network_that_is_deleted_with_its_data_leaves_those_of_the_fo
     gone::<Network>(&scenario, "the mistaken Network is gone").await;
     assert_eq!(uids().await, volumes);
 
-    // Another has begun to make volumes of its own beside the retained ones.
+    // A second mistaken Network has already created its own PVCs alongside the retained ones.
     for ordinal in 4..7 {
         let node = format!("demo-v{ordinal}");
         let own = claim::claim(&node, &scenario.namespace, "demo", "demo-2", &StorageSpec::default());
         claims.create(&PostParams::default(), &own).await.unwrap();
     }
     scenario.create_network("demo", mistaken).await;
-    eventually("its data waits for its end", || async {
+    eventually("the Network has a finalizer", || async {
         let network = networks.get("demo").await.unwrap();
         if network.finalizers().is_empty() { Err("no finalizer") } else { Ok(()) }
     })
@@ -133,8 +133,8 @@ async fn a_mistaken_network_that_is_deleted_with_its_data_leaves_those_of_the_fo
         if left.len() <= volumes.len() { Ok(()) } else { Err(format!("{left:?}")) }
     })
     .await;
-    assert_eq!(uids().await, volumes, "and no other");
-    eventually("people are told what was kept", || async {
+    assert_eq!(uids().await, volumes, "the retained volumes must be kept");
+    eventually("an Event lists the retained data", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let told = events.iter().find(|event| event.reason.as_deref() == Some("DataKept"));
         told.and_then(|event| event.note.clone())
@@ -145,7 +145,7 @@ async fn a_mistaken_network_that_is_deleted_with_its_data_leaves_those_of_the_fo
 
     scenario.create_network("demo", spec).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
-    assert_eq!((scenario.genesis("demo").await, uids().await), (genesis, volumes), "the first chain goes on");
+    assert_eq!((scenario.genesis("demo").await, uids().await), (genesis, volumes), "the first chain continues");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -171,7 +171,7 @@ async fn the_policy_delete_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_authority_whose_network_is_gone_is_swept_and_one_of_a_namespace_that_is_not_watched_is_not() {
+async fn the_ca_of_a_deleted_network_is_removed_only_in_watched_namespaces() {
     let scenario = Scenario::new("sweep").await;
     let secrets: Api<Secret> = Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let authority = |namespace: &str| {
@@ -193,11 +193,11 @@ async fn an_authority_whose_network_is_gone_is_swept_and_one_of_a_namespace_that
         secrets.create(&PostParams::default(), secret).await.unwrap();
     }
     let _operator = scenario.operator();
-    eventually("the authority is gone", || async {
+    eventually("the CA is deleted", || async {
         let left = secrets.get_opt(&own.name_any()).await.unwrap();
         if left.is_none() { Ok(()) } else { Err("it is there") }
     })
     .await;
-    assert!(secrets.get_opt(&foreign.name_any()).await.unwrap().is_some(), "another operator's");
+    assert!(secrets.get_opt(&foreign.name_any()).await.unwrap().is_some(), "another operator's CA is kept");
     secrets.delete(&foreign.name_any(), &DeleteParams::default()).await.unwrap();
 }

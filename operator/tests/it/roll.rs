@@ -1,4 +1,4 @@
-//! Planned changes: one node at a time, with a permit, and back if it does not work.
+//! Tests rolling updates: one node at a time, each with a permit, and a rollback on failure.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use kube::{
 };
 use serde_json::json;
 
-/// Name → uid and image of every pod.
+/// Returns the UID and image of every pod, by name.
 async fn pods(scenario: &Scenario) -> BTreeMap<String, (String, String)> {
     let list = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
     list.into_iter()
@@ -36,7 +36,7 @@ async fn set_tag(scenario: &Scenario, tag: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_eviction_hits_the_pod_it_was_meant_for_and_no_later_one_of_its_name() {
+async fn an_eviction_does_not_affect_a_later_pod_with_the_same_name() {
     let scenario = Scenario::new("evict").await;
     let pods = scenario.api::<Pod>();
     let pod = json!({
@@ -57,13 +57,14 @@ async fn an_eviction_hits_the_pod_it_was_meant_for_and_no_later_one_of_its_name(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_eviction_is_told_and_tried_again_soon() {
+async fn a_rejected_eviction_is_reported_and_retried_soon() {
     let scenario = Scenario::new("eviction-refused").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
-    // Somebody's policy covers all pods of the namespace, and the API server evicts none that two budgets cover.
+    // A third-party budget covers all pods in the namespace. The API server does not evict a pod that two budgets
+    // cover.
     let budgets = scenario.api::<PodDisruptionBudget>();
     let budget = json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "of-a-policy"},
@@ -72,7 +73,7 @@ async fn a_refused_eviction_is_told_and_tried_again_soon() {
     budgets.create(&PostParams::default(), &serde_json::from_value(budget).unwrap()).await.unwrap();
     let before = pods(&scenario).await;
     set_tag(&scenario, "next").await;
-    eventually("the refusal is told", || async {
+    eventually("the rejection is reported", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let refused = events.into_iter().find(|event| event.reason.as_deref() == Some("EvictionRefused"));
         refused.filter(|event| event.note.as_ref().unwrap().contains("more than one PodDisruptionBudget")).ok_or("none")
@@ -85,7 +86,7 @@ async fn a_refused_eviction_is_told_and_tried_again_soon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_node_that_claims_all_power_neither_allows_nor_stops_a_change() {
+async fn a_full_node_that_claims_all_power_neither_allows_nor_blocks_a_rollout() {
     let scenario = Scenario::new("boastful").await;
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -101,7 +102,7 @@ async fn a_full_node_that_claims_all_power_neither_allows_nor_stops_a_change() {
     let reader = scenario.wait_for_node("reader", condition::READY, "True", "InSync").await;
     assert_eq!(reader.status.unwrap().power.as_deref(), Some("0"));
 
-    // Two of four are left, whoever goes.
+    // With two of four validators unreachable, no eviction can leave a quorum.
     for name in ["demo-v2", "demo-v3"] {
         kubelet.silent.lock().unwrap().insert(name.to_owned());
         scenario.wait_for_node(name, condition::READY, "Unknown", "Unreachable").await;
@@ -117,7 +118,7 @@ async fn a_full_node_that_claims_all_power_neither_allows_nor_stops_a_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_one_and_is_taken_back() {
+async fn a_new_image_rolls_out_one_node_at_a_time_and_a_broken_one_is_rolled_back_after_one_node() {
     let scenario = Scenario::new("roll").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -130,7 +131,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
         let network = scenario.api::<Network>().get("demo").await.unwrap();
         let now = pods(&scenario).await;
         let status = network.status.unwrap_or_default();
-        // Whatever is down or other than before and not in sync again is the one with the permit.
+        // Only the node with the permit may be down or out of sync.
         let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
         let down: Vec<String> = nodes
             .iter()
@@ -151,7 +152,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
     assert_eq!(status.good_revision, status.revision);
     let good = status.good_revision.unwrap();
     let after = pods(&scenario).await;
-    assert!(before.iter().all(|(name, (uid, _))| after[name].0 != *uid), "every pod was made anew");
+    assert!(before.iter().all(|(name, (uid, _))| after[name].0 != *uid), "every pod must be recreated");
 
     // An image that cannot be pulled. Only now is the deadline short, so a slow machine rolls back no working image.
     let deadline = Patch::Merge(json!({"spec": {"updateDeadlineSeconds": 10}}));
@@ -166,7 +167,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
     let failed = stopped.status.unwrap().failed_revision.unwrap();
     assert!(failed.message.contains("ErrImagePull"), "{}", failed.message);
     assert_eq!(failed.rolled_back_to.as_ref(), Some(&good));
-    eventually("the node runs the former image again", || async {
+    eventually("the node runs the previous image again", || async {
         let now = pods(&scenario).await;
         let back = now.len() == 4 && now.values().all(|(_, image)| image == "localhost/bizra:next");
         if back { Ok(()) } else { Err(format!("{now:?}")) }
@@ -178,7 +179,7 @@ async fn a_new_image_reaches_one_node_at_a_time_and_a_broken_one_reaches_only_on
         now.iter().filter(|(name, (uid, _))| after[*name].0 != *uid).map(|(name, _)| name).collect();
     assert_eq!(touched, [&failed.node], "no second node was touched");
 
-    // A spec that works goes on by itself.
+    // The rollout resumes automatically once the spec works again.
     set_tag(&scenario, "next").await;
     scenario.wait_for_condition("demo", condition::STALLED, "False", None).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;

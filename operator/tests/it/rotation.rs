@@ -1,4 +1,4 @@
-//! Authorities and certificates are replaced while every node runs on.
+//! Tests the rotation of CAs and certificates while all nodes keep running.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ async fn pods(scenario: &Scenario) -> Vec<Option<String>> {
     uids
 }
 
-/// Generations of the authorities that are kept.
+/// Returns the generations of the stored CAs.
 async fn generations(scenario: &Scenario, network: &Network) -> Vec<String> {
     let secrets: Api<Secret> = Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let selector = format!("bizra.io/network-uid={}", network.uid().unwrap());
@@ -44,7 +44,7 @@ async fn set(scenario: &Scenario, spec: serde_json::Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn authorities_and_certificates_are_replaced_with_an_overlap_and_without_a_restart() {
+async fn cas_and_certificates_are_rotated_with_an_overlap_and_without_a_restart() {
     let scenario = Scenario::new("rotation").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -54,9 +54,9 @@ async fn authorities_and_certificates_are_replaced_with_an_overlap_and_without_a
     let (first, before) = (certificates(&scenario).await, pods(&scenario).await);
     assert_eq!(generations(&scenario, &network).await, ["1"]);
 
-    // On request. The fake nodes refuse to be given a certificate that they cannot verify.
+    // Request a rotation. The simulated nodes reject a certificate that they cannot verify.
     set(&scenario, json!({"rotation": 1})).await;
-    eventually("one authority is left, and it is the second", || async {
+    eventually("only the second CA remains", || async {
         let kept = generations(&scenario, &network).await;
         let now = certificates(&scenario).await;
         let one = now["ca.crt"].matches("BEGIN").count() == 1;
@@ -102,7 +102,7 @@ async fn certificates_are_renewed_before_they_expire_without_a_restart() {
     let leaf = inspect(&short_lived["demo-v0.crt"]).unwrap();
     let now = || u64::try_from(k8s_openapi::jiff::Timestamp::now().as_second()).unwrap();
     tokio::time::sleep(std::time::Duration::from_secs(leaf.renew_at().saturating_sub(now()))).await;
-    eventually("certificates that were renewed before they ended", || async {
+    eventually("the certificates are renewed", || async {
         let next = certificates(&scenario).await;
         if (0..4).all(|ordinal| next[&format!("demo-v{ordinal}.crt")] != short_lived[&format!("demo-v{ordinal}.crt")]) {
             assert!(now() < leaf.not_after, "the certificate expired before its renewal");
@@ -112,14 +112,14 @@ async fn certificates_are_renewed_before_they_expire_without_a_restart() {
         }
     })
     .await;
-    assert_eq!(pods(&scenario).await, before, "no pod was made anew");
+    assert_eq!(pods(&scenario).await, before, "no pod was recreated");
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap();
     assert_eq!(nodes.items.len(), 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_authority_that_cannot_be_read_is_told_of_until_it_can() {
+async fn an_unreadable_ca_is_reported_until_it_is_restored() {
     let scenario = Scenario::new("unreadable").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();
@@ -132,7 +132,7 @@ async fn an_authority_that_cannot_be_read_is_told_of_until_it_can() {
     let replace = async |secret: &Secret| {
         secrets.delete(&secret.name_any(), &DeleteParams::default()).await.unwrap();
         secrets.create(&PostParams::default(), secret).await.unwrap();
-        // Nobody watches Secrets; a change of the spec wakes the operator.
+        // The operator does not watch Secrets, so change the spec to trigger a reconcile.
         let note =
             json!({"spec": {"service": {"annotations": {"example.test/secret": secret.data.is_some().to_string()}}}});
         scenario.api::<Network>().patch("demo", &PatchParams::default(), &Patch::Merge(note)).await.unwrap();
@@ -142,7 +142,7 @@ async fn an_authority_that_cannot_be_read_is_told_of_until_it_can() {
     let told = scenario.wait_for_condition("demo", condition::STALLED, "True", Some("AuthorityUnreadable")).await;
     let message = find(&told.status.unwrap().conditions, condition::STALLED).unwrap().message.clone();
     assert!(message.contains(&sound.name_any()) && message.contains("ca.crt"), "{message}");
-    assert_eq!(certificates(&scenario).await, before, "nothing is signed in its place");
+    assert_eq!(certificates(&scenario).await, before, "no replacement CA may issue certificates");
     replace(&sound).await;
     scenario.wait_for_condition("demo", condition::STALLED, "False", None).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;

@@ -1,4 +1,5 @@
-//! An install for named namespaces: what the chart grants then is enough, and nothing of it reaches beyond them.
+//! Tests an installation limited to named namespaces: the chart's RBAC permissions are sufficient and apply nowhere
+//! else.
 
 use std::{path::Path, process::Command, time::Duration};
 
@@ -27,10 +28,10 @@ use serde_json::{Value, json};
 
 const CHART: &str = "../charts/bizra-operator";
 
-/// Namespace and release of the install.
+/// The namespace of the installation.
 const OWN: &str = "bizra-scoped";
 
-/// Helm: the one that `BIZRA_HELM` names, or that of the test cluster.
+/// Returns a command for the Helm binary in `BIZRA_HELM`, or else the one that comes with the test cluster.
 pub(crate) fn helm() -> Command {
     if let Some(program) = std::env::var_os("BIZRA_HELM") {
         return Command::new(program);
@@ -39,7 +40,7 @@ pub(crate) fn helm() -> Command {
     Command::new(Path::new(&programs).join("helm"))
 }
 
-/// What the chart would install, given these values.
+/// Returns the objects that the chart renders with these values.
 fn template(values: &[&str]) -> Vec<Value> {
     rendered(CHART.as_ref(), values)
 }
@@ -63,18 +64,19 @@ fn of_kind<'a>(objects: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a 
 }
 
 #[test]
-fn no_install_grants_a_wildcard_or_a_way_to_more_rights_or_secrets_of_others() {
+fn no_installation_grants_wildcards_privilege_escalation_or_foreign_secrets() {
     const OWNERS: &str = "bizra-operator-owners";
     for (values, cluster_roles, cluster_bindings) in [(vec![], 2, 1), (vec!["watchNamespaces={one,two}"], 0, 0)] {
         let objects = template(&values);
         assert_eq!(of_kind(&objects, "ClusterRole").count(), cluster_roles);
         assert_eq!(of_kind(&objects, "ClusterRoleBinding").count(), cluster_bindings);
-        // The keys of owners: in the namespaces that the operator was installed for, and otherwise where somebody binds it.
+        // The chart binds the role for owner keys only in the watched namespaces. Elsewhere, an administrator must bind
+        // it.
         let bindings = of_kind(&objects, "ClusterRoleBinding").chain(of_kind(&objects, "RoleBinding"));
         let owners: Vec<&Value> = bindings.filter(|binding| binding["roleRef"]["name"] == OWNERS).collect();
         let places: Vec<_> = owners.iter().filter_map(|binding| binding["metadata"]["namespace"].as_str()).collect();
         assert_eq!(places, if values.is_empty() { vec![] } else { vec!["one", "two"] });
-        assert_eq!(owners.len(), places.len(), "bound everywhere");
+        assert_eq!(owners.len(), places.len(), "the role for owner keys is bound cluster-wide");
         let roles: Vec<&Value> = of_kind(&objects, "ClusterRole").chain(of_kind(&objects, "Role")).collect();
         assert_eq!(roles.len(), if values.is_empty() { 3 } else { 5 });
         for role in roles {
@@ -95,7 +97,7 @@ fn no_install_grants_a_wildcard_or_a_way_to_more_rights_or_secrets_of_others() {
 }
 
 #[test]
-fn a_cluster_that_gives_ids_to_pods_gets_none_from_the_chart() {
+fn the_chart_sets_no_user_id_on_a_platform_that_assigns_them() {
     let deployment =
         |values: &[&str]| of_kind(&template(values), "Deployment").next().unwrap()["spec"]["template"]["spec"].clone();
     let pod_ids = |pod: &Value| {
@@ -115,24 +117,24 @@ fn a_cluster_that_gives_ids_to_pods_gets_none_from_the_chart() {
 }
 
 #[test]
-fn prometheus_is_told_where_it_is_there_by_labels_that_it_looks_for() {
+fn prometheus_objects_are_rendered_only_when_enabled_and_have_the_configured_labels() {
     const KINDS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
     let told = |values: &[&str]| -> Vec<Value> {
         template(values).into_iter().filter(|object| KINDS.iter().any(|kind| object["kind"] == *kind)).collect()
     };
-    assert_eq!(told(&[]), [] as [Value; 0], "a cluster that does not know these kinds");
+    assert_eq!(told(&[]), [] as [Value; 0], "the cluster lacks the Prometheus CRDs");
     let objects =
         told(&["metrics.mode=Enabled", "metrics.labels.release=kps", "metrics.docsUrl=https://docs.example.com/"]);
     assert_eq!(objects.len(), KINDS.len());
     assert!(objects.iter().all(|object| object["metadata"]["labels"]["release"] == "kps"), "{objects:?}");
     let rules = of_kind(&objects, "PrometheusRule").next().unwrap().to_string();
     assert!(rules.contains("https://docs.example.com/runbooks/chain-halted.md") && rules.contains("vector(0.0316)"));
-    // As it was before there was anything for nodes.
+    // The older setting, which predates node monitoring, still works.
     assert_eq!(told(&["metrics.serviceMonitor.enabled=true", "metrics.mode=Disabled"]).len(), 1);
 }
 
 #[test]
-fn a_release_names_its_image_everywhere_and_nothing_has_to_be_edited() {
+fn release_artifacts_name_the_image_and_need_no_editing() {
     let out = tempfile::tempdir().unwrap();
     let image = format!("registry.example.com/bizra@sha256:{}", "0123456789abcdef".repeat(4));
     let release = |image: &str| {
@@ -146,7 +148,7 @@ fn a_release_names_its_image_everywhere_and_nothing_has_to_be_edited() {
     let done = release(&image);
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let manifest = std::fs::read_to_string(out.path().join("install.yaml")).unwrap();
-    assert_eq!(manifest.matches(&image).count(), 2, "the operator's image, and that of nodes");
+    assert_eq!(manifest.matches(&image).count(), 2, "the operator image and the node image");
     let chart = out.path().join("bizra-operator-1.2.3.tgz");
     let objects = rendered(&chart, &[]);
     let pod = &of_kind(&objects, "Deployment").next().unwrap()["spec"]["template"]["spec"]["containers"][0];
@@ -170,8 +172,8 @@ fn a_release_names_its_image_everywhere_and_nothing_has_to_be_edited() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_chart_is_installed_under_any_name_beside_what_others_have_installed() {
-    // The definitions are there, and no release's.
+async fn the_chart_installs_under_any_name_alongside_other_releases() {
+    // The CRDs already exist and belong to no release.
     let _scenario = Scenario::new("releases").await;
     let helm = |arguments: &'static [&'static str]| {
         let run = move || {
@@ -184,7 +186,7 @@ async fn the_chart_is_installed_under_any_name_beside_what_others_have_installed
     };
     let said = helm(&["install", "one", CHART, "--namespace", "releases"]).await;
     assert!(said.contains("were there before this release"), "{said}");
-    // The same name elsewhere, and another name in the same place.
+    // Install the same name in another namespace, and another name in the same namespace.
     helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
     helm(&["install", "two", CHART, "--namespace", "releases", "--set", "watchNamespaces={releases}"]).await;
     helm(&["upgrade", "one", CHART, "--namespace", "releases-two"]).await;
@@ -195,7 +197,7 @@ async fn the_chart_is_installed_under_any_name_beside_what_others_have_installed
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_operator_with_rights_in_one_namespace_only_runs_a_network_there() {
+async fn an_operator_with_permissions_in_one_namespace_runs_a_network_only_there() {
     let scenario = Scenario::new("scoped").await;
     let other = Scenario::new("scoped-other").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
@@ -218,7 +220,7 @@ async fn an_operator_with_rights_in_one_namespace_only_runs_a_network_there() {
 
     let client = cluster().acting_as(&format!("system:serviceaccount:{OWN}:bizra-operator"));
     assert!(is_installed::<Network>(&client, std::slice::from_ref(&scenario.namespace)).await);
-    assert!(!is_installed::<Network>(&client, &[]).await, "rights everywhere");
+    assert!(!is_installed::<Network>(&client, &[]).await, "the operator has cluster-wide permissions");
     for namespace in [&scenario.namespace, &other.namespace] {
         let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
         assert!(secrets.list(&ListParams::default()).await.is_err(), "secrets of {namespace}");
@@ -245,5 +247,5 @@ async fn an_operator_with_rights_in_one_namespace_only_runs_a_network_there() {
     other.create_network("demo", json!({"chainId": "demo-1"})).await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
     let untouched = other.api::<Network>().get("demo").await.unwrap();
-    assert_eq!(untouched.status.map(|status| status.observed_generation), Some(-1), "a network of others was touched");
+    assert_eq!(untouched.status.map(|status| status.observed_generation), Some(-1), "an unwatched Network changed");
 }

@@ -1,4 +1,4 @@
-//! From the operator of a released version to this one, and back, with a network that runs.
+//! Upgrades from a released operator to the current one and back while a network runs.
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +30,7 @@ fn released_operator(program: &Path, kubeconfig: &Path, port: u16) -> Process {
     start_addon("released-operator", &[("KUBECONFIG", &kubeconfig)], program, &arguments)
 }
 
-/// Pods and volumes, and which they are.
+/// Returns the UIDs of all pods and PVCs.
 async fn state(scenario: &Scenario) -> BTreeMap<String, Option<String>> {
     let pods = scenario.api::<Pod>().list(&ListParams::default()).await.unwrap().items;
     let claims = scenario.api::<PersistentVolumeClaim>().list(&ListParams::default()).await.unwrap().items;
@@ -38,13 +38,13 @@ async fn state(scenario: &Scenario) -> BTreeMap<String, Option<String>> {
     pods.chain(claims.iter().map(|claim| (format!("claim {}", claim.name_any()), claim.uid()))).collect()
 }
 
-/// Every node has been reported on by whoever is at work now.
-async fn all_are_well(scenario: &Scenario, metrics: impl Fn() -> Metrics) {
+/// Waits until the currently running operator has polled and reconciled every node, and all nodes are healthy.
+async fn wait_until_healthy(scenario: &Scenario, metrics: impl Fn() -> Metrics) {
     for name in ["demo-v0", "demo-v1", "demo-v2", "demo-v3", "readers-0"] {
         scenario.wait_for_node(name, condition::READY, "True", "InSync").await;
         scenario.wait_for_node(name, condition::UP_TO_DATE, "True", "RevisionCurrent").await;
     }
-    // A replacement needs the status of the nodes, a permit and an eviction, each in a reconcile of its own.
+    // A replacement needs the status of the nodes, a permit and an eviction, each in a separate reconcile.
     eventually("the operator has polled the nodes", || async {
         let probes = metrics().count("bizra_operator_probes_total", &[]);
         if probes >= 25 { Ok(()) } else { Err(probes.to_string()) }
@@ -58,7 +58,7 @@ async fn all_are_well(scenario: &Scenario, metrics: impl Fn() -> Metrics) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released operator; make test-all runs it"]
-async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_one_again() {
+async fn a_running_network_survives_an_operator_upgrade_and_downgrade() {
     let released =
         PathBuf::from(std::env::var_os("BIZRA_RELEASED").expect("BIZRA_RELEASED is set; run `make upgrade-operator`"));
     let own = tokio::task::spawn_blocking(|| Cluster::start(&Additions::default())).await.unwrap();
@@ -82,7 +82,7 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
     let released_metrics = || Metrics::scrape(port).unwrap_or_default();
 
     let former = released_operator(&program, &kubeconfig, port);
-    // As people write them: amounts in more than one way, defaults left out.
+    // A typical handwritten manifest, with non-canonical quantities and omitted defaults.
     let resources = json!({"requests": {"cpu": "0.5"}, "limits": {"memory": "1024Mi"}});
     scenario
         .create_network("demo", json!({"chainId": "demo-1", "resources": resources, "storage": {"size": "2048Mi"}}))
@@ -93,7 +93,7 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
     });
     let pools = scenario.api::<NodePool>();
     pools.create(&PostParams::default(), &serde_json::from_value(pool).unwrap()).await.unwrap();
-    all_are_well(&scenario, released_metrics).await;
+    wait_until_healthy(&scenario, released_metrics).await;
     let before = state(&scenario).await;
     let specs = || async {
         let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
@@ -106,19 +106,19 @@ async fn a_running_network_is_taken_over_by_the_next_operator_and_by_the_former_
         define(&scenario.admin, &definition).await;
     }
     let next = scenario.operator_with(own.operator());
-    eventually("the next operator looks after the network", || async {
+    eventually("the new operator manages the network", || async {
         let network = scenario.api::<Network>().get("demo").await.unwrap();
         if network.status.unwrap().operator.is_some() { Ok(()) } else { Err("not yet") }
     })
     .await;
-    all_are_well(&scenario, || scenario.operator_metrics()).await;
-    assert_eq!(state(&scenario).await, before, "the next operator has replaced something");
+    wait_until_healthy(&scenario, || scenario.operator_metrics()).await;
+    assert_eq!(state(&scenario).await, before, "the new operator replaced a pod or PVC");
     assert_eq!(specs().await, spec_before);
     drop(next);
 
     let former = released_operator(&program, &kubeconfig, port);
-    all_are_well(&scenario, released_metrics).await;
-    assert_eq!(state(&scenario).await, before, "the former operator has replaced something");
+    wait_until_healthy(&scenario, released_metrics).await;
+    assert_eq!(state(&scenario).await, before, "the released operator replaced a pod or PVC");
     drop(former);
     tokio::task::spawn_blocking(|| own.stop()).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Bad input is refused by the API server itself, with a sentence that says what to do.
+//! The API server rejects invalid objects with a message that explains the fix.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use kube::{
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-fn said(result: Result<Network, kube::Error>) -> String {
+fn rejection(result: Result<Network, kube::Error>) -> String {
     match result {
         Ok(network) => panic!("accepted: {:?}", network.spec),
         Err(error) => error.to_string(),
@@ -24,7 +24,7 @@ fn said(result: Result<Network, kube::Error>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
+async fn an_invalid_network_is_rejected_with_a_remedy() {
     let scenario = Scenario::new("validation").await;
     for (spec, sentence) in [
         (
@@ -59,12 +59,12 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
         (json!({"chainId": "a-1", "pod": {"labels": {"bizra.io/x": "y"}}}), "choose another prefix"),
         (json!({"chainId": "a-1", "storage": {"size": "2Gi", "autoGrow": {"limit": "1Gi"}}}), "storage.size or more"),
     ] {
-        let refused = said(scenario.try_create_network("bad", spec.clone()).await);
+        let refused = rejection(scenario.try_create_network("bad", spec.clone()).await);
         assert!(refused.contains(sentence), "{spec}: {refused}");
     }
-    let refused = said(scenario.try_create_network(&"a".repeat(41), json!({"chainId": "a-1"})).await);
+    let refused = rejection(scenario.try_create_network(&"a".repeat(41), json!({"chainId": "a-1"})).await);
     assert!(refused.contains("choose a shorter one"), "{refused}");
-    let refused = said(scenario.try_create_network("1st", json!({"chainId": "a-1"})).await);
+    let refused = rejection(scenario.try_create_network("1st", json!({"chainId": "a-1"})).await);
     assert!(refused.contains("starts with a letter"), "{refused}");
     for (name, spec) in [
         ("most", json!({"chainId": "a-1", "validators": 31, "image": {"tag": "1.0"}})),
@@ -79,7 +79,7 @@ async fn an_invalid_network_is_refused_with_a_sentence_that_says_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_jailing_is_acknowledged_after_it_has_happened() {
+async fn a_jailing_can_be_acknowledged_only_after_it_has_happened() {
     let scenario = Scenario::new("validation-jailing").await;
     let networks = scenario.api::<Network>();
     let (key, jailed) = ("05".repeat(32), PatchParams::default());
@@ -89,12 +89,12 @@ async fn a_jailing_is_acknowledged_after_it_has_happened() {
         async move { networks.patch("demo", &PatchParams::default(), &Patch::Merge(change)).await }
     };
     scenario.create_network("demo", json!({"chainId": "a-1"})).await;
-    assert!(said(acknowledge(&first).await).contains("add only IDs that are listed in status.jailings"));
+    assert!(rejection(acknowledge(&first).await).contains("add only IDs that are listed in status.jailings"));
     let jailings = json!([{"id": &first, "validator": "v", "node": "n", "publicKey": &key, "height": 7}]);
     networks.patch_status("demo", &jailed, &Patch::Merge(json!({"status": {"jailings": jailings}}))).await.unwrap();
-    assert!(said(acknowledge(&second).await).contains("add only IDs that are listed in status.jailings"));
+    assert!(rejection(acknowledge(&second).await).contains("add only IDs that are listed in status.jailings"));
     acknowledge(&first).await.unwrap();
-    // It stays acknowledged when the status forgets it, and in a manifest for a new cluster.
+    // The acknowledgment remains valid after the status drops the jailing, and in a manifest for a new cluster.
     networks.patch_status("demo", &jailed, &Patch::Merge(json!({"status": {"jailings": []}}))).await.unwrap();
     scenario.create_network("again", json!({"chainId": "a-2", "acknowledgedJailings": [first]})).await;
 }
@@ -122,19 +122,19 @@ async fn no_field_can_name_an_object_of_another_namespace() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unknown_field_is_refused_under_strict_validation() {
+async fn an_unknown_field_is_rejected_under_strict_validation() {
     let scenario = Scenario::new("validation-strict").await;
     let parameters = PatchParams { field_validation: Some(ValidationDirective::Strict), ..PatchParams::apply("test") };
     let object = json!({
         "apiVersion": "bizra.io/v1alpha1", "kind": "Network", "metadata": {"name": "typo"},
         "spec": {"chainId": "a-1", "validator": 4},
     });
-    let refused = said(scenario.api::<Network>().patch("typo", &parameters, &Patch::Apply(object)).await);
+    let refused = rejection(scenario.api::<Network>().patch("typo", &parameters, &Patch::Apply(object)).await);
     assert!(refused.contains("spec.validator"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_chain_is_made_of_cannot_change() {
+async fn the_chain_id_and_genesis_are_immutable() {
     let scenario = Scenario::new("validation-update").await;
     let created = scenario.create_network("fixed", json!({"chainId": "a-1", "storage": {"size": "2Gi"}})).await;
     assert_eq!(created.spec.validators, 4, "the default comes from the schema");
@@ -148,17 +148,17 @@ async fn what_a_chain_is_made_of_cannot_change() {
         (json!({"genesis": {"spareValidators": 3}}), "set spec.genesis back"),
         (json!({"genesis": {"accounts": [{"address": "0".repeat(64), "balance": "1"}]}}), "set spec.genesis back"),
     ] {
-        let refused = said(change(spec.clone()).await);
+        let refused = rejection(change(spec.clone()).await);
         assert!(refused.contains(sentence), "{spec}: {refused}");
     }
-    // Of what is there nothing follows from these: a mistake can be taken back.
+    // These fields do not define the existing chain, so a mistake can be reverted.
     change(json!({"storage": {"size": "100Ti"}})).await.unwrap();
     change(json!({"storage": {"size": "2048Mi", "className": "standard"}})).await.unwrap();
     change(json!({"storage": {"size": "3Gi"}, "validators": 7})).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_invalid_pool_is_refused_with_a_sentence_that_says_what_to_do() {
+async fn an_invalid_pool_is_rejected_with_a_remedy() {
     let scenario = Scenario::new("validation-pool").await;
     let pools = scenario.api::<NodePool>();
     let create = |name: String, spec: Value| {
@@ -183,15 +183,15 @@ async fn an_invalid_pool_is_refused_with_a_sentence_that_says_what_to_do() {
     }
     let created = create("readers".to_owned(), json!({"networkRef": {"name": "demo"}})).await.unwrap();
     let defaults = (created.spec.replicas, created.spec.max_unavailable, created.spec.host_grace_seconds);
-    assert_eq!(defaults, (1, 1, 300), "they come from the schema");
+    assert_eq!(defaults, (1, 1, 300), "the defaults come from the schema");
     create("a".repeat(59), spec("replicas", 100)).await.unwrap();
     let moved = Patch::Merge(json!({"spec": {"networkRef": {"name": "other"}}}));
     let refused = pools.patch("readers", &PatchParams::default(), &moved).await.expect_err("accepted").to_string();
     assert!(refused.contains("set spec.networkRef.name back, or create a new NodePool"), "{refused}");
 }
 
-/// Whether an object would be accepted as it is. None is kept: two may have the same name.
-async fn try_out(scenario: &Scenario, resource: &ApiResource, object: &Value) {
+/// Asserts that the API server accepts an object. Uses a dry run, because two objects may have the same name.
+async fn assert_accepted(scenario: &Scenario, resource: &ApiResource, object: &Value) {
     let api = Api::<DynamicObject>::namespaced_with(scenario.admin.clone(), &scenario.namespace, resource);
     let parameters = PatchParams {
         dry_run: true,
@@ -201,7 +201,7 @@ async fn try_out(scenario: &Scenario, resource: &ApiResource, object: &Value) {
     api.patch(object["metadata"]["name"].as_str().unwrap(), &parameters, &Patch::Apply(object)).await.unwrap();
 }
 
-/// Every object in the YAML files of a folder.
+/// Returns every object in the YAML files of a directory.
 fn objects(folder: &std::path::Path) -> Vec<Value> {
     let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let files = files.filter(|path| path.extension().is_some_and(|extension| extension == "yaml"));
@@ -212,7 +212,7 @@ fn objects(folder: &std::path::Path) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn manifests_for_other_gateways_are_accepted_by_their_definitions() {
+async fn manifests_for_other_gateways_are_accepted_by_their_crds() {
     let scenario = Scenario::new("gateways").await;
     let manifests = objects("../config/gateways".as_ref());
     assert!(manifests.len() >= 14, "{}", manifests.len());
@@ -224,13 +224,13 @@ async fn manifests_for_other_gateways_are_accepted_by_their_definitions() {
             let spec = &definition["spec"];
             spec["group"] == group(&manifest) && spec["names"]["kind"] == manifest["kind"]
         };
-        let definition = definitions.iter().find(defines).expect("a definition of each kind");
+        let definition = definitions.iter().find(defines).expect("a CRD for each kind");
         let definition = serde_json::from_value(definition.clone()).unwrap();
         define(&scenario.admin, &definition).await;
         let (version, kind) = (manifest["apiVersion"].as_str().unwrap(), manifest["kind"].as_str().unwrap());
         let kind = GroupVersionKind::gvk(&group(&manifest), version.rsplit('/').next().unwrap(), kind);
         let resource = ApiResource::from_gvk_with_plural(&kind, &definition.spec.names.plural);
-        try_out(&scenario, &resource, &manifest).await;
+        assert_accepted(&scenario, &resource, &manifest).await;
     }
 }
 
@@ -239,9 +239,9 @@ async fn the_samples_are_accepted_under_strict_validation() {
     let scenario = Scenario::new("samples").await;
     let (mut applied, mut networks) = (0, BTreeSet::new());
     for object in objects("../config/samples".as_ref()) {
-        // Many apply the whole folder.
+        // Users often apply the whole directory, so Network names must be unique.
         let is_new = object["kind"] != "Network" || networks.insert(object["metadata"]["name"].to_string());
-        assert!(is_new, "two samples are of Network {}", object["metadata"]["name"]);
+        assert!(is_new, "two samples define Network {}", object["metadata"]["name"]);
         let resource = match object["kind"].as_str().unwrap() {
             "NodePool" => ApiResource::erase::<NodePool>(&()),
             "BizraNode" => ApiResource::erase::<BizraNode>(&()),
@@ -249,14 +249,14 @@ async fn the_samples_are_accepted_under_strict_validation() {
             "HorizontalPodAutoscaler" => ApiResource::erase::<HorizontalPodAutoscaler>(&()),
             _ => ApiResource::erase::<Network>(&()),
         };
-        try_out(&scenario, &resource, &object).await;
+        assert_accepted(&scenario, &resource, &object).await;
         applied += 1;
     }
     assert!(applied >= 7);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_only_the_objects_own_rules_refuse_is_told_and_keeps_nothing_else_from_being_done() {
+async fn a_rejected_write_of_an_owned_object_is_reported_and_blocks_nothing_else() {
     let scenario = Scenario::new("refused").await;
     let (_kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let _operator = scenario.operator();

@@ -1,4 +1,4 @@
-//! A client of the REST interface.
+//! A client for the REST API.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -11,37 +11,37 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-/// What came back.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// Its status.
+    /// The status code.
     pub status: u16,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
-    /// Its body, as text.
+    /// The body as text.
     pub body: String,
-    /// How long it took.
+    /// The duration of the request.
     pub took: Duration,
 }
 
 impl Answer {
-    /// The body as JSON; null if it is none.
+    /// Returns the body as JSON, or null if it is not valid JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_default()
     }
 
-    /// A header as text; empty if it is not there.
+    /// Returns a header as text, or an empty string if it is missing.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
-fn told(error: impl std::error::Error) -> String {
+#[allow(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
+fn error_text(error: impl std::error::Error) -> String {
     error.to_string()
 }
 
-/// One connection, opened anew whenever it is closed.
+/// A client with one connection, which is reopened when it closes.
 pub struct Client {
     address: SocketAddr,
     token: Option<String>,
@@ -49,22 +49,22 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of what listens there, with a token or without.
+    /// Creates a client for `address`, with an optional bearer token.
     pub fn new(address: SocketAddr, token: Option<&str>) -> Self {
         Self { address, token: token.map(str::to_owned), sender: None }
     }
 
-    /// Another token from now on.
+    /// Sets the token for later requests.
     pub fn set_token(&mut self, token: &str) {
         self.token = Some(token.to_owned());
     }
 
-    /// Asks for a path.
+    /// Sends a GET request.
     pub async fn get(&mut self, path: &str) -> Answer {
         self.ask(Method::GET, path, &[], Bytes::new()).await.unwrap()
     }
 
-    /// Asks anything. An error is that of the connection.
+    /// Sends a request. Returns an error only if the connection fails.
     pub async fn ask(
         &mut self,
         method: Method,
@@ -84,16 +84,16 @@ impl Client {
         let mut sender = if let Some(sender) = self.sender.take().filter(|sender| !sender.is_closed()) {
             sender
         } else {
-            let stream = TcpStream::connect(self.address).await.map_err(told)?;
+            let stream = TcpStream::connect(self.address).await.map_err(error_text)?;
             let (sender, connection) =
-                hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(told)?;
+                hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(error_text)?;
             tokio::spawn(connection);
             sender
         };
-        sender.ready().await.map_err(told)?;
-        let answer = sender.send_request(request).await.map_err(told)?;
+        sender.ready().await.map_err(error_text)?;
+        let answer = sender.send_request(request).await.map_err(error_text)?;
         let (head, body) = answer.into_parts();
-        let body = String::from_utf8_lossy(&body.collect().await.map_err(told)?.to_bytes()).into_owned();
+        let body = String::from_utf8_lossy(&body.collect().await.map_err(error_text)?.to_bytes()).into_owned();
         self.sender = Some(sender);
         Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, took: begun.elapsed() })
     }

@@ -1,4 +1,4 @@
-//! An issuer of tokens for tests: it signs whatever it is asked to, which no identity provider does, and publishes its keys.
+//! A token issuer for tests. It publishes its keys and, unlike a real identity provider, signs any claims.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
@@ -10,20 +10,20 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
-/// URL-safe, and without padding, as tokens have it.
+/// Encodes bytes as URL-safe Base64 without padding, as in a JWT.
 pub fn base64(bytes: &[u8]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// A key that signs tokens.
 pub struct Key {
-    /// How tokens name it.
+    /// The key ID (`kid`) in tokens.
     pub id: String,
     pair: EcdsaKeyPair,
 }
 
 impl Key {
-    /// A new one of this name.
+    /// Generates a key with this ID.
     pub fn new(id: &str) -> Self {
         let random = SystemRandom::new();
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
@@ -31,7 +31,7 @@ impl Key {
         Self { id: id.to_owned(), pair }
     }
 
-    /// As it is published.
+    /// Returns the public key as a JWK.
     pub fn public(&self) -> Value {
         let point = &self.pair.public_key().as_ref()[1..];
         json!({
@@ -40,12 +40,12 @@ impl Key {
         })
     }
 
-    /// A token of these claims with the usual header.
+    /// Signs these claims with the standard header.
     pub fn sign(&self, claims: &Value) -> String {
         self.sign_with(&json!({"alg": "ES256", "typ": "JWT", "kid": self.id}), &claims.to_string())
     }
 
-    /// A token of any header and any text for claims.
+    /// Signs an arbitrary header and arbitrary claims text.
     pub fn sign_with(&self, header: &Value, claims: &str) -> String {
         let signed = format!("{}.{}", base64(header.to_string().as_bytes()), base64(claims.as_bytes()));
         let signature = self.pair.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
@@ -53,7 +53,7 @@ impl Key {
     }
 }
 
-/// Claims of somebody who may do everything for five minutes.
+/// Returns claims that grant a user every scope for five minutes.
 pub fn claims(issuer: &str, user: &str) -> Value {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     json!({
@@ -65,13 +65,13 @@ pub fn claims(issuer: &str, user: &str) -> Value {
 /// Publishes keys on loopback.
 #[derive(Clone, Debug)]
 pub struct Issuer {
-    /// Where the keys are.
+    /// The URL of the key set.
     pub jwks_uri: String,
     keys: Arc<Mutex<Vec<Value>>>,
 }
 
 impl Issuer {
-    /// Publishes these keys until the process ends.
+    /// Publishes these keys until the process exits.
     pub fn start(keys: &[&Key]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let issuer = Self { jwks_uri: format!("http://{}/keys", listener.local_addr().unwrap()), keys: Arc::default() };
@@ -79,7 +79,7 @@ impl Issuer {
         let published = Arc::clone(&issuer.keys);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
-                // One read is enough for a question without a body.
+                // One read is enough for a request without a body.
                 let _ = stream.read(&mut [0; 4096]);
                 let keys = json!({"keys": *published.lock().unwrap_or_else(PoisonError::into_inner)}).to_string();
                 let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
@@ -89,7 +89,7 @@ impl Issuer {
         issuer
     }
 
-    /// Publishes these keys and no others.
+    /// Replaces the published keys.
     pub fn publish(&self, keys: &[&Key]) {
         *self.keys.lock().unwrap_or_else(PoisonError::into_inner) = keys.iter().map(|key| key.public()).collect();
     }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64_is_that_of_the_standard() {
+    fn base64_is_url_safe_and_unpadded() {
         let known = [("", ""), ("f", "Zg"), ("fo", "Zm8"), ("foo", "Zm9v"), ("foob", "Zm9vYg"), ("\u{3ff}~", "z79-")];
         for (text, encoded) in known {
             assert_eq!(base64(text.as_bytes()), encoded);

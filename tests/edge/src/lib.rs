@@ -1,4 +1,5 @@
-//! A gateway as the operator configures it, on loopback: Envoys, their rate-limit service and its Redis, in front of full nodes.
+//! Runs a gateway on loopback as the operator configures it: Envoy proxies, the rate-limit service and Redis, in front
+//! of full nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod client;

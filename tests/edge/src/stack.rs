@@ -1,7 +1,7 @@
-//! The whole way: nodes, counters, gateways.
+//! Starts the whole request path: nodes, rate-limit counters and gateways.
 //!
-//! Files and settings are those that the operator writes for a Network, but for addresses, and for how long keys are kept: nobody waits
-//! a minute here.
+//! The files and settings are those that the operator generates for a Network, with two exceptions: the addresses, and
+//! the JWKS cache duration, which is shortened so that tests do not wait a minute.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -14,33 +14,33 @@ use bizra_test_support::{Metrics, Process, free_port, http, hundred_ports, named
 use k8s_openapi::api::apps::v1::Deployment;
 use serde_json::{Value, json};
 
-/// One of the programs that `tests/edge/build.sh` fetches and builds.
+/// Returns the path of a binary that `tests/edge/build.sh` downloads or builds.
 pub fn program(name: &str) -> PathBuf {
     named("BIZRA_EDGE_BIN").join(name)
 }
 
-/// How many of everything there are.
+/// The size and configuration of a [`Stack`].
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// `spec.gateway` of the Network.
     pub gateway: Value,
-    /// Gateways.
+    /// The number of gateways.
     pub gateways: usize,
-    /// Full nodes behind them, beside four validators.
+    /// The number of full nodes behind the gateways, in addition to four validators.
     pub full_nodes: u16,
-    /// More arguments of `bizra-node devnet`.
+    /// Additional arguments for `bizra-node devnet`.
     pub devnet: &'static [&'static str],
 }
 
-/// What runs. It ends when this is dropped.
+/// The running processes. They stop when this value is dropped.
 pub struct Stack {
-    /// REST and gRPC of each gateway.
+    /// The REST and gRPC address of each gateway.
     pub gateways: Vec<SocketAddr>,
-    /// The gateways themselves.
+    /// The Envoy process of each gateway.
     pub envoys: Vec<Process>,
     /// The rate-limit service.
     pub limits: Option<Process>,
-    /// Its Redis.
+    /// The Redis server of the rate-limit service.
     pub redis: Option<Process>,
     monitoring_ports: Vec<u16>,
     base_port: u16,
@@ -50,11 +50,11 @@ pub struct Stack {
     folder: tempfile::TempDir,
 }
 
-/// Validators of the devnet; full nodes come after them.
+/// The number of validators in the devnet. Full nodes are numbered after them.
 const VALIDATORS: u16 = 4;
 
 impl Stack {
-    /// Starts everything and waits until all of it answers.
+    /// Starts all processes and waits until they are ready.
     pub fn start(node: &Path, settings: &Settings) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (base_port, held) = hundred_ports();
@@ -88,29 +88,29 @@ impl Stack {
         for _ in 0..settings.gateways {
             stack.start_envoy(&parts, limits);
         }
-        // On a cluster gateways know of no others.
+        // In a cluster, gateways only see nodes that are ready.
         for port in (0..VALIDATORS + settings.full_nodes).map(|node| stack.port(node, 4)) {
             wait("every node to be ready", || http::is_ok(port, "/readyz").then_some(()));
         }
         stack
     }
 
-    /// A node's gRPC port is 1 above its first, REST 2, monitoring 4.
+    /// Returns a node's port. `service` is the offset from its first port: 1 for gRPC, 2 for REST and 4 for monitoring.
     fn port(&self, node: u16, service: u16) -> u16 {
         self.base_port + 10 * node + service
     }
 
-    /// REST of a full node itself.
+    /// Returns the REST address of a full node, which bypasses the gateway.
     pub fn full_node(&self, index: u16) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port(VALIDATORS + index, 2)).into()
     }
 
-    /// Where the devnet keeps its files.
+    /// Returns the directory of the devnet.
     pub fn devnet(&self) -> PathBuf {
         self.folder.path().join("devnet")
     }
 
-    /// What a gateway has logged: an object a request.
+    /// Returns a gateway's access log, with one object per request.
     pub fn log(&self, gateway: usize) -> Vec<Value> {
         let text = std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.log"))).unwrap();
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
@@ -126,7 +126,7 @@ impl Stack {
         std::fs::read_to_string(self.folder.path().join(format!("envoy-{gateway}.json"))).unwrap()
     }
 
-    /// Number of a node's process: `v0` is the first validator, `f0` the first full node.
+    /// Returns the process ID of a node. `v0` is the first validator, and `f0` is the first full node.
     pub fn pid(&self, node: &str) -> u32 {
         let configuration = self.devnet().join(node).join("node.toml");
         let found = Command::new("pgrep").args(["-f", configuration.to_str().unwrap()]).output().unwrap();
@@ -139,13 +139,13 @@ impl Stack {
         assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
     }
 
-    /// gRPC of validators, and of full nodes.
+    /// Returns the gRPC URLs of the validators and of the full nodes.
     pub fn grpc(&self) -> (Vec<String>, Vec<String>) {
         let url = |node| format!("http://127.0.0.1:{}", self.port(node, 1));
         ((0..VALIDATORS).map(url).collect(), (VALIDATORS..VALIDATORS + self.full_nodes).map(url).collect())
     }
 
-    /// Starts Redis with what the operator gives it.
+    /// Starts Redis with the arguments that the operator generates.
     fn start_redis(&mut self, parts: &Parts, port: u16) {
         let mut command = Command::new(program("redis-server"));
         command.args(arguments(parts, "demo-redis")).args(["--bind", "127.0.0.1", "--port", &port.to_string()]);

@@ -1,4 +1,4 @@
-//! The chart's dashboards: what their panels ask, and a picture of what they show. Grafana draws them for users.
+//! Reads the queries of the chart's dashboards and renders their results as SVG. Users view the dashboards in Grafana.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -7,19 +7,19 @@ use serde_json::Value;
 
 use crate::{FILES, Prometheus};
 
-/// Pixels of Grafana's grid, across and down.
+/// The width and height of a cell in Grafana's grid, in pixels.
 const CELL: (f64, f64) = (50.0, 30.0);
-const COLOURS: [&str; 8] = ["#3a7ca5", "#d1495b", "#4f9d69", "#edae49", "#7b5ea7", "#5c6b73", "#c46d3b", "#2f4858"];
-/// Room for the title, for the legend, and for the numbers beside the lines.
+const COLORS: [&str; 8] = ["#3a7ca5", "#d1495b", "#4f9d69", "#edae49", "#7b5ea7", "#5c6b73", "#c46d3b", "#2f4858"];
+/// The space for the title, the legend and the axis labels, in pixels.
 const TITLE: f64 = 34.0;
 const LEGEND: f64 = 34.0;
 const NUMBERS: f64 = 52.0;
 
-/// A panel.
+/// A dashboard panel.
 pub struct Panel {
-    /// What it is called.
+    /// The title of the panel.
     pub title: String,
-    /// Its expressions, with what each line is called.
+    /// The query expressions, each with its legend format.
     pub targets: Vec<(String, String)>,
     is_number: bool,
     unit: String,
@@ -29,11 +29,11 @@ pub struct Panel {
 /// One of the chart's dashboards.
 pub struct Dashboard {
     title: String,
-    /// What is on it.
+    /// The panels of the dashboard.
     pub panels: Vec<Panel>,
 }
 
-/// Reads a dashboard, with a choice made for each variable.
+/// Reads a dashboard and substitutes a value for each variable.
 pub fn read(dashboard: &str, namespace: &str) -> Dashboard {
     let text = fs::read_to_string(format!("{FILES}/dashboards/{dashboard}.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&text).unwrap();
@@ -58,7 +58,7 @@ pub fn read(dashboard: &str, namespace: &str) -> Dashboard {
     Dashboard { title: text(&dashboard["title"]), panels }
 }
 
-/// A line of a panel: its name, and its values from the left edge (0) to the right one (1).
+/// A series in a panel: its name and its points, with x from 0 (left edge) to 1 (right edge).
 type Line = (String, Vec<(f64, f64)>);
 
 fn lines(panel: &Panel, prometheus: &Prometheus, seconds: u64) -> Vec<Line> {
@@ -80,7 +80,7 @@ fn lines(panel: &Panel, prometheus: &Prometheus, seconds: u64) -> Vec<Line> {
     lines
 }
 
-/// A number as people write it.
+/// Formats a value with its unit for display.
 fn number(value: f64, unit: &str) -> String {
     let scaled = |steps: &[(f64, &str)]| {
         let (size, name) = steps.iter().find(|(size, _)| value.abs() >= *size).copied().unwrap_or((1.0, ""));
@@ -107,7 +107,7 @@ fn number(value: f64, unit: &str) -> String {
     }
 }
 
-/// Draws what a dashboard has shown for the last so many seconds, as SVG.
+/// Renders the last `seconds` seconds of a dashboard as SVG.
 pub fn draw(Dashboard { title, panels }: &Dashboard, prometheus: &Prometheus, seconds: u64) -> String {
     let bottom = panels.iter().map(|panel| panel.place[1] + panel.place[3]).fold(0.0, f64::max);
     let (width, height) = (24.0 * CELL.0, bottom * CELL.1 + 40.0);
@@ -147,7 +147,7 @@ fn numbers(svg: &mut String, panel: &Panel, lines: &[Line], (wide, high): (f64, 
             svg,
             "<text x=\"{middle:.0}\" y=\"{:.0}\" font-size=\"26\" text-anchor=\"middle\" fill=\"{}\">{}</text>",
             high * 0.62,
-            COLOURS[2],
+            COLORS[2],
             number(last(line), &panel.unit)
         );
         if lines.len() > 1 {
@@ -178,7 +178,7 @@ fn chart(svg: &mut String, panel: &Panel, lines: &[Line], (wide, high): (f64, f6
         );
     }
     let mut at = NUMBERS;
-    for (line, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
+    for (line, colour) in lines.iter().zip(COLORS.iter().cycle()) {
         let point = |(x, y): &(f64, f64)| format!("{:.1},{:.1}", NUMBERS + across * x, TITLE + down * (1.0 - y / most));
         let points: Vec<String> = line.1.iter().map(point).collect();
         let _ = writeln!(

@@ -1,4 +1,4 @@
-//! A real Prometheus and a real Alertmanager, on loopback and with data of its own.
+//! Runs a real Prometheus, Alertmanager and Jaeger on loopback, with temporary data.
 #![allow(clippy::unwrap_used)]
 
 pub mod dashboard;
@@ -11,15 +11,15 @@ use std::time::SystemTime;
 use bizra_test_support::{Process, free_port, http::is_ok, named, wait};
 use serde_json::{Value, json};
 
-/// What the chart brings for Prometheus and Grafana.
+/// The directory of the chart's Prometheus rules and Grafana dashboards.
 pub const FILES: &str = "../../charts/bizra-operator/files/monitoring";
 
-/// A program of Prometheus.
+/// Returns the path of a binary in the Prometheus distribution.
 pub fn program(name: &str) -> PathBuf {
     named("BIZRA_PROMETHEUS").join(name)
 }
 
-/// The running server, which goes by the chart's rules.
+/// A running Prometheus server that evaluates the chart's rules.
 pub struct Prometheus {
     port: u16,
     _process: Process,
@@ -27,7 +27,7 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts it for validators of a network, given the ports of their metrics. It looks at everything each second.
+    /// Starts a server that scrapes the validators with these metrics ports every second.
     pub fn start(validators: &[u16]) -> Self {
         let node = |(index, port): (usize, &u16)| {
             let labels = json!({"namespace": "default", "network": "demo", "pod": format!("demo-v{index}")});
@@ -37,7 +37,8 @@ impl Prometheus {
         Self::look(&json!([{"job_name": "bizra-node", "static_configs": nodes}]), "1s", None)
     }
 
-    /// Starts it with these `scrape_configs`. It looks so often, and tells an Alertmanager.
+    /// Starts a server with these `scrape_configs`. It scrapes and evaluates rules every `interval`, and sends alerts
+    /// to `alertmanager`.
     pub fn look(scrape_configs: &Value, interval: &str, alertmanager: Option<&Alertmanager>) -> Self {
         let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
         let price = |name: &str| json!({"record": format!("bizra:price:{name}"), "expr": "vector(0.01)"});
@@ -62,12 +63,12 @@ impl Prometheus {
         Self { port, _folder: folder, _process: process }
     }
 
-    /// The series that an expression has now.
+    /// Runs an instant query and returns its series.
     pub fn ask(&self, expression: &str) -> Vec<Value> {
         self.query("query", expression, "")
     }
 
-    /// The series that an expression had in the last so many seconds, and when those began.
+    /// Runs a range query over the last `seconds` seconds. Returns the start time and the series.
     pub fn ask_range(&self, expression: &str, seconds: u64) -> (f64, Vec<Value>) {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
         let (from, step) = (now - seconds, (seconds / 120).max(1));
@@ -93,7 +94,7 @@ pub struct Jaeger {
 }
 
 impl Jaeger {
-    /// Starts it. Every port is given, or it would listen everywhere.
+    /// Starts Jaeger. Every port is set explicitly, because the defaults listen on all interfaces.
     pub fn start() -> Self {
         let (folder, query, otlp, admin) = (tempfile::tempdir().unwrap(), free_port(), free_port(), free_port());
         let mut command = Command::new(named("BIZRA_JAEGER").join("all-in-one"));
@@ -110,12 +111,12 @@ impl Jaeger {
         Self { query, otlp, _folder: folder, _process: process }
     }
 
-    /// Where it takes spans.
+    /// Returns the URL of the OTLP collector.
     pub fn collector(&self) -> String {
         format!("http://127.0.0.1:{}", self.otlp)
     }
 
-    /// The spans of a trace, each with the name of its process's node as `node`.
+    /// Returns the spans of a trace. Each has an added field `node` with the name of the node that emitted it.
     pub fn spans(&self, trace: &str) -> Vec<Value> {
         let (_, answer) = bizra_test_support::http::get(self.query, &format!("/api/traces/{trace}")).unwrap();
         let answer: Value = serde_json::from_str(&answer).unwrap();
@@ -135,7 +136,7 @@ impl Jaeger {
     }
 }
 
-/// A real Alertmanager, which tells nobody.
+/// A real Alertmanager that sends no notifications.
 pub struct Alertmanager {
     port: u16,
     _process: Process,
@@ -143,7 +144,7 @@ pub struct Alertmanager {
 }
 
 impl Alertmanager {
-    /// Starts it.
+    /// Starts Alertmanager and waits until it is ready.
     pub fn start() -> Self {
         let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
         let file = folder.path().join("alertmanager.yaml");
@@ -157,7 +158,7 @@ impl Alertmanager {
         Self { port, _folder: folder, _process: process }
     }
 
-    /// The labels of all alerts that are not over.
+    /// Returns the labels of all active alerts.
     pub fn alerts(&self) -> Vec<Value> {
         let (_, answer) = bizra_test_support::http::get(self.port, "/api/v2/alerts?active=true").unwrap();
         let alerts: Vec<Value> = serde_json::from_str(&answer).unwrap();

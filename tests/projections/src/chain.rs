@@ -1,4 +1,4 @@
-//! A chain under load.
+//! Runs a devnet with load and projections.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -29,10 +29,10 @@ pub fn wait_for_write(ports: &[u16]) {
     wait_for_count("the height of a projection", first + 1, height);
 }
 
-/// Four validators and a full node, from which everything is read.
+/// A devnet of four validators and one full node. All reads go to the full node.
 pub struct Chain {
     base_port: u16,
-    /// Where nodes ask for the history of accounts.
+    /// The address at which nodes query account history.
     history: String,
     _held: TcpListener,
     devnet: Process,
@@ -40,17 +40,17 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// Starts it and waits until every node is ready.
+    /// Starts the devnet and waits until every node is ready.
     pub fn start() -> Self {
         Self::start_with(&["--epoch-blocks", "64", "--accounts", "100"])
     }
 
-    /// One whose nodes believe every signature: what is measured beside it has the processors.
+    /// Starts a devnet whose nodes skip signature checks, which leaves the CPU to the process being measured.
     pub fn start_opaque() -> Self {
         Self::start_with(&["--accounts", "2000", "--opaque"])
     }
 
-    /// One whose nodes send traces to a collector, or its like without.
+    /// Starts a devnet whose nodes send traces to `collector`, or the same devnet without tracing.
     pub fn start_traced(collector: Option<&str>) -> Self {
         Self::start_in(&["--accounts", "2000"], collector.map(|collector| ("BIZRA_TRACES", collector)).as_slice())
     }
@@ -76,37 +76,37 @@ impl Chain {
         chain
     }
 
-    /// The processes of its nodes.
+    /// Returns the process IDs of the nodes.
     pub fn processes(&self) -> Vec<u32> {
         children(self.devnet.pid()).unwrap()
     }
 
-    /// Where a node's gRPC is; number 4 is the full node.
+    /// Returns the gRPC URL of a node. Node 4 is the full node.
     pub fn grpc(&self, node: u16) -> String {
         format!("http://127.0.0.1:{}", self.base_port + 10 * node + 1)
     }
 
-    /// Where a projection has to listen to be asked for the history of accounts.
+    /// Returns the address on which a projection must listen to serve account history.
     pub fn history(&self) -> &str {
         &self.history
     }
 
-    /// Where a node's REST interface is.
+    /// Returns the REST URL of a node.
     pub fn rest(&self, node: u16) -> String {
         format!("http://127.0.0.1:{}", self.rest_port(node))
     }
 
-    /// Its port.
+    /// Returns the REST port of a node.
     pub fn rest_port(&self, node: u16) -> u16 {
         self.base_port + 10 * node + 2
     }
 
-    /// Port of a node's metrics.
+    /// Returns the metrics port of a node.
     pub fn monitoring_port(&self, node: u16) -> u16 {
         self.base_port + 10 * node + 4
     }
 
-    /// Key file of the devnet's account with money.
+    /// Returns the key file of the devnet's funded account.
     pub fn key(&self) -> String {
         self.folder.path().join("devnet/account.key").display().to_string()
     }
@@ -119,15 +119,17 @@ impl Chain {
         assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Asks for more stake back than there is money, and more than a number of JavaScript can hold: 2^63 - 1. That fails on the chain.
-    pub fn ask_for_the_most(&self) {
+    /// Requests the release of 2^63 - 1 units of stake, which exceeds both the supply and JavaScript's safe integers.
+    /// The transaction fails on the chain.
+    pub fn release_excessive_stake(&self) {
         let mut command = Command::new(named("BIZRA_NODE_BINARY"));
         command.args(["stake", "release", &i64::MAX.to_string(), "--node", &self.grpc(0), "--key", &self.key()]);
         let said = String::from_utf8_lossy(&command.output().unwrap().stderr).into_owned();
         assert!(said.contains("InsufficientStake"), "{said}");
     }
 
-    /// So many transfers a second by so many accounts; it fails unless all are applied.
+    /// Returns a command that sends `rate` transfers per second from `accounts` accounts. It fails unless all are
+    /// applied.
     pub fn load_command(&self, rate: u32, accounts: u32, seconds: u64) -> Command {
         let mut command = Command::new(named("BIZRA_NODE_BINARY"));
         let targets: Vec<String> = (0..4).map(|node| self.grpc(node)).collect();
@@ -137,17 +139,17 @@ impl Chain {
         command
     }
 
-    /// Three hundred transfers a second for so long.
+    /// Starts a load of 300 transfers per second.
     pub fn load(&self, seconds: u64) -> Process {
         Process::start(&self.load_command(300, 100, seconds), &self.folder.path().join("load.log"))
     }
 
-    /// So many a second, by many accounts.
+    /// Starts a load of `rate` transfers per second from 2,000 accounts.
     pub fn load_at(&self, rate: u32, seconds: u64) -> Process {
         Process::start(&self.load_command(rate, 2_000, seconds), &self.folder.path().join("load.log"))
     }
 
-    /// The same, until all of them are applied.
+    /// Like [`Self::load_at`], but waits until all transfers are applied.
     pub fn run_load(&self, rate: u32, seconds: u32) {
         let output = self.load_command(rate, 2_000, seconds.into()).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -160,7 +162,7 @@ impl Chain {
         projection
     }
 
-    /// Starts `bizra-projection` with what its store needs.
+    /// Starts `bizra-projection` with the arguments for its store.
     pub fn projection(&self, arguments: &[&str]) -> Process {
         self.projection_at(&format!("127.0.0.1:{}", free_port()), arguments)
     }
@@ -183,19 +185,19 @@ impl Chain {
         wait_for_count("the executed height", height, executed);
     }
 
-    /// The same as [`Self::projection`], with its metrics at an address.
+    /// Like [`Self::projection`], with metrics served at `monitoring`.
     pub fn projection_at(&self, monitoring: &str, arguments: &[&str]) -> Process {
         let log = format!("{}-{}.log", arguments[0], monitoring.replace(':', "-"));
         Process::start(&self.projection_command(monitoring, arguments), &self.folder.path().join(log))
     }
 
-    /// Runs `bizra-projection` until it has done what it was asked.
+    /// Runs `bizra-projection` to completion.
     pub fn run_projection(&self, arguments: &[&str]) {
         let output = self.projection_command("127.0.0.1:0", arguments).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// The node's log of events up to a height.
+    /// Returns the full node's event log up to `height`.
     pub async fn log(&self, height: u64) -> Log {
         let from = Some(v1::EventPosition { height: 1, index: 0 });
         let request = v1::SubscribeRequest { from, history_only: true, ..Default::default() };
@@ -208,7 +210,7 @@ impl Chain {
         log
     }
 
-    /// The height of the last block.
+    /// Returns the finalized height.
     pub async fn height(&self) -> u64 {
         let mut ledger = LedgerClient::connect(self.grpc(4)).await.unwrap();
         ledger.get_chain(v1::GetChainRequest {}).await.unwrap().into_inner().finalized_height

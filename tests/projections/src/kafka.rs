@@ -14,13 +14,13 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
 use crate::kill;
 
-/// What a broker keeps its data for.
+/// The cluster ID with which the broker's storage is formatted.
 const CLUSTER: &str = "bizratestsAAAAAAAAAAAA";
 
-/// Whatever a broker takes longer for will not happen.
-const PATIENCE: Duration = Duration::from_mins(1);
+/// The timeout for broker requests. This limit only detects a hang.
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// One broker, which is its own controller.
+/// A single broker that is also its own controller.
 pub struct Kafka {
     chain: &'static str,
     host: Ipv4Addr,
@@ -38,12 +38,12 @@ fn java(class: &str) -> Command {
 }
 
 impl Kafka {
-    /// Makes a broker without topics, for those of this chain, and starts it. Only this machine reaches it.
+    /// Starts an empty broker on loopback for the topics of `chain`.
     pub fn start(chain: &'static str) -> Self {
         Self::start_at(Ipv4Addr::LOCALHOST, chain)
     }
 
-    /// The same for whoever reaches this address of the machine.
+    /// Like [`Self::start`], but listens on `host`.
     pub fn start_at(host: Ipv4Addr, chain: &'static str) -> Self {
         let (port, tls_port, controller) = (free_port(), free_port(), free_port());
         let folder = tempfile::tempdir().unwrap();
@@ -96,36 +96,36 @@ auto.create.topics.enable=false
         wait("Kafka", || TcpStream::connect((self.host, self.port)).ok());
     }
 
-    /// Kills the broker, whatever it does.
+    /// Kills the broker with SIGKILL.
     pub fn kill(&mut self) {
         kill("-KILL", &self.process.as_ref().unwrap().pid().to_string());
         self.process = None;
     }
 
-    /// Where clients find it.
+    /// Returns the plaintext address for clients.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// A file with the settings of a client.
+    /// Writes a client properties file and returns its path.
     pub fn client(&self) -> PathBuf {
         let path = self.folder.path().join("client.properties");
         std::fs::write(&path, format!("bootstrap.servers={}\n", self.address())).unwrap();
         path
     }
 
-    /// The certificate of its authority.
+    /// Returns the path of the CA certificate.
     pub fn ca(&self) -> PathBuf {
         self.folder.path().join("ca.crt")
     }
 
-    /// The settings of a client that speaks TLS, and finds the authority there.
+    /// Returns the properties of a TLS client that reads the CA certificate from the path `ca`.
     pub fn tls_settings(&self, ca: &str) -> String {
         let address = format!("{}:{}", self.host, self.tls_port);
         format!("bootstrap.servers={address}\r\nsecurity.protocol=ssl\r\nssl.ca.location={ca}\r\n")
     }
 
-    /// A file with them, in UTF-16, as `>` of Windows PowerShell saves it.
+    /// Writes the TLS client properties in UTF-16, as `>` does in Windows PowerShell, and returns the path.
     pub fn client_with_tls(&self) -> PathBuf {
         let path = self.folder.path().join("tls.properties");
         let settings = format!("\u{feff}{}", self.tls_settings(&self.ca().display().to_string()));
@@ -133,25 +133,25 @@ auto.create.topics.enable=false
         path
     }
 
-    /// The whole name of one of the chain's topics.
+    /// Returns the full name of one of the chain's topics.
     pub fn topic(&self, name: &str) -> String {
         format!("bizra.{}.{name}", self.chain)
     }
 
-    /// Records of a partition of the chain's topics.
+    /// Returns all records in a partition of one of the chain's topics.
     pub fn records(&self, topic: &str, partition: i32) -> Vec<OwnedMessage> {
         let topic = self.topic(topic);
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", self.address()).set("group.id", "test");
         let consumer: BaseConsumer = config.create().unwrap();
-        let Ok((first, end)) = consumer.fetch_watermarks(&topic, partition, PATIENCE) else { return Vec::new() };
+        let Ok((first, end)) = consumer.fetch_watermarks(&topic, partition, REQUEST_TIMEOUT) else { return Vec::new() };
         let mut place = TopicPartitionList::new();
         place.add_partition_offset(&topic, partition, Offset::Offset(first)).unwrap();
         consumer.assign(&place).unwrap();
-        (first..end).map(|_| consumer.poll(PATIENCE).unwrap().unwrap().detach()).collect()
+        (first..end).map(|_| consumer.poll(REQUEST_TIMEOUT).unwrap().unwrap().detach()).collect()
     }
 
-    /// The same: the position in their headers, and their payloads.
+    /// Like [`Self::records`], but returns the event position from each record's header, and its payload.
     pub fn read(&self, topic: &str, partition: i32) -> Vec<(String, Vec<u8>)> {
         let read = |message: OwnedMessage| {
             let id = message.headers().unwrap().iter().find(|header| header.key == "ce_id").unwrap().value.unwrap();
@@ -160,7 +160,7 @@ auto.create.topics.enable=false
         self.records(topic, partition).into_iter().map(read).collect()
     }
 
-    /// The height up to which everything is on the topics; 0 if nothing is.
+    /// Returns the height up to which all events are published, or 0 if none are.
     pub fn progress(&self) -> u64 {
         self.read("progress", 0).last().map_or(0, |(_, last)| v1::TopicProgress::decode(&**last).unwrap().height)
     }

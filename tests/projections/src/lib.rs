@@ -1,4 +1,4 @@
-//! A chain and the servers that read models of it are in, on loopback and with data of their own.
+//! Runs a chain and the servers that store its projections on loopback, with temporary data.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod chain;
@@ -16,7 +16,7 @@ pub use kafka::Kafka;
 pub use postgres::{PASSWORD, Postgres};
 pub use servers::{OpenSearch, Server, cassandra, mongodb, redis};
 
-/// How often projections are killed in a test: `BIZRA_KILLS`, or as often as is usual.
+/// Returns how often a test kills projections: the value of `BIZRA_KILLS`, or `usual` if it is unset.
 pub fn kills(usual: u64) -> u64 {
     std::env::var("BIZRA_KILLS").map_or(usual, |kills| kills.parse().unwrap())
 }
@@ -26,7 +26,7 @@ pub fn kill(signal: &str, process: &str) {
     let _ = Command::new("kill").args([signal, process]).status();
 }
 
-/// A program that was built beside `bizra-node`.
+/// Returns the path of a binary in the same directory as `bizra-node`.
 pub fn beside_node(name: &str) -> PathBuf {
     named("BIZRA_NODE_BINARY").parent().unwrap_or(Path::new("")).join(name)
 }

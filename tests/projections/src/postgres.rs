@@ -1,4 +1,4 @@
-//! PostgreSQL.
+//! Runs a PostgreSQL server.
 
 use std::fs::Permissions;
 use std::io::Write as _;
@@ -11,10 +11,10 @@ use bizra_test_support::{Process, free_port, named, wait};
 
 use crate::kill;
 
-/// PostgreSQL refuses to run as root; everybody has this user.
+/// The ID of the user `nobody`, which every system has. PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
 
-/// What clients from elsewhere need.
+/// The password for remote clients.
 pub const PASSWORD: &str = "ledger";
 
 /// A PostgreSQL server.
@@ -26,12 +26,12 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Makes a database and starts its server, which only this machine reaches.
+    /// Creates a database and starts its server on loopback.
     pub fn start() -> Self {
         Self::start_at(Ipv4Addr::LOCALHOST)
     }
 
-    /// The same for whoever reaches this address of the machine and knows [`PASSWORD`].
+    /// Like [`Self::start`], but also listens on `address`, where clients need [`PASSWORD`].
     pub fn start_at(address: Ipv4Addr) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let password = folder.path().join("password");
@@ -86,7 +86,8 @@ impl Postgres {
         command.args(["-p", &self.port.to_string(), "-c"]);
         command.arg(format!("listen_addresses=127.0.0.1,{}", self.address)).args(["-c", "ssl=on"]);
         command.arg("-c").arg(format!("unix_socket_directories={}", self.folder.path().display()));
-        // It ends at once while children of the last one are there, and is tried again. One that runs has all the time for its recovery.
+        // The server exits immediately while children of the previous one remain, so retry. A server that keeps running
+        // is not restarted, so that it can finish its recovery.
         let log = self.folder.path().join("server.log");
         wait("PostgreSQL", || {
             if self.process.as_ref().is_none_or(Process::has_ended) {
@@ -97,32 +98,32 @@ impl Postgres {
         });
     }
 
-    /// True if it takes clients; its port is open before.
+    /// Returns true if the server accepts clients. Its port opens earlier than that.
     fn is_ready(&self) -> bool {
         let mut ask = Command::new(named("BIZRA_POSTGRES").join("pg_isready"));
         ask.args(["--quiet", "--host", "127.0.0.1", "--port", &self.port.to_string()]);
         ask.status().is_ok_and(|status| status.success())
     }
 
-    /// Kills the server, whatever it does.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
-        // Its number is the first line of a file that it keeps.
+        // The first line of this file is the process ID.
         let file = std::fs::read_to_string(self.data().join("postmaster.pid")).unwrap();
         kill("-KILL", file.lines().next().unwrap());
         self.process = None;
     }
 
-    /// A folder that the server reads and writes.
+    /// Returns a directory that the server can read and write.
     pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    /// The certificate of its authority.
+    /// Returns the path of the CA certificate.
     pub fn ca(&self) -> PathBuf {
         self.folder.path().join("ca.crt")
     }
 
-    /// Where clients find it.
+    /// Returns the connection URL.
     pub fn url(&self) -> String {
         format!("postgres://bizra:{PASSWORD}@{}:{}/postgres", self.address, self.port)
     }

@@ -1,4 +1,4 @@
-//! Servers that need little: Redis, MongoDB, Cassandra and `OpenSearch`.
+//! Runs the servers that need little setup: Redis, MongoDB, Cassandra and `OpenSearch`.
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
@@ -9,9 +9,9 @@ use bizra_test_support::{Process, free_port, named, wait};
 use crate::kill;
 
 /// Only detects a hang. Cassandra takes half a minute to start on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(5);
+const START_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// A server on loopback, with data of its own.
+/// A server on loopback with a temporary data directory.
 pub struct Server {
     command: Command,
     port: u16,
@@ -26,7 +26,7 @@ impl Server {
         server
     }
 
-    /// Starts it again, and waits until it takes clients.
+    /// Starts the server again and waits until it accepts connections.
     pub fn resume(&mut self) {
         let log = self.folder.path().join("server.log");
         self.process = Some(Process::start(&self.command, &log));
@@ -34,7 +34,7 @@ impl Server {
         while TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_err() {
             let said = || std::fs::read_to_string(&log).unwrap_or_default();
             assert!(
-                started.elapsed() < PATIENCE,
+                started.elapsed() < START_TIMEOUT,
                 "{} does not start: {}",
                 self.command.get_program().display(),
                 said()
@@ -43,19 +43,19 @@ impl Server {
         }
     }
 
-    /// Kills it, whatever it does.
+    /// Kills the server with SIGKILL.
     pub fn kill(&mut self) {
         kill("-KILL", &self.process.as_ref().unwrap().pid().to_string());
         self.process = None;
     }
 
-    /// Where clients find it.
+    /// Returns the address for clients.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 }
 
-/// A Redis that writes down what it is told.
+/// Starts Redis with append-only persistence.
 pub fn redis() -> Server {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
     let mut command = Command::new(named("BIZRA_EDGE_BIN").join("redis-server"));
@@ -64,7 +64,7 @@ pub fn redis() -> Server {
     Server::start(folder, port, command)
 }
 
-/// A MongoDB without replicas.
+/// Starts MongoDB without replication.
 pub fn mongodb() -> Server {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
     let mut command = Command::new(named("BIZRA_MONGODB").join("mongod"));
@@ -73,7 +73,7 @@ pub fn mongodb() -> Server {
     Server::start(folder, port, command)
 }
 
-/// Packages of Java that Cassandra looks into.
+/// Internal Java packages that Cassandra accesses.
 const EXPORTS: [&str; 9] = [
     "java.base/jdk.internal.misc",
     "java.base/jdk.internal.ref",
@@ -107,7 +107,7 @@ const OPENS: [&str; 19] = [
     "jdk.management/com.sun.management.internal",
 ];
 
-/// One node of Cassandra, as small as it can be.
+/// Starts a single Cassandra node with minimal resources.
 pub fn cassandra() -> Server {
     let (folder, port, storage, jmx) = (tempfile::tempdir().unwrap(), free_port(), free_port(), free_port());
     let path = folder.path().display().to_string();
@@ -170,21 +170,21 @@ allocate_tokens_for_local_replication_factor: 1
     Server::start(folder, port, command)
 }
 
-/// One node of `OpenSearch`.
+/// A single `OpenSearch` node.
 pub struct OpenSearch {
-    /// Where clients find it.
+    /// The address for clients.
     pub address: String,
     _process: Process,
     _folder: tempfile::TempDir,
 }
 
 impl OpenSearch {
-    /// Starts it. It takes a free port above 9200, whatever it is told, and says which.
+    /// Starts the node. It ignores the configured HTTP port, picks a free one above 9200 and logs it.
     pub fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let settings = folder.path().join("node_1/config");
         std::fs::create_dir_all(&settings).unwrap();
-        // How full the disk is that this runs on is nobody's fault.
+        // The test must not depend on the free disk space of the machine.
         let text =
             format!("transport.port: {}\ncluster.routing.allocation.disk.threshold_enabled: false\n", free_port());
         std::fs::write(settings.join("opensearch.yml"), text).unwrap();

@@ -36,62 +36,62 @@ pub const OPERATOR_TOKEN: &str = "operator";
 /// The namespace that the operator is installed in.
 pub const OPERATOR_NAMESPACE: &str = "bizra-system";
 
-/// The running programs. They end when this process does: each is a child of a shell that waits for its standard input
-/// to close.
+/// A running control plane. Its processes exit with this process, because each is the child of a shell that waits for
+/// its standard input to close.
 pub struct Cluster {
     port: u16,
     folder: PathBuf,
     guards: Vec<Process>,
 }
 
-/// What a cluster has besides what the tests need.
+/// Optional additions to the standard test cluster.
 #[derive(Default)]
 pub struct Additions {
-    /// Tokens and whose they are; they may do nothing unless somebody binds them a role.
+    /// Bearer tokens and their user names. The users have no permissions until a role is bound to them.
     pub tokens: Vec<(&'static str, &'static str)>,
-    /// Writes what it needs into the cluster's folder and returns more arguments for the API server.
+    /// Writes any required files to the cluster's directory and returns additional API server arguments.
     pub api_server: Option<fn(&Path) -> Vec<String>>,
 }
 
 static CLUSTER: OnceLock<Cluster> = OnceLock::new();
 
-/// The cluster, started by the first test that asks.
+/// Returns the shared cluster, which starts on first use.
 pub fn cluster() -> &'static Cluster {
     CLUSTER.get_or_init(|| std::thread::spawn(|| Cluster::start(&Additions::default())).join().unwrap())
 }
 
 impl Cluster {
-    /// A client that may do everything.
+    /// Returns a client with all permissions.
     pub fn admin(&self) -> Client {
         Client::try_from(self.config(ADMIN_TOKEN)).unwrap()
     }
 
-    /// A client with exactly the operator's rights.
+    /// Returns a client with exactly the operator's RBAC permissions.
     pub fn operator(&self) -> Client {
         Client::try_from(self.operator_config()).unwrap()
     }
 
-    /// How the operator connects.
+    /// Returns the operator's client configuration.
     pub fn operator_config(&self) -> Config {
         self.config(OPERATOR_TOKEN)
     }
 
-    /// Where the logs are; it goes when the cluster does.
+    /// Returns the directory with the logs. It is removed when the cluster stops.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Text of a kubeconfig for the holder of this token.
+    /// Returns a kubeconfig that uses this token.
     pub fn kubeconfig(&self, token: &str) -> String {
         kubeconfig(self.port, token)
     }
 
-    /// Ends the programs and waits until they are gone.
+    /// Stops the processes and waits until they have exited.
     pub fn stop(self) {
         drop(self.guards);
     }
 
-    /// A client with exactly the rights of this service account.
+    /// Returns a client that impersonates this service account.
     pub fn acting_as(&self, user: &str) -> Client {
         let mut config = self.config(ADMIN_TOKEN);
         config.auth_info.impersonate = Some(user.to_owned());
@@ -101,14 +101,14 @@ impl Cluster {
 
     fn config(&self, token: &str) -> Config {
         let mut config = Config::new(format!("https://127.0.0.1:{}", self.port).parse().unwrap());
-        // The server's certificate is one it made for itself.
+        // The server's certificate is self-signed.
         config.default_retry = false;
         config.accept_invalid_certs = true;
         config.auth_info = AuthInfo { token: Some(token.to_owned().into()), ..AuthInfo::default() };
         config
     }
 
-    /// Starts a cluster of its own. Must not be called from within an async runtime.
+    /// Starts a dedicated cluster. Must not be called from within an async runtime.
     pub fn start(additions: &Additions) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let binaries = named("BIZRA_CLUSTER_BIN");
@@ -157,7 +157,7 @@ impl Cluster {
             "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
             format!("--service-account-key-file={}/service-account.pub", folder.display()),
             format!("--service-account-signing-key-file={}/service-account.key", folder.display()),
-            // There is nobody who would make the default service accounts.
+            // No controller creates the default service accounts in this cluster.
             "--disable-admission-plugins=ServiceAccount".to_owned(),
             "--endpoint-reconciler-type=none".to_owned(),
         ];
@@ -190,7 +190,7 @@ impl Cluster {
         let folder = &self.folder;
         let client = self.admin();
         let started = Instant::now();
-        // The controller manager ends if the server is not healthy within ten seconds, and nobody starts it again.
+        // The controller manager exits if the server is not healthy within ten seconds, and it is not restarted.
         while !is_healthy(&client).await {
             assert!(
                 started.elapsed() < HANG_TIMEOUT,
@@ -199,7 +199,7 @@ impl Cluster {
             );
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        // The roles of the system come a moment after the server.
+        // The system roles are created shortly after the server starts.
         let namespaces: Api<Namespace> = Api::all(client.clone());
         let namespace = Namespace {
             metadata: ObjectMeta { name: Some(OPERATOR_NAMESPACE.to_owned()), ..ObjectMeta::default() },
@@ -212,7 +212,7 @@ impl Cluster {
         for definition in definitions().unwrap() {
             define(&client, &definition).await;
         }
-        // Tests run in the folder of their package, programs in the root.
+        // Tests run in their package directory, and binaries run in the repository root.
         let here = std::env::current_dir().unwrap();
         let rules = here.ancestors().map(|folder| folder.join("config/operator/rbac.yaml")).find(|file| file.exists());
         for document in std::fs::read_to_string(rules.unwrap()).unwrap().split("---\n") {
@@ -248,7 +248,7 @@ fn kubeconfig(port: u16, token: &str) -> String {
     )
 }
 
-/// Starts the program `name` from the directory `binaries`. Its log is in `folder`, which is removed when it ends.
+/// Starts the program `name` from the directory `binaries`. Its log is in `folder`, which is removed when it exits.
 fn start_program(folder: &Path, binaries: &Path, name: &str, arguments: &[&str]) -> Process {
     let program = binaries.join(name);
     assert!(program.exists(), "{} is missing; run `make test`, which provides it", program.display());
@@ -264,13 +264,13 @@ pub fn start_addon(name: &str, variables: &[(&str, &str)], program: &Path, argum
     Process::start_disposable(&command, &folder.join(format!("{name}.log")), &folder)
 }
 
-/// Gives the API server a kind of resource, and waits until it serves that.
+/// Applies a CRD and waits until it is established.
 pub async fn define(client: &Client, definition: &CustomResourceDefinition) {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     let name = definition.metadata.name.clone().unwrap();
     let parameters = PatchParams::apply("test").force();
     let applied = api.patch(&name, &parameters, &Patch::Apply(definition)).await;
-    applied.expect("the API server accepts the generated definitions");
+    applied.expect("the API server accepts the generated CRDs");
     loop {
         let live = api.get(&name).await.unwrap();
         let conditions = live.status.and_then(|status| status.conditions).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Plays the nodes: reports keys as the init container does, waits for genesis and certificate, then answers on the
-//! admin port. Volumes live as long as the claim's uid, as on a real cluster.
+//! A kubelet that simulates the nodes. Each node reports its keys as the init container does, waits for the genesis and
+//! its certificate, and then serves the admin port. As in a real cluster, a volume is tied to the UID of its PVC.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,7 +43,7 @@ use serde_json::{Value, json};
 use tokio::{sync::Notify, task::JoinHandle};
 use tonic::transport::{Certificate, Identity, Server, ServerTlsConfig, server::Router};
 
-/// What is on a volume.
+/// The contents of a simulated volume.
 struct Volume {
     key: SigningKey,
     tls_key: rcgen::KeyPair,
@@ -55,46 +55,46 @@ pub struct Kubelet {
     client: Client,
     namespace: String,
     volumes: Mutex<BTreeMap<String, Volume>>,
-    /// What the `node` container of a pod of this name ends with, instead of running.
+    /// Pods whose `node` container exits instead of running, with the exit code and termination message.
     pub failures: Mutex<BTreeMap<String, (i32, String)>>,
-    /// Nodes that run and give no answer.
+    /// Nodes that run but do not report their status.
     pub silent: Mutex<BTreeSet<String>>,
-    /// Nodes that claim nearly all of the power, and to be the furthest.
+    /// Nodes that falsely report nearly all of the power and the greatest height.
     pub boastful: Mutex<BTreeSet<String>>,
-    /// What is wrong with the database of a node of this name, until it is reset.
-    pub troubles: Mutex<BTreeMap<String, Trouble>>,
-    /// Names of nodes and arguments of the resets that were carried out.
+    /// The injected fault of each node, which lasts until the node is reset.
+    pub faults: Mutex<BTreeMap<String, Fault>>,
+    /// The node name and arguments of each reset that was performed.
     pub resets: Mutex<Vec<(String, Vec<String>)>>,
     /// Percent of the volume in use, by node name.
     pub usage: Mutex<BTreeMap<String, u64>>,
-    /// New pods of these names find no host, because the one with their volume is gone.
+    /// New pods with these names are unschedulable, because the host with their volume is gone.
     pub stranded: Mutex<BTreeSet<String>>,
-    /// The largest volume that there is room for, in bytes.
+    /// The largest volume that can be provisioned, in bytes.
     pub room: Mutex<Option<u128>>,
     /// Nodes whose configuration fences them.
     fenced: Mutex<BTreeSet<String>>,
-    /// What the running nodes were started with, by uid of the pod.
+    /// The startup state of each running node, by pod UID.
     started: Mutex<BTreeMap<String, Started>>,
 }
 
-/// What is wrong with a database.
+/// A fault injected into a simulated node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
-    /// The node ends with it.
+pub enum Fault {
+    /// The node exits because its database is corrupt.
     Corrupt,
-    /// The node ends, because its keys are gone.
+    /// The node exits because its keys are missing.
     Keyless,
-    /// The node runs and stands still.
+    /// The node runs but makes no progress.
     Stuck,
 }
 
-/// What a kubelet reads at the beginning of a round.
-struct Seen {
+/// The objects that the kubelet reads at the start of a round.
+struct Snapshot {
     maps: BTreeMap<String, BTreeMap<String, String>>,
     claims: BTreeMap<String, PersistentVolumeClaim>,
 }
 
-impl Seen {
+impl Snapshot {
     /// Nodes whose configuration fences them.
     fn fenced(&self) -> BTreeSet<String> {
         let is_fenced = |data: &BTreeMap<String, String>| {
@@ -104,14 +104,14 @@ impl Seen {
         fenced.map(|(name, _)| name.trim_end_matches("-config").to_owned()).collect()
     }
 
-    /// The certificates of a network, once there is one of this node.
+    /// Returns the certificates of a network once they include one for this node.
     fn certificates(&self, network: &str, node: &str) -> Option<&BTreeMap<String, String>> {
         let certificates = self.maps.get(&format!("{network}-certificates"))?;
         certificates.contains_key(&format!("{node}.crt")).then_some(certificates)
     }
 }
 
-/// What a running node was started with; it follows its certificates from there.
+/// The startup state of a running node. The certificates are updated when they change.
 #[derive(Clone)]
 struct Started {
     said: NodeStatus,
@@ -119,7 +119,7 @@ struct Started {
     tls_key: String,
     address: Ipv4Addr,
     certificates: BTreeMap<String, String>,
-    /// Closes the open connections too: what they answer is of the time they were made.
+    /// Stops the server and closes its connections, which would otherwise keep reporting the old certificates.
     stop: Arc<Notify>,
 }
 
@@ -133,7 +133,7 @@ impl Kubelet {
             failures: Mutex::default(),
             silent: Mutex::default(),
             boastful: Mutex::default(),
-            troubles: Mutex::default(),
+            faults: Mutex::default(),
             resets: Mutex::default(),
             usage: Mutex::default(),
             room: Mutex::default(),
@@ -154,31 +154,31 @@ impl Kubelet {
             changes(&Api::<ConfigMap>::namespaced(self.client.clone(), &self.namespace)),
         ]);
         loop {
-            // Pods first: what they rest on is there by then.
+            // List pods first, so that the objects they depend on already exist when those are listed.
             let list = pods.list(&ListParams::default()).await;
-            if let (Ok(list), Ok(seen)) = (list, self.look().await) {
+            if let (Ok(list), Ok(seen)) = (list, self.read_snapshot().await) {
                 *self.fenced.lock().unwrap() = seen.fenced();
                 let list = list.items;
                 servers.retain(|uid, _| list.iter().any(|pod| pod.uid().as_ref() == Some(uid)));
                 for pod in list {
-                    // Conflicts and vanished pods are met again in the next round.
+                    // Conflicts and deleted pods are handled in the next round.
                     let _ = self.step(&pods, &pod, &seen, &mut servers).await;
                     self.reload(&pod, &seen, &mut servers).await;
                 }
             }
-            // What a test does to a node is no change of an object.
+            // Also wake up periodically, because injecting a fault causes no watch event.
             let _ = tokio::time::timeout(Duration::from_millis(500), changes.next()).await;
             tokio::time::sleep(Duration::from_millis(20)).await;
             while changes.next().now_or_never().is_some() {}
         }
     }
 
-    async fn look(&self) -> Result<Seen, kube::Error> {
+    async fn read_snapshot(&self) -> Result<Snapshot, kube::Error> {
         let (client, namespace) = (&self.client, self.namespace.as_str());
         let maps = Api::<ConfigMap>::namespaced(client.clone(), namespace).list(&ListParams::default()).await?;
         let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace);
         let claims = claims.list(&ListParams::default()).await?;
-        Ok(Seen {
+        Ok(Snapshot {
             maps: maps.into_iter().map(|map| (map.name_any(), map.data.unwrap_or_default())).collect(),
             claims: claims.into_iter().map(|claim| (claim.name_any(), claim)).collect(),
         })
@@ -188,7 +188,7 @@ impl Kubelet {
         self: &Arc<Self>,
         pods: &Api<Pod>,
         pod: &Pod,
-        seen: &Seen,
+        seen: &Snapshot,
         servers: &mut BTreeMap<String, Stopper>,
     ) -> Result<(), kube::Error> {
         let name = pod.name_any();
@@ -203,12 +203,12 @@ impl Kubelet {
             .and_then(|status| status.init_container_statuses.as_ref())
             .is_some_and(|statuses| !statuses.is_empty());
         if !reported && self.stranded.lock().unwrap().contains(&name) {
-            return self.find_no_host(pods, pod).await;
+            return self.mark_unschedulable(pods, pod).await;
         }
         if !reported {
             let arguments = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap()[0].args.clone().unwrap();
             if arguments.contains(&"--replace-refused".to_owned()) {
-                self.troubles.lock().unwrap().remove(&name);
+                self.faults.lock().unwrap().remove(&name);
                 let key = SigningKey::from(seed(&format!("{volume_id} {}", arguments.last().unwrap())));
                 let volume = Volume { key, tls_key: rcgen::KeyPair::generate().unwrap(), pinned: None };
                 self.volumes.lock().unwrap().insert(volume_id.clone(), volume);
@@ -218,25 +218,25 @@ impl Kubelet {
             let mut status = status("Pending", &report, &json!({"running": {}}), None);
             let init = pod.spec.as_ref().unwrap().init_containers.as_ref().unwrap();
             if let Some(reset) = init.iter().find(|container| container.name == "reset") {
-                self.troubles.lock().unwrap().remove(&name);
+                self.faults.lock().unwrap().remove(&name);
                 self.resets.lock().unwrap().push((name.clone(), reset.args.clone().unwrap()));
                 status["initContainerStatuses"].as_array_mut().unwrap().push(container("reset", &done(), true));
             }
             return patch(pods, &name, status).await;
         }
-        let trouble = self.troubles.lock().unwrap().get(&name).copied();
+        let trouble = self.faults.lock().unwrap().get(&name).copied();
         if phase != "Pending" {
             match trouble {
                 None => return Ok(()),
-                Some(Trouble::Corrupt) => {
+                Some(Fault::Corrupt) => {
                     servers.remove(&pod.uid().unwrap());
                     return patch(pods, &name, crashed(13, CORRUPT)).await;
                 }
-                Some(Trouble::Keyless) => {
+                Some(Fault::Keyless) => {
                     servers.remove(&pod.uid().unwrap());
                     return patch(pods, &name, crashed(14, KEYLESS)).await;
                 }
-                Some(Trouble::Stuck) => return self.find_unready(pods, pod).await,
+                Some(Fault::Stuck) => return self.mark_unready(pods, pod).await,
             }
         }
         let image = pod.spec.as_ref().unwrap().containers[0].image.clone().unwrap();
@@ -257,7 +257,7 @@ impl Kubelet {
             volume.pinned = Some(hash.clone());
             (volume.key, volume.tls_key.serialize_pem())
         };
-        let corrupt = (trouble == Some(Trouble::Corrupt)).then(|| (13, CORRUPT.to_owned()));
+        let corrupt = (trouble == Some(Fault::Corrupt)).then(|| (13, CORRUPT.to_owned()));
         let failure = self.failures.lock().unwrap().get(&name).cloned();
         if let Some((code, message)) = failure.or(corrupt) {
             return patch(pods, &name, crashed(code, &message)).await;
@@ -286,8 +286,8 @@ impl Kubelet {
         patch(pods, &name, status("Running", "", &done(), Some((&running, Some(address))))).await
     }
 
-    /// Answers with the certificates of now when they have changed, as nodes do without a restart.
-    async fn reload(self: &Arc<Self>, pod: &Pod, seen: &Seen, servers: &mut BTreeMap<String, Stopper>) {
+    /// Serves the new certificates when they change, as real nodes do without a restart.
+    async fn reload(self: &Arc<Self>, pod: &Pod, seen: &Snapshot, servers: &mut BTreeMap<String, Stopper>) {
         let uid = pod.uid().unwrap();
         let Some(mut started) = self.started.lock().unwrap().get(&uid).cloned() else { return };
         let certificates = seen.certificates(&pod.labels()["bizra.io/network"], &pod.name_any());
@@ -297,15 +297,15 @@ impl Kubelet {
             std::mem::take(&mut started.stop).notify_one();
             self.started.lock().unwrap().insert(uid.clone(), started.clone());
             if let Some(Stopper(former)) = servers.get_mut(&uid) {
-                // It has to be gone before its address is free.
+                // The old server must exit before its address can be reused.
                 let _ = tokio::time::timeout(Duration::from_secs(5), former).await;
             }
             servers.insert(uid, serve(router, &started));
         }
     }
 
-    /// What answers with these certificates; none if they are not for this node's key or cannot be verified, which a real
-    /// node refuses until there are others.
+    /// Builds the admin server for these certificates. Returns `None` if they do not match the node's key or cannot be
+    /// verified. A real node also rejects such certificates and waits for new ones.
     fn prepare(self: &Arc<Self>, started: &Started) -> Option<Router> {
         let Started { said, key, tls_key, certificates, .. } = started;
         let parts = |key: &str| -> Vec<CertificateFacts> {
@@ -330,7 +330,7 @@ impl Kubelet {
         Some(server.add_service(AdminServer::new(FakeNode { said, key: *key, kubelet: Arc::clone(self) })))
     }
 
-    /// Binds a claim and gives it what it asks for, as a storage driver does.
+    /// Binds a PVC with the requested capacity, as a storage driver does.
     async fn provision(
         &self,
         claims: &Api<PersistentVolumeClaim>,
@@ -348,8 +348,8 @@ impl Kubelet {
         claims.patch_status(&claim.name_any(), &PatchParams::default(), &Patch::Merge(status)).await.map(drop)
     }
 
-    /// What the scheduler says of a pod whose volume is on a host that is gone.
-    async fn find_no_host(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
+    /// Marks a pod as unschedulable, as the scheduler does when the host with its volume is gone.
+    async fn mark_unschedulable(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
         if pod.status.as_ref().is_some_and(|status| status.conditions.is_some()) {
             return Ok(());
         }
@@ -361,8 +361,8 @@ impl Kubelet {
         patch(pods, &pod.name_any(), json!({"conditions": [scheduled]})).await
     }
 
-    /// The readiness probe of a node that stands still.
-    async fn find_unready(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
+    /// Marks the pod of a stalled node as not ready, as its readiness probe would.
+    async fn mark_unready(&self, pods: &Api<Pod>, pod: &Pod) -> Result<(), kube::Error> {
         let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
         if conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "False") {
             return Ok(());
@@ -372,7 +372,7 @@ impl Kubelet {
         patch(pods, &pod.name_any(), unready).await
     }
 
-    /// What the init container `key` writes to its termination log.
+    /// Returns the key report that the init container `key` writes to its termination log.
     fn report(&self, volume_id: &str, chain_id: &str) -> String {
         let mut volumes = self.volumes.lock().unwrap();
         let volume = volumes.entry(volume_id.to_owned()).or_insert_with(|| Volume {
@@ -401,16 +401,16 @@ fn public_key(key: &SigningKey) -> String {
     hex::encode(<[u8; 32]>::from(VerificationKeyBytes::from(key)))
 }
 
-/// A key of its own for every volume.
+/// Derives a distinct key seed for each volume.
 fn seed(volume_id: &str) -> [u8; 32] {
     genesis_hash(volume_id.as_bytes())
 }
 
-/// A node's last words about its database.
+/// The termination message of a node with a corrupt database.
 const CORRUPT: &str = r#"{"reason":"DatabaseCorrupt","message":"the database is damaged"}"#;
 const KEYLESS: &str = r#"{"reason":"SigningRecordRefused","message":"there is no signer folder"}"#;
 
-/// The status of a pod whose node ends again and again.
+/// Returns the status of a pod in a crash loop.
 fn crashed(code: i32, message: &str) -> Value {
     let last = json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}});
     let mut status = status("Pending", "", &done(), Some((&last, None)));
@@ -420,14 +420,14 @@ fn crashed(code: i32, message: &str) -> Value {
     status
 }
 
-/// Each pod has an address of its own on the loopback interface.
+/// Returns a new loopback address for a pod.
 fn next_address() -> Ipv4Addr {
     static NEXT: AtomicU16 = AtomicU16::new(1);
     let [high, low] = NEXT.fetch_add(1, Ordering::SeqCst).to_be_bytes();
     Ipv4Addr::new(127, 7 + (std::process::id() % 200) as u8, high, low)
 }
 
-/// Tells that something of a kind has changed.
+/// Returns a stream that yields whenever an object of this kind changes.
 fn changes<K>(api: &Api<K>) -> BoxStream<'static, ()>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -446,7 +446,7 @@ fn container(name: &str, state: &Value, ready: bool) -> Value {
     })
 }
 
-/// A pod status. Without a report, the one the pod has is kept.
+/// Builds a pod status. If `report` is empty, the pod keeps its current key report.
 fn status(phase: &str, report: &str, genesis: &Value, node: Option<(&Value, Option<Ipv4Addr>)>) -> Value {
     let mut key = done();
     key["terminated"]["message"] = json!(report);
@@ -477,7 +477,7 @@ async fn patch(pods: &Api<Pod>, name: &str, mut status: Value) -> Result<(), kub
     pods.patch_status(name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await.map(drop)
 }
 
-/// A node that is in sync unless its database is in trouble, and whose height grows by itself.
+/// A simulated node whose height grows with time. It is in sync unless a fault is injected.
 struct FakeNode {
     said: NodeStatus,
     key: SigningKey,
@@ -511,7 +511,7 @@ impl Admin for FakeNode {
         if self.kubelet.fenced.lock().unwrap().contains(name) {
             said.set_signing_state(SigningState::Fenced);
         }
-        if self.kubelet.troubles.lock().unwrap().get(name) == Some(&Trouble::Stuck) {
+        if self.kubelet.faults.lock().unwrap().get(name) == Some(&Fault::Stuck) {
             said.set_sync_state(SyncState::CatchingUp);
             said.finalized_height = 1;
         }
@@ -541,7 +541,7 @@ fn prove_key(key: &SigningKey, request: &ProveKeyRequest) -> ProveKeyResponse {
     }
 }
 
-/// Ends a task when dropped.
+/// Aborts a task when dropped.
 pub struct Stopper(pub JoinHandle<()>);
 
 impl Drop for Stopper {

@@ -31,13 +31,14 @@ impl Metrics {
         })
     }
 
-    /// Sum of all samples of this name whose labels contain all of `labels`.
+    /// Returns the sum of all samples of a metric whose labels contain all of `labels`.
     pub fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let matching = self.samples(name).filter(|(found, _)| labels.iter().all(|label| found.contains(label)));
         matching.map(|(_, value)| value).sum()
     }
 
-    /// The upper bound of the bucket that holds this share of a histogram's observations; zero if there is none.
+    /// Returns the upper bound of the histogram bucket that contains the quantile `share`, or zero if there are no
+    /// observations.
     pub fn quantile(&self, name: &str, labels: &[&str], share: f64) -> f64 {
         let name = format!("{name}_bucket");
         let mut buckets: Vec<(f64, f64)> = Vec::new();

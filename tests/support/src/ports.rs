@@ -1,41 +1,43 @@
-//! Ports on loopback that nobody else takes until a server listens there.
+//! Allocates loopback ports that stay free until a server listens on them.
 //!
-//! A port that the system gives out, and that is let go of, may be any client's a moment later: its connections come from the same range.
-//! These are from below it, in hundreds that belong to one process each.
+//! An ephemeral port that is bound and released can be taken by any client a moment later, because outgoing connections
+//! use the same range. This module allocates ports below that range, in blocks of 100 that each belong to one process.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Mutex;
 
-/// Hundreds below the ports that Linux gives out by itself, without that of `bizra-node devnet`.
-const HUNDREDS: std::ops::Range<u16> = 130..270;
+/// The blocks of 100 ports to use. They are below Linux's ephemeral range and exclude the default ports of `bizra-node
+/// devnet`.
+const PORT_BLOCKS: std::ops::Range<u16> = 130..270;
 
-/// The first of a hundred ports. They are the caller's own while the last of them is held.
+/// Reserves a block of 100 ports and returns the first. The reservation lasts while the listener on the last port is
+/// open.
 ///
 /// # Panics
 ///
-/// If no hundred is free.
+/// Panics if no block is free.
 pub fn hundred_ports() -> (u16, TcpListener) {
     let take = |first: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, first + 99)).ok().map(|held| (first, held));
-    HUNDREDS.into_iter().find_map(|hundred| take(hundred * 100)).expect("a hundred free ports")
+    PORT_BLOCKS.into_iter().find_map(|hundred| take(hundred * 100)).expect("a hundred free ports")
 }
 
-/// A port of this process alone, which it gets once.
+/// Returns a port that is reserved for this process. No port is returned twice.
 ///
 /// # Panics
 ///
-/// If no hundred is free.
+/// Panics if no block is free.
 pub fn free_port() -> u16 {
     static LEFT: Mutex<Vec<u16>> = Mutex::new(Vec::new());
     let mut left = LEFT.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     loop {
-        // Somebody who does not know of hundreds may have one.
+        // An unrelated process may be using a port in the block.
         match left.pop() {
             Some(port) if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() => return port,
             Some(_) => {}
             None => {
                 let (first, held) = hundred_ports();
                 left.extend((first..first + 99).rev());
-                // Until the process ends.
+                // Keep the reservation until the process exits.
                 std::mem::forget(held);
             }
         }
@@ -47,13 +49,13 @@ mod tests {
     use super::{free_port, hundred_ports};
 
     #[test]
-    fn no_port_is_given_out_twice() {
+    fn no_port_is_allocated_twice() {
         let mut ports: Vec<u16> = (0..250).map(|_| free_port()).collect();
         let (first, _held) = hundred_ports();
         assert!(ports.iter().all(|port| !(first..first + 100).contains(port)));
         ports.sort_unstable();
         ports.dedup();
         assert_eq!(ports.len(), 250);
-        assert!(ports.iter().all(|port| *port < 32768), "clients' connections come from there");
+        assert!(ports.iter().all(|port| *port < 32768), "ports must be below the ephemeral range");
     }
 }

@@ -1,4 +1,4 @@
-//! Programs that do not outlive whoever started them.
+//! Child processes that do not outlive the test that started them.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use crate::processor::children;
 use crate::wait;
 
-/// Time a program has to end by itself. PostgreSQL waits for its last client.
+/// The time that a process has to exit before it is killed. PostgreSQL waits for its last client.
 const GRACE: Duration = Duration::from_secs(20);
-/// Lines of a program's log that a failed test shows.
+/// The number of log lines that a failed test prints for each process.
 const LINES: usize = 20;
 
 /// Returns the path in an environment variable. Panics if the variable is not set.
@@ -30,8 +30,8 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// A running program. It is asked to end when this is dropped, or when this process ends, however it does: its shell notices that its
-/// standard input closes. A drop kills one that takes too long.
+/// A supervised process. It is told to exit when this value is dropped or when the test process exits for any reason,
+/// because its supervising shell sees its standard input close. A drop kills a process that takes too long to exit.
 #[derive(Debug)]
 pub struct Process {
     shell: Child,
@@ -39,12 +39,12 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program that writes to this file.
+    /// Starts a process and writes its output to `log`.
     pub fn start(command: &Command, log: &Path) -> Self {
         Self::supervise(command, log, "kill $!; wait $!", Path::new(""))
     }
 
-    /// Starts a program whose data is not needed afterward. It ends with SIGKILL, and then `folder` is removed.
+    /// Starts a process whose data is not needed afterward. It is stopped with SIGKILL, and then `folder` is removed.
     pub fn start_disposable(command: &Command, log: &Path, folder: &Path) -> Self {
         Self::supervise(command, log, "kill -9 $!; wait $!; rm -rf \"$folder\"", folder)
     }
@@ -64,19 +64,19 @@ impl Process {
         Self { shell: guard.spawn().unwrap(), log: log.to_owned() }
     }
 
-    /// Number of the program's own process.
+    /// Returns the ID of the supervised process.
     pub fn pid(&self) -> u32 {
-        // Before the `cat` that waits beside it.
+        // The process is the shell's first child, and `cat` is the second.
         wait("the shell to start the program", || children(self.shell.id()).unwrap().first().copied())
     }
 
-    /// True once the program has ended: its shell has reaped it, and only the `cat` is left.
+    /// Returns true once the process has exited: the shell has reaped it, and only `cat` is left.
     pub fn has_ended(&self) -> bool {
         let is_cat = |child| std::fs::read_to_string(format!("/proc/{child}/comm")).is_ok_and(|name| name == "cat\n");
         children(self.shell.id()).unwrap().first().is_some_and(is_cat)
     }
 
-    /// Asks the program to end, and kills it after this time.
+    /// Tells the process to exit, and kills it after `grace`.
     fn end(&mut self, grace: Duration) {
         drop(self.shell.stdin.take());
         let deadline = Instant::now() + grace;
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_will_not_end_is_killed() {
+    fn a_process_that_ignores_sigterm_is_killed() {
         let log = tempfile::NamedTempFile::new().unwrap();
         let script = "trap '' TERM; echo deaf; for _ in $(seq 60); do sleep 1; done; echo done";
         let mut process = Process::start(Command::new("sh").args(["-c", script]), log.path());
@@ -121,9 +121,9 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_program_is_seen() {
+    fn the_exit_of_a_process_is_detected() {
         let log = tempfile::NamedTempFile::new().unwrap();
         let process = Process::start(&Command::new("false"), log.path());
-        wait("its end", || process.has_ended().then_some(()));
+        wait("the process to exit", || process.has_ended().then_some(()));
     }
 }

@@ -1,4 +1,4 @@
-//! Random numbers that a seed repeats.
+//! A seeded, reproducible random number generator.
 
 use std::time::Duration;
 
@@ -21,14 +21,14 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Below `bound`, which is above 0.
+    /// Returns a number below `bound`, which must be positive.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.next_u64() % bound.max(1)
     }
 
     /// Returns a duration between `from` and `to` milliseconds.
     pub fn milliseconds(&mut self, from: u64, to: u64) -> Duration {
-        // Microseconds: an instant between two ticks of anything.
+        // Use microsecond resolution, so that the result can fall between timer ticks.
         Duration::from_micros(from * 1_000 + self.below((to - from) * 1_000 + 1))
     }
 
@@ -37,7 +37,7 @@ impl Random {
         self.below(100) < chance
     }
 
-    /// Some of `nodes` validators: mostly one, now and then several or all.
+    /// Picks a subset of `nodes` validators: usually one, and sometimes several or all.
     pub fn victims(&mut self, nodes: usize) -> Vec<usize> {
         let count = match self.below(100) {
             0..55 => 1,
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_repeats_its_victims_and_all_are_hit() {
+    fn victims_are_reproducible_and_cover_every_node() {
         let draw = |seed| {
             let mut random = Random::new(seed);
             (0..200).map(|_| random.victims(4)).collect::<Vec<_>>()

@@ -1,4 +1,4 @@
-//! What the tests have in common: a namespace of their own, an operator, and waiting.
+//! Shared setup for operator tests: a dedicated namespace, an in-process operator and wait helpers.
 
 use std::{
     fmt::Debug,
@@ -35,14 +35,14 @@ use crate::{
     kubelet::Stopper,
 };
 
-/// Longest a test waits while nothing changes: later the operator would look by itself, and a missed wake-up call go unnoticed.
-const PATIENCE: Duration = Duration::from_mins(1);
-/// Longest it waits for what is on its way, such as four validators that are changed in turn on a busy machine.
-const PATIENCE_MAX: Duration = Duration::from_mins(10);
+/// How long a test waits without any change. After that, the periodic reconcile would hide a missed watch event.
+const STALL_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long a test waits while there is progress, such as a rollout to four validators on a busy machine.
+const TOTAL_TIMEOUT: Duration = Duration::from_mins(10);
 /// Counters do not name objects, and a reconcile that was already running has read older data. Later rounds cover both.
 const RECONCILE_ROUNDS: usize = 3;
 
-/// A namespace of a test's own.
+/// A test's dedicated namespace.
 pub struct Scenario {
     /// A client with all permissions.
     pub admin: Client,
@@ -127,12 +127,12 @@ impl Scenario {
         Api::namespaced(self.admin.clone(), &self.namespace)
     }
 
-    /// True if the API server is of this minor version of Kubernetes 1 or a later one.
+    /// Returns true if the API server runs Kubernetes `1.minor` or later.
     pub async fn has_kubernetes(&self, minor: u32) -> bool {
         self.admin.apiserver_version().await.unwrap().minor.parse::<u32>().unwrap() >= minor
     }
 
-    /// Runs an operator for this namespace with the operator's own rights.
+    /// Runs an operator for this namespace with the operator's RBAC permissions.
     pub fn operator(&self) -> Stopper {
         self.operator_with(cluster().operator())
     }
@@ -142,18 +142,18 @@ impl Scenario {
         self.start_operator(client, HealingLimits::default())
     }
 
-    /// An operator that loses its patience with nodes sooner.
-    pub fn impatient_operator(&self, seconds: i64) -> Stopper {
+    /// Runs an operator whose stuck-node timeout and repair cooldown are `seconds` seconds.
+    pub fn operator_with_repair_timeout(&self, seconds: i64) -> Stopper {
         let patience = SignedDuration::from_secs(seconds);
         self.start_operator(cluster().operator(), HealingLimits { stuck_after: patience, cool_down: patience })
     }
 
-    /// An operator that was installed into another namespace, and may do everything.
-    pub fn operator_at_home_in(&self, namespace: &str) -> Stopper {
+    /// Runs an operator that is installed in another namespace and has all permissions.
+    pub fn operator_installed_in(&self, namespace: &str) -> Stopper {
         self.start(self.admin.clone(), HealingLimits::default(), namespace, Platform::default())
     }
 
-    /// One that was told the ways of its cluster.
+    /// Runs an operator with these platform settings.
     pub fn operator_on(&self, platform: Platform) -> Stopper {
         self.start(cluster().operator(), HealingLimits::default(), OPERATOR_NAMESPACE, platform)
     }
@@ -208,17 +208,17 @@ impl Scenario {
         .await
     }
 
-    /// Waits until a roll-out has been stopped; that takes longer than a permit is good for.
+    /// Waits until a rollout has failed, which happens only after its permit expires.
     pub async fn wait_for_failure(&self, name: &str) -> Network {
         let started = tokio::time::Instant::now();
-        while started.elapsed() < PATIENCE_MAX {
+        while started.elapsed() < TOTAL_TIMEOUT {
             let network = self.api::<Network>().get(name).await.unwrap();
             if network.status.as_ref().is_some_and(|status| status.failed_revision.is_some()) {
                 return network;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        panic!("no rollout of {name} was stopped within {PATIENCE_MAX:?}");
+        panic!("no rollout of {name} was stopped within {TOTAL_TIMEOUT:?}");
     }
 
     /// Waits until the node has this condition with this status and reason.
@@ -248,7 +248,7 @@ fn network(name: &str, spec: &Value) -> Network {
     serde_json::from_value(object).unwrap()
 }
 
-/// Tries until it succeeds; says what was seen last if it never does.
+/// Retries `attempt` until it succeeds. On a timeout, panics with the last error.
 pub async fn eventually<T, E, F>(what: &str, mut attempt: impl FnMut() -> F) -> T
 where
     F: Future<Output = Result<T, E>>,
@@ -264,7 +264,10 @@ where
         if seen != last {
             (last, changed) = (seen, tokio::time::Instant::now());
         }
-        assert!(changed.elapsed() < PATIENCE && begun.elapsed() < PATIENCE_MAX, "never: {what}; last seen: {last}");
+        assert!(
+            changed.elapsed() < STALL_TIMEOUT && begun.elapsed() < TOTAL_TIMEOUT,
+            "timed out waiting for: {what}; last state: {last}"
+        );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

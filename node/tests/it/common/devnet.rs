@@ -1,4 +1,4 @@
-//! A devnet whose nodes run in processes of their own, to be killed and started one by one.
+//! A devnet whose nodes run as separate processes, so that a test can kill and start each one.
 
 use std::fs;
 use std::net::TcpListener;
@@ -17,7 +17,7 @@ const MONITORING: u16 = 4;
 
 pub(crate) struct Devnet {
     base_port: u16,
-    /// Holds the last of the hundred ports, so that no other test takes them.
+    /// Reserves the block of 100 ports by holding the last one.
     _ports: TcpListener,
     validators: usize,
     nodes: Vec<Option<Process>>,
@@ -25,19 +25,19 @@ pub(crate) struct Devnet {
 }
 
 impl Devnet {
-    /// A devnet that has run for a second, and stands.
+    /// Creates a devnet, runs it for one second and leaves it stopped.
     pub(crate) fn make(validators: u16, arguments: &[&str]) -> Self {
         Self::in_folder(tempfile::tempdir().unwrap(), validators, arguments)
     }
 
-    /// As [`Self::make`], with full nodes, which come after the validators.
+    /// Like [`Self::make`], with full nodes, which are numbered after the validators.
     pub(crate) fn with_full_nodes(validators: u16, full_nodes: u16) -> Self {
         let mut devnet = Self::make(validators, &["--full-nodes", &full_nodes.to_string()]);
         devnet.nodes.extend((0..full_nodes).map(|_| None));
         devnet
     }
 
-    /// As [`Self::make`], or the one that the folder holds, moved there.
+    /// Like [`Self::make`], in `folder`. If the directory already contains a devnet, that devnet is reused.
     pub(crate) fn in_folder(folder: tempfile::TempDir, validators: u16, arguments: &[&str]) -> Self {
         let (base_port, ports) = hundred_ports();
         let (count, port) = (validators.to_string(), base_port.to_string());
@@ -51,7 +51,7 @@ impl Devnet {
         node.checked_sub(self.validators).map_or_else(|| format!("v{node}"), |full_node| format!("f{full_node}"))
     }
 
-    /// Its files: `genesis.json`, and a folder `v0` for the first node.
+    /// Returns the path of a file of the devnet, such as `genesis.json` or the first node's directory `v0`.
     pub(crate) fn path(&self, name: &str) -> String {
         self.folder.path().join(name).to_str().unwrap().to_owned()
     }
@@ -68,7 +68,7 @@ impl Devnet {
         LoadedGenesis::load(self.path("genesis.json").as_ref()).unwrap()
     }
 
-    /// What runs a node.
+    /// Returns the command that runs a node.
     pub(crate) fn node(&self, node: usize) -> Command {
         command(&["run", "--config", &self.configuration_file(node)])
     }
@@ -76,7 +76,7 @@ impl Devnet {
     pub(crate) fn run(&mut self, node: usize) {
         let mut command = self.node(node);
         command.env("BIZRA_LOG", "info,bizra_node::snapshot=debug");
-        // Has a meaning only for a binary with the feature of this name.
+        // Only a binary built with the `planted` feature reads this variable.
         if cfg!(feature = "planted") {
             command.env("BIZRA_PLANTED", "1");
         }
@@ -107,27 +107,27 @@ impl Devnet {
         self.base_port + 10 * u16::try_from(node).unwrap() + service
     }
 
-    /// Where its peers find a node.
+    /// Returns the port on which a node accepts peer connections.
     pub(crate) fn peer_port(&self, node: usize) -> u16 {
         self.port(node, PEERS)
     }
 
-    /// Of its gRPC interface.
+    /// Returns the URL of a node's gRPC API.
     pub(crate) fn url(&self, node: usize) -> String {
         format!("http://127.0.0.1:{}", self.port(node, GRPC))
     }
 
-    /// Status and body of its REST interface.
+    /// Sends a GET request to a node's REST API and returns the status and body.
     pub(crate) fn get(&self, node: usize, path: &str) -> Option<(u16, String)> {
         http::get(self.port(node, HTTP), path)
     }
 
-    /// Status and answer of a POST to its REST interface.
+    /// Sends a POST request to a node's REST API and returns the status and body.
     pub(crate) fn post(&self, node: usize, path: &str, body: &str) -> Option<(u16, String)> {
         http::post(self.port(node, HTTP), path, &[("Content-Type", "application/json")], body.as_bytes())
     }
 
-    /// A document of its REST interface.
+    /// Fetches a JSON document from a node's REST API.
     pub(crate) fn json(&self, node: usize, path: &str) -> Option<serde_json::Value> {
         serde_json::from_str(&self.get(node, path)?.1).ok()
     }
@@ -141,7 +141,7 @@ impl Devnet {
         Some(self.metrics(node)?.count(metric, &[]))
     }
 
-    /// What a node has finalised; none before it answers.
+    /// Returns a node's finalized height, or `None` if the node does not respond yet.
     pub(crate) fn height(&self, node: usize) -> Option<u64> {
         self.json(node, "/v1/chain")?["finalizedHeight"].as_u64()
     }
@@ -156,19 +156,19 @@ impl Devnet {
         wait_for_count(&what, count, || self.count(node, "bizra_ledger_receipts_total"))
     }
 
-    /// Until then a node takes no transactions.
+    /// Waits until a node is ready. It accepts no transactions before that.
     pub(crate) fn wait_ready(&self, node: usize) {
         wait(&format!("{} to be ready", self.name(node)), || {
             http::is_ok(self.port(node, MONITORING), "/readyz").then_some(())
         });
     }
 
-    /// Transfers at the first nodes.
+    /// Returns a command that sends transfers to the first `nodes` nodes.
     pub(crate) fn load(&self, nodes: usize, arguments: &[&str]) -> Command {
         self.load_at(0..nodes, arguments)
     }
 
-    /// Transfers at these nodes.
+    /// Returns a command that sends transfers to the given nodes.
     pub(crate) fn load_at(&self, nodes: Range<usize>, arguments: &[&str]) -> Command {
         let mut command = command(&["load"]);
         command.args(arguments);

@@ -1,4 +1,4 @@
-//! What the tests of real processes share. Every test has its own devnet in a temporary folder and on its own ports.
+//! Helpers for tests that run real processes. Each test has its own devnet, temporary directory and ports.
 
 pub(crate) mod devnet;
 pub(crate) mod operator;

@@ -1,4 +1,5 @@
-//! The operator's part that asks nodes, beside a devnet: no Kubernetes, and the same questions over the same port.
+//! Runs the operator's node polling against a devnet, without Kubernetes. It uses the same requests and port as in a
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,13 +24,13 @@ fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
 
-/// Operators reach nodes at one port, so each of the devnet gets an address of its own.
+/// Returns a separate loopback address for each node, because the operator uses the same port for all nodes.
 fn address(devnet: &Devnet, node: usize) -> IpAddr {
     let ([high, low], host) = (devnet.peer_port(0).to_be_bytes(), u8::try_from(node).unwrap() + 1);
     Ipv4Addr::new(127, high, low, host).into()
 }
 
-/// Lets an operator reach the nodes, which stand.
+/// Configures the stopped nodes to listen where the operator connects.
 pub(crate) fn admit(devnet: &Devnet, nodes: usize) {
     for node in 0..nodes {
         let (file, configuration) = (devnet.configuration_file(node), devnet.configuration(node));
@@ -41,7 +42,8 @@ pub(crate) fn admit(devnet: &Devnet, nodes: usize) {
     }
 }
 
-/// Gives nodes certificates of one new authority: folder, name and file of each.
+/// Creates a CA and issues a certificate for each entry of `files`: node directory, node name and certificate file
+/// name.
 pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> Authority {
     let authority = Authority::generate("default", "devnet", 1, VALIDITY, now()).unwrap();
     fs::write(devnet.path("certificates/ca.crt"), &authority.certificate).unwrap();
@@ -58,7 +60,7 @@ pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> Authorit
     authority
 }
 
-/// An operator that has just been started.
+/// A newly started operator.
 pub(crate) struct Operator {
     probes: Arc<Probes>,
     nodes: Vec<usize>,
@@ -66,7 +68,7 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    /// It knows these nodes, and what an operator before it has noted.
+    /// Starts polling `nodes`. `mark` is the chain position that a previous operator recorded.
     pub(crate) fn start(devnet: &Devnet, authority: &Authority, nodes: &[usize], mark: Option<Mark>) -> Self {
         let probes = Arc::new(Probes::new(Duration::from_secs(10)));
         let genesis = devnet.genesis();
@@ -79,7 +81,7 @@ impl Operator {
         let runtime = Runtime::new().unwrap();
         let settings =
             PollSettings { interval: Duration::from_millis(500), timeout: Duration::from_secs(2), concurrency: 8 };
-        // Nobody is woken by what it learns.
+        // No controller listens for changes.
         let (changed, _) = mpsc::channel(1);
         let answers = Metrics::new().unwrap().probes;
         runtime.spawn(poll_forever(Arc::clone(&probes), settings, answers, changed));
@@ -90,7 +92,7 @@ impl Operator {
         ("default".to_owned(), format!("v{node}"))
     }
 
-    /// Power and total power of each node, as far as it is proven.
+    /// Returns the power and total power of each node, as far as they are proven.
     pub(crate) fn powers(&self) -> BTreeMap<usize, (u64, u64)> {
         let said = |&node: &usize| match self.probes.latest(&Self::key(node), &node.to_string()) {
             ReportedStatus::Status(said) => Some((node, (said.power, said.total_power))),
@@ -99,7 +101,7 @@ impl Operator {
         self.nodes.iter().filter_map(said).collect()
     }
 
-    /// How far it has followed the chain.
+    /// Returns the position up to which the operator has followed the chain.
     pub(crate) fn mark(&self) -> Mark {
         self.probes.mark(NETWORK).unwrap()
     }

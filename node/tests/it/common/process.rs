@@ -1,34 +1,34 @@
-//! The binary, run.
+//! Runs the `bizra-node` binary.
 
 use std::process::{Command, Output, Stdio};
 
 use bizra_test_support::KillOnDrop;
 
-/// The binary with these arguments.
+/// Returns a command that runs the binary with these arguments.
 pub(crate) fn command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bizra-node"));
     command.args(arguments).stdin(Stdio::null());
     command
 }
 
-/// What a command prints when it succeeds; otherwise its standard error.
+/// Runs a command. Returns its standard output on success and its standard error on failure.
 pub(crate) fn run(arguments: &[&str]) -> Result<String, String> {
     let Output { status, stdout, stderr } = command(arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     if status.success() { Ok(text(stdout)) } else { Err(text(stderr)) }
 }
 
-/// The document that a command prints.
+/// Runs a command and returns its JSON output.
 pub(crate) fn json(arguments: &[&str]) -> serde_json::Value {
     let output = run(&[arguments, &["--output", "json"]].concat()).unwrap_or_else(|error| panic!("{error}"));
     serde_json::from_str(&output).unwrap()
 }
 
-/// Killed at the latest when it is dropped.
+/// A child process that is killed on drop.
 pub(crate) struct Process(KillOnDrop);
 
 impl Process {
-    /// Runs without an output.
+    /// Starts a process and discards its output.
     pub(crate) fn quiet(command: &mut Command) -> Self {
         Self(KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()))
     }
@@ -43,10 +43,10 @@ impl Process {
         self.0.0.id()
     }
 
-    /// Asks it to stop, which it must do cleanly.
+    /// Sends SIGTERM and asserts that the process exits cleanly.
     pub(crate) fn stop(mut self) {
         assert!(Command::new("kill").arg(self.0.0.id().to_string()).status().unwrap().success());
         let status = self.0.0.wait().unwrap();
-        assert!(status.success(), "it did not stop cleanly: {status}");
+        assert!(status.success(), "the process did not stop cleanly: {status}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a slow, silent or flooding peer costs: itself.
+//! A slow, silent or flooding peer must not affect other peers.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use super::world::{Node, World, free_address, honest};
 
 #[tokio::test]
-async fn a_slow_reader_loses_old_batches_and_holds_up_nobody() {
+async fn a_slow_reader_loses_old_batches_and_delays_no_other_peer() {
     let world = World::new();
     let (a, b, c) = (free_address(), free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("slow", b), ("quick", c)]).await;
@@ -34,14 +34,14 @@ async fn a_slow_reader_loses_old_batches_and_holds_up_nobody() {
         assert_eq!(received[0], [number].as_slice());
         assert!(received[1].len() == 512 * 1024 && received[1][0] == number);
     }
-    // 100 MiB were for the slow one; its queue and what it may leave unconsumed hold some 40.
+    // The slow peer was sent 100 MiB. Its queue and its allowance of unconsumed frames hold about 40 MiB.
     let dropped = alpha.count("bizra_network_frames_dropped_total", &["data"]);
     assert!((50..=180).contains(&dropped), "{dropped}");
     assert_eq!(alpha.count("bizra_network_frames_dropped_total", &["consensus"]), 0);
 }
 
 #[tokio::test]
-async fn a_flooding_peer_is_slowed_to_its_budget_and_slows_nobody_else() {
+async fn a_flooding_peer_is_throttled_to_its_budget_and_delays_no_other_peer() {
     let world = World::new();
     let (a, b, c) = (free_address(), free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("flood", b), ("honest", c)]).await;
@@ -58,7 +58,7 @@ async fn a_flooding_peer_is_slowed_to_its_budget_and_slows_nobody_else() {
         caller.client.send(endless).await
     });
 
-    // 2,048 at once and as many a second, of frames that come by the hundred thousand.
+    // The peer offers hundreds of thousands of frames. Its budget is a burst of 2,048, then 2,048 per second.
     let (mut flooded, mut votes, mut under_way) = (0_u32, 0, false);
     while flooded < 3 * 2_048 || votes < 100 {
         if !under_way {
@@ -74,12 +74,12 @@ async fn a_flooding_peer_is_slowed_to_its_budget_and_slows_nobody_else() {
         }
     }
     let allowed = 2_048.0 * (1.0 + start.elapsed().as_secs_f64());
-    assert!(f64::from(flooded) <= allowed, "{flooded} frames came, {allowed} may");
+    assert!(f64::from(flooded) <= allowed, "received {flooded} frames; the budget is {allowed}");
     assert!(alpha.count("bizra_network_frames_delayed_total", &["consensus"]) > 0);
     flood.abort();
 }
 
-/// Passes bytes on until told to fall silent; connections stay open.
+/// Forwards bytes until `silent` is set, then discards them and keeps the connections open.
 async fn proxy(listen: SocketAddr, target: SocketAddr, silent: Arc<AtomicBool>) {
     let listener = TcpListener::bind(listen).await.unwrap();
     loop {
@@ -111,7 +111,7 @@ async fn proxy(listen: SocketAddr, target: SocketAddr, silent: Arc<AtomicBool>) 
 }
 
 #[tokio::test]
-async fn a_silent_peer_is_found_by_pings_while_nothing_is_sent() {
+async fn pings_detect_a_silent_peer_on_an_idle_connection() {
     let world = World::new();
     let (a, b, between) = (free_address(), free_address(), free_address());
     let silent = Arc::new(AtomicBool::new(false));
@@ -121,14 +121,14 @@ async fn a_silent_peer_is_found_by_pings_while_nothing_is_sent() {
     alpha.connected(0).await;
     silent.store(true, Ordering::Relaxed);
     let start = Instant::now();
-    // Five seconds to the ping, five for its answer.
+    // The ping is sent after five seconds and times out after five more.
     let lost = async { while !matches!(alpha.events.recv().await, Some(NetworkEvent::Disconnected(PeerId(0)))) {} };
-    tokio::time::timeout(HANG_TIMEOUT, lost).await.expect("a silent peer is noticed");
-    assert!(start.elapsed() > Duration::from_secs(4), "not for another reason: {:?}", start.elapsed());
+    tokio::time::timeout(HANG_TIMEOUT, lost).await.expect("the silent peer is detected");
+    assert!(start.elapsed() > Duration::from_secs(4), "disconnected before the ping timed out: {:?}", start.elapsed());
 }
 
 #[tokio::test]
-async fn silent_handshakes_from_many_addresses_keep_no_peer_out() {
+async fn stalled_handshakes_from_many_addresses_do_not_block_a_peer() {
     let world = World::new();
     let (a, b) = (free_address(), free_address());
     let alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
@@ -139,7 +139,7 @@ async fn silent_handshakes_from_many_addresses_keep_no_peer_out() {
                 let socket = TcpSocket::new_v4().unwrap();
                 socket.bind(SocketAddr::from((address, 0))).unwrap();
                 if let Ok(mut stream) = socket.connect(a).await {
-                    // Until the node has had enough.
+                    // Wait until the node closes the connection.
                     let _ = stream.read_u8().await;
                 }
                 tokio::time::sleep(Duration::from_millis(500)).await;

@@ -1,4 +1,4 @@
-//! What changes while the network runs: certificates and peers.
+//! Changes to certificates and peers while the network runs.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -14,11 +14,11 @@ use bytes::Bytes;
 use super::world::{Node, Setup, World, free_address, honest};
 
 const INTERVAL: Duration = Duration::from_millis(20);
-/// Many intervals.
-const A_WHILE: Duration = Duration::from_millis(400);
+/// Long enough for many reload intervals.
+const QUIET_PERIOD: Duration = Duration::from_millis(400);
 
-/// True if a caller with a certificate of `signer`, trusting only `trusted`, is welcome as `beta`.
-async fn welcome(address: SocketAddr, signer: &Authority, trusted: &Authority) -> bool {
+/// Returns true if the node accepts `gamma` as a client that has a certificate from `signer` and trusts only `trusted`.
+async fn is_accepted(address: SocketAddr, signer: &Authority, trusted: &Authority) -> bool {
     let (issued, versions) = (signer.issue("gamma").unwrap(), &[&rustls::version::TLS13]);
     let config =
         raw::client_config(trusted.certificate_pem(), &issued.certificate_pem, &issued.key_pem, versions).unwrap();
@@ -28,7 +28,7 @@ async fn welcome(address: SocketAddr, signer: &Authority, trusted: &Authority) -
 }
 
 #[tokio::test]
-async fn certificates_change_under_living_streams_and_new_connections_use_the_new_ones() {
+async fn certificate_rotation_keeps_open_streams_and_applies_to_new_connections() {
     let world = World::new();
     let (a, b) = (free_address(), free_address());
     let keys = ["alpha", "beta"].map(|name| (name, TlsKey::generate().unwrap().pem().to_owned()));
@@ -53,17 +53,18 @@ async fn certificates_change_under_living_streams_and_new_connections_use_the_ne
     let mut beta = Setup::with_tls("beta", b, tls(1)).start(&[("alpha", a)]).await;
     alpha.connected(0).await;
     let new = Authority::generate("nodes").unwrap();
-    assert!(welcome(a, &world.nodes, &world.nodes).await);
-    assert!(!welcome(a, &new, &world.nodes).await);
+    assert!(is_accepted(a, &world.nodes, &world.nodes).await);
+    assert!(!is_accepted(a, &new, &world.nodes).await);
 
-    // Both authorities while certificates are being replaced, then only the new one.
+    // Trust both CAs while the certificates are replaced, then only the new one.
     let both = format!("{}{}", world.nodes.certificate_pem(), new.certificate_pem());
     for (step, trusted) in [both.as_str(), new.certificate_pem()].into_iter().enumerate() {
         issue(&new, trusted);
         let mut progress = Progress::new("the new certificate to be presented and its CA to be trusted");
         for number in (0..=u8::MAX).cycle() {
             // The old CA is trusted until it is removed in the second step.
-            let is_reloaded = welcome(a, &new, &new).await && welcome(a, &world.nodes, &new).await == (step == 0);
+            let is_reloaded =
+                is_accepted(a, &new, &new).await && is_accepted(a, &world.nodes, &new).await == (step == 0);
             alpha.network.handle().send(PeerId(0), Bytes::from(vec![number]));
             assert_eq!(beta.next_frame().await, [number].as_slice());
             if is_reloaded {
@@ -77,19 +78,19 @@ async fn certificates_change_under_living_streams_and_new_connections_use_the_ne
     beta.quiet(INTERVAL, |event| matches!(event, NetworkEvent::Disconnected(_))).await;
 }
 
-/// A configuration file with these peers.
+/// Writes a configuration file with these peers.
 fn write(file: &PathBuf, peers: &[(&str, SocketAddr)]) {
     let peers = peers.iter().map(|(name, at)| format!("[[peers]]\nname = \"{name}\"\naddress = \"{at}\"\n"));
     let head = "node_name = \"alpha\"\ndata_dir = \"d\"\nvolume_id = \"u\"\ngenesis_file = \"g\"\n[tls]\n\
                 certificate_file = \"c\"\nca_file = \"a\"\noperator_ca_file = \"o\"\n";
-    // As a ConfigMap mount does it: whole or not at all.
+    // Replace the file atomically, as a ConfigMap mount does.
     let aside = file.with_extension("new");
     fs::write(&aside, [head.to_owned()].into_iter().chain(peers).collect::<String>()).unwrap();
     fs::rename(&aside, file).unwrap();
 }
 
 #[tokio::test]
-async fn peers_come_and_go_with_the_configuration_file() {
+async fn peers_are_added_and_removed_through_the_configuration_file() {
     let world = World::new();
     let (a, b, c) = (free_address(), free_address(), free_address());
     let file = world.folder.path().join("node.toml");
@@ -114,9 +115,9 @@ async fn peers_come_and_go_with_the_configuration_file() {
     let names = |node: &Node| node.network.handle().peers().into_iter().map(|peer| peer.name).collect::<Vec<_>>();
     assert_eq!(names(&alpha), ["beta", "gamma"]);
 
-    // Refused entries: the old list stays.
+    // If the new list is invalid, the old list remains in effect.
     write(&file, &[("beta", b), ("alpha", a)]);
-    alpha.quiet(A_WHILE, |_| true).await;
+    alpha.quiet(QUIET_PERIOD, |_| true).await;
     assert_eq!(names(&alpha), ["beta", "gamma"]);
 
     write(&file, &[("gamma", c)]);
@@ -141,7 +142,7 @@ async fn peers_come_and_go_with_the_configuration_file() {
 }
 
 #[tokio::test]
-async fn a_peer_is_dialled_at_its_new_address_and_stays_who_it_is() {
+async fn a_peer_is_dialed_at_its_new_address_and_keeps_its_id() {
     let world = World::new();
     let (a, old, new) = (free_address(), free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", old)]).await;

@@ -1,4 +1,4 @@
-//! What arrives, and how.
+//! Frame delivery, key exchange and the admin port.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -72,7 +72,7 @@ async fn both_ends_learn_each_others_key_before_any_frame() {
 }
 
 #[tokio::test]
-async fn a_peer_that_comes_back_is_found_again_with_its_new_key() {
+async fn a_restarted_peer_reconnects_with_its_new_key() {
     let world = World::new();
     let (a, b) = (free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
@@ -81,7 +81,7 @@ async fn a_peer_that_comes_back_is_found_again_with_its_new_key() {
     beta.network.shutdown().await;
     while !matches!(alpha.next().await, NetworkEvent::Disconnected(PeerId(0))) {}
     assert!(alpha.network.handle().connected().is_empty());
-    // A new volume, and so a new consensus key.
+    // The peer has a new volume and therefore a new consensus key.
     let mut beta = Node::start(&world, "beta", b, &[("alpha", a)]).await;
     let rotated = loop {
         if let NetworkEvent::Proven(PeerId(0), key) = alpha.next().await {
@@ -97,7 +97,7 @@ async fn a_peer_that_comes_back_is_found_again_with_its_new_key() {
 }
 
 #[tokio::test]
-async fn a_peer_whose_frames_are_not_consumed_is_pressed_back() {
+async fn unconsumed_frames_apply_backpressure_to_the_peer() {
     let world = World::new();
     let (mut alpha, mut beta) = Node::pair(&world).await;
     let batch = Bytes::from(vec![5; 1024 * 1024]);
@@ -106,7 +106,7 @@ async fn a_peer_whose_frames_are_not_consumed_is_pressed_back() {
         alpha.network.handle().broadcast(batch.clone());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    // 64 places in the channel, yet no more than the budget of 16 MiB comes through before something is consumed.
+    // The channel holds 64 events, but only the budget of 16 MiB is delivered until frames are consumed.
     let mut waiting = Vec::new();
     while waiting.len() < 16 {
         waiting.push(beta.next_inbound().await);
@@ -117,7 +117,7 @@ async fn a_peer_whose_frames_are_not_consumed_is_pressed_back() {
 }
 
 #[tokio::test]
-async fn a_taken_port_is_an_error_that_names_it() {
+async fn the_error_for_a_port_in_use_names_the_address() {
     let world = World::new();
     let taken = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let listen = taken.local_addr().unwrap();
@@ -150,7 +150,7 @@ async fn operator(
 }
 
 #[tokio::test]
-async fn the_admin_port_answers_operators_and_not_nodes() {
+async fn the_admin_port_serves_operators_and_rejects_nodes() {
     let world = World::new();
     let status = StatusHandle::new(NodeStatus { node_name: "alpha".to_owned(), ..NodeStatus::default() });
     let folder = world.folder.path().to_owned();

@@ -1,5 +1,5 @@
-//! Networks on loopback with real sockets: frames over mutual TLS, everything that must be refused at the door, and what a
-//! peer can cost.
+//! Tests of the peer network with real loopback sockets: frames over mutual TLS, rejected connections and per-peer
+//! resource limits.
 
 mod budgets;
 mod changes;

@@ -1,4 +1,4 @@
-//! Everything that must be refused at the door, in both directions.
+//! Inbound and outbound connections that a node must reject.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ async fn alpha(world: &World) -> (Node, SocketAddr) {
 }
 
 #[tokio::test]
-async fn a_node_of_another_chain_is_refused_with_both_hashes() {
+async fn a_node_of_another_chain_is_rejected_with_both_genesis_hashes() {
     let world = World::new();
     let (a, b) = (free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
@@ -48,7 +48,7 @@ async fn a_node_of_another_chain_is_refused_with_both_hashes() {
 }
 
 #[tokio::test]
-async fn a_stream_must_introduce_itself_as_the_peer_its_certificate_names() {
+async fn a_stream_must_identify_itself_as_the_peer_in_its_certificate() {
     let world = World::new();
     let (alpha, a) = alpha(&world).await;
     let mut caller = world.caller("gamma", a, "alpha").await;
@@ -68,7 +68,7 @@ async fn a_stream_must_introduce_itself_as_the_peer_its_certificate_names() {
 }
 
 #[tokio::test]
-async fn transactions_are_taken_from_configured_peers_alone() {
+async fn transactions_are_relayed_only_from_configured_peers() {
     let world = World::new();
     let (_alpha, a) = alpha(&world).await;
     for (name, code) in [("gamma", Code::PermissionDenied), ("beta", Code::Unavailable)] {
@@ -79,7 +79,7 @@ async fn transactions_are_taken_from_configured_peers_alone() {
 }
 
 #[tokio::test]
-async fn who_is_refused_cannot_make_a_node_refuse_at_full_speed() {
+async fn rejections_of_a_peer_are_rate_limited() {
     let world = World::new();
     let (_alpha, a) = alpha(&world).await;
     let mut caller = world.caller("beta", a, "alpha").await;
@@ -91,7 +91,7 @@ async fn who_is_refused_cannot_make_a_node_refuse_at_full_speed() {
 }
 
 #[tokio::test]
-async fn a_consensus_key_must_be_proven_for_this_very_connection() {
+async fn a_consensus_key_proof_is_bound_to_its_connection() {
     let world = World::new();
     let (mut alpha, a) = alpha(&world).await;
     let mut caller = world.caller("beta", a, "alpha").await;
@@ -107,13 +107,13 @@ async fn a_consensus_key_must_be_proven_for_this_very_connection() {
     };
     for (what, forged) in [
         ("no signature", Proof { signature: [0; 64], ..honest_proof }),
-        ("another's key", Proof { public_key: other.public_key(), ..honest_proof }),
+        ("another node's key", Proof { public_key: other.public_key(), ..honest_proof }),
         ("a replay", proof(&earlier, &key, "beta", "alpha")),
         ("for another node", proof(&caller, &key, "beta", "gamma")),
-        ("by another name", proof(&caller, &key, "gamma", "alpha")),
-        ("of the other end", key.prove(&Statement { role: Role::Listener, ..statement })),
-        ("of another chain", key.prove(&Statement { genesis_hash: Digest([8; 32]), ..statement })),
-        ("the node's own, returned", listener),
+        ("signed under another name", proof(&caller, &key, "gamma", "alpha")),
+        ("signed for the listener role", key.prove(&Statement { role: Role::Listener, ..statement })),
+        ("signed for another chain", key.prove(&Statement { genesis_hash: Digest([8; 32]), ..statement })),
+        ("the listener's own proof, reflected", listener),
     ] {
         let frames = vec![hello(CONSENSUS_LANE, GENESIS, &forged, "beta"), frame("vote")];
         let refusal = caller.send(frames).await.unwrap_err();
@@ -122,7 +122,7 @@ async fn a_consensus_key_must_be_proven_for_this_very_connection() {
     }
     assert_eq!(alpha.count(REFUSED, &["wrong_proof"]), 8);
 
-    // The same connection with the right proof is welcome, and the answer proves the key of the listening end.
+    // The same connection is accepted with a valid proof, and the response proves the listener's key.
     let frames = vec![hello(CONSENSUS_LANE, GENESIS, &honest_proof, "beta"), frame("vote")];
     caller.send(frames).await.unwrap();
     assert_eq!(alpha.next_frame().await, b"vote".as_slice());
@@ -132,7 +132,7 @@ async fn a_consensus_key_must_be_proven_for_this_very_connection() {
 }
 
 #[tokio::test]
-async fn a_copy_of_the_own_key_is_refused_by_both_ends() {
+async fn a_peer_with_a_copy_of_the_nodes_key_is_rejected_by_both_ends() {
     let world = World::new();
     let (a, b) = (free_address(), free_address());
     let mut alpha = Node::start(&world, "alpha", a, &[("beta", b)]).await;
@@ -146,7 +146,7 @@ async fn a_copy_of_the_own_key_is_refused_by_both_ends() {
     }
 }
 
-/// Answers every Hello with this proof, and tells what frames follow.
+/// Responds to every Hello with a fixed proof and reports the frames that it receives.
 struct Impostor(SendResponse, mpsc::UnboundedSender<Bytes>);
 
 #[tonic::async_trait]
@@ -160,7 +160,7 @@ impl Peer for Impostor {
     }
 }
 
-/// A server with the right certificate that proves nothing good.
+/// Starts a server that has a valid certificate but returns an invalid key proof.
 fn impostor(world: &World, address: SocketAddr, answer: SendResponse) -> mpsc::UnboundedReceiver<Bytes> {
     let issued = world.nodes.issue("beta").unwrap();
     let (sender, received) = mpsc::unbounded_channel();
@@ -188,7 +188,7 @@ async fn nothing_is_sent_to_a_node_that_does_not_prove_its_key() {
         alpha.counted("bizra_network_peers_refused_total", &["wrong_proof"], 3).await;
         alpha.quiet(Duration::from_millis(100), |_| true).await;
         while let Ok(frame) = received.try_recv() {
-            assert_eq!(frame[0], 2, "only a Hello, ever");
+            assert_eq!(frame[0], 2, "only Hello frames may be sent");
             assert_ne!(frame, b"vote".as_slice());
         }
         assert!(alpha.network.handle().connected().is_empty());
@@ -197,14 +197,14 @@ async fn nothing_is_sent_to_a_node_that_does_not_prove_its_key() {
 }
 
 #[tokio::test]
-async fn a_certificate_of_another_authority_does_not_get_through_the_handshake() {
+async fn a_certificate_from_another_ca_fails_the_handshake() {
     let world = World::new();
     let (alpha, a) = alpha(&world).await;
     let (nodes, versions) = (world.nodes.certificate_pem(), &[&rustls::version::TLS13]);
     for stranger in [&Authority::generate("nodes").unwrap(), &world.operators] {
         let issued = stranger.issue("beta").unwrap();
         let config = raw::client_config(nodes, &issued.certificate_pem, &issued.key_pem, versions).unwrap();
-        // With TLS 1.3 the client learns of its refusal only with the first answer.
+        // In TLS 1.3, the client sees the rejection only with the first response.
         let sent = match raw::connect(a, "alpha", config).await {
             Ok(mut caller) => {
                 let key = ConsensusKey::generate().unwrap();
@@ -219,7 +219,7 @@ async fn a_certificate_of_another_authority_does_not_get_through_the_handshake()
 }
 
 #[tokio::test]
-async fn tls_before_1_3_is_not_spoken() {
+async fn tls_versions_before_1_3_are_rejected() {
     let world = World::new();
     let (alpha, a) = alpha(&world).await;
     let issued = world.nodes.issue("beta").unwrap();
@@ -231,7 +231,7 @@ async fn tls_before_1_3_is_not_spoken() {
 }
 
 #[tokio::test]
-async fn an_oversized_frame_ends_its_stream_and_nothing_else() {
+async fn an_oversized_frame_closes_only_its_stream() {
     let world = World::new();
     let (mut alpha, a) = alpha(&world).await;
     let key = ConsensusKey::generate().unwrap();
@@ -246,13 +246,13 @@ async fn an_oversized_frame_ends_its_stream_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_peer_of_many_malformed_frames_is_shut_out_for_a_while() {
+async fn a_peer_that_sends_many_malformed_frames_is_temporarily_banned() {
     let world = World::new();
     let (mut alpha, a) = alpha(&world).await;
     let key = ConsensusKey::generate().unwrap();
     let mut caller = world.caller("beta", a, "alpha").await;
     let first = honest(&caller, CONSENSUS_LANE, &key, "beta", "alpha");
-    // What consensus does with a frame that it cannot read.
+    // Report each frame as malformed, as consensus does when it cannot decode one.
     let handle = alpha.network.handle();
     let reader = tokio::spawn(async move {
         let mut frames = 0_u32;

@@ -1,4 +1,4 @@
-//! Authorities, keys and networks on loopback.
+//! Test fixtures: CAs, keys and peer networks on loopback.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 
 pub(crate) const GENESIS: Digest = Digest([7; 32]);
 
-/// Authorities and a folder for the certificates they sign.
+/// The CAs, and a directory for the certificates that they sign.
 pub(crate) struct World {
     pub(crate) nodes: Authority,
     pub(crate) operators: Authority,
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// Has `signer` sign, and `trusted` written as the authorities of nodes.
+    /// Writes a certificate signed by `signer`, and writes `trusted` as the CA bundle for nodes.
     pub(crate) fn issue(&self, name: &str, request: &str, signer: &Authority, trusted: &str) {
         let files = self.files(name);
         fs::write(&files.ca_file, trusted).unwrap();
@@ -58,7 +58,7 @@ impl World {
         TlsMaterial::load(self.files(name), key, name).unwrap()
     }
 
-    /// A connection to a node with a certificate of that name.
+    /// Connects to a node with a client certificate for `name`.
     pub(crate) async fn caller(&self, name: &str, address: SocketAddr, server: &str) -> Raw {
         let issued = self.nodes.issue(name).unwrap();
         let versions = &[&rustls::version::TLS13];
@@ -76,7 +76,7 @@ pub(crate) struct Node {
     pub(crate) key: Arc<ConsensusKey>,
 }
 
-/// Everything that one node differs in from another.
+/// The settings that differ between test nodes.
 pub(crate) struct Setup<'a> {
     pub(crate) name: &'a str,
     pub(crate) genesis_hash: Digest,
@@ -154,7 +154,7 @@ impl Node {
         while !matches!(self.next().await, NetworkEvent::Connected(id) if id == PeerId(peer)) {}
     }
 
-    /// Nothing of this kind comes for a while.
+    /// Asserts that no `unwanted` event arrives within `time`.
     pub(crate) async fn quiet(&mut self, time: Duration, unwanted: impl Fn(&NetworkEvent) -> bool) {
         let deadline = Instant::now() + time;
         while let Ok(event) = tokio::time::timeout(deadline - Instant::now().min(deadline), self.events.recv()).await {
@@ -163,8 +163,8 @@ impl Node {
         }
     }
 
-    /// Sum of a counter over the labels whose values include all these.
-    #[expect(clippy::cast_sign_loss, reason = "counters begin at zero and grow")]
+    /// Returns the sum of a counter's series that have all these label values.
+    #[expect(clippy::cast_sign_loss, reason = "counters are not negative")]
     pub(crate) fn count(&self, metric: &str, labels: &[&str]) -> u64 {
         let families = self.registry.gather();
         let family = families
@@ -178,7 +178,7 @@ impl Node {
             .sum()
     }
 
-    /// Waits for a counter.
+    /// Waits until a counter reaches `at_least`.
     pub(crate) async fn counted(&self, metric: &str, labels: &[&str], at_least: u64) {
         let deadline = Instant::now() + HANG_TIMEOUT;
         while self.count(metric, labels) < at_least {
@@ -188,17 +188,17 @@ impl Node {
     }
 }
 
-/// Where a node may listen.
+/// Returns a free loopback address.
 pub(crate) fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, bizra_test_support::free_port()).into()
 }
 
-/// What a caller signs for a connection to `server`.
+/// Returns the statement that a client signs for a connection to `server`.
 pub(crate) fn statement<'a>(exporter: &'a Exporter, caller: &'a str, server: &'a str) -> Statement<'a> {
     Statement { genesis_hash: GENESIS, role: Role::Dialer, exporter, signer: caller, other: server }
 }
 
-/// An honest Hello of that name on this connection.
+/// Returns a valid Hello from `name` for this connection.
 pub(crate) fn honest(raw: &Raw, lane: u8, key: &ConsensusKey, name: &str, server: &str) -> Frame {
     raw::hello(lane, GENESIS, &proof(raw, key, name, server), name)
 }

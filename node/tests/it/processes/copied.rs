@@ -1,8 +1,8 @@
-//! A validator's key is copied to another volume, record and binding are forged, and both nodes run. What its peers say keeps the
-//! copy from signing (S5): it stops, and nobody sees two conflicting signatures.
+//! A validator's key is copied to another volume, the signing record and volume binding are forged, and both nodes run.
+//! Its peers' reports keep the copy from signing (S5): it exits, and no node sees conflicting signatures.
 //!
-//! With the cargo feature `planted` the copy does not believe its peers. Then the watching nodes must see conflicting signatures:
-//! this test can fail.
+//! With the Cargo feature `planted`, the copy ignores its peers. The other nodes must then see conflicting signatures,
+//! which shows that the test can detect the fault.
 
 use std::fs;
 
@@ -11,17 +11,17 @@ use bizra_proto::exit::ExitReason;
 use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 
-/// Whose key is copied.
+/// The validator whose key is copied.
 const VALIDATOR: usize = 3;
-/// Who holds the copy; its own key is lost. The other four of five are a quorum.
+/// The node that holds the copy and loses its own key. The other four of the five validators are a quorum.
 const COPY: usize = 4;
 
-/// Pairs of conflicting signatures that the other nodes have seen.
+/// Returns the number of conflicting signature pairs that the other nodes have seen.
 fn conflicts(devnet: &Devnet) -> u64 {
     (0..VALIDATOR).filter_map(|node| devnet.count(node, "bizra_consensus_evidence_total")).sum()
 }
 
-/// As somebody does who can write to the volume: the other key, and a record that has never signed.
+/// Acts as an attacker with write access to the volume: installs the copied key and marks it as never used.
 fn forge(devnet: &Devnet) {
     let file = |node: usize, name: &str| devnet.path(&format!("v{node}/signer/{name}"));
     fs::copy(file(VALIDATOR, "consensus.key"), file(COPY, "consensus.key")).unwrap();
@@ -30,7 +30,7 @@ fn forge(devnet: &Devnet) {
 }
 
 #[test]
-fn a_copied_key_beside_the_running_validator_signs_nothing() {
+fn a_copy_of_a_running_validators_key_signs_nothing() {
     let mut devnet = Devnet::make(5, &[]);
     forge(&devnet);
     (0..=VALIDATOR).for_each(|node| devnet.run(node));
@@ -38,7 +38,7 @@ fn a_copied_key_beside_the_running_validator_signs_nothing() {
     assert_eq!(conflicts(&devnet), 0);
     if cfg!(feature = "planted") {
         devnet.run(COPY);
-        wait("the watching nodes see two conflicting signatures", || (conflicts(&devnet) > 0).then_some(()));
+        wait("the other nodes see two conflicting signatures", || (conflicts(&devnet) > 0).then_some(()));
         return;
     }
     let output = devnet.node(COPY).output().unwrap();
@@ -47,5 +47,5 @@ fn a_copied_key_beside_the_running_validator_signs_nothing() {
     devnet.wait_height(0, height + 20);
     assert_eq!(conflicts(&devnet), 0);
     let voted = devnet.count(VALIDATOR, "bizra_last_voted_height");
-    assert!(voted.is_some_and(|voted| voted > height), "the validator goes on: {voted:?}");
+    assert!(voted.is_some_and(|voted| voted > height), "the validator must keep voting: {voted:?}");
 }

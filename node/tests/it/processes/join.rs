@@ -1,5 +1,5 @@
-//! A validator that lost its database joins again at a snapshot from its peers, which have forgotten the beginning of the
-//! chain: real processes, real disks, killed in the middle of it.
+//! A validator that lost its database rejoins from a snapshot, because its peers have pruned the start of the chain.
+//! The test uses real processes and disks, and kills the validator during the download.
 
 use std::fs;
 
@@ -7,7 +7,8 @@ use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 use crate::common::process;
 
-/// Short epochs, enough accounts for a snapshot of several chunks, peers that prune and serve slowly.
+/// Starts a devnet with short epochs and enough accounts for a snapshot of several chunks. Its nodes prune blocks and
+/// serve snapshots slowly.
 fn start() -> Devnet {
     let mut devnet = Devnet::make(4, &["--accounts", "70000", "--epoch-blocks", "32"]);
     for node in 0..4 {
@@ -32,7 +33,7 @@ fn has_block(devnet: &Devnet, node: usize, height: u64) -> bool {
     devnet.json(node, &format!("/v1/blocks/{height}")).is_some_and(|block| block["height"].as_u64() == Some(height))
 }
 
-/// The lowest height that a node keeps above the genesis.
+/// Returns the lowest height above the genesis that a node stores.
 fn first_height(devnet: &Devnet, node: usize) -> u64 {
     let last = devnet.wait_height(node, 1);
     (1..=last).find(|&height| has_block(devnet, node, height)).unwrap()
@@ -45,7 +46,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     let arguments = ["--count", "4000", "--rate", "100", "--accounts", "50", "--require-all"];
     let load = devnet.load(1, &arguments).output().unwrap();
     assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
-    // Everybody has forgotten the first blocks.
+    // Wait until the peers have pruned the first blocks.
     let start = devnet.wait_height(0, 330);
     wait("pruning", || (0..3).all(|node| !has_block(&devnet, node, 2)).then_some(()));
 
@@ -54,13 +55,13 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     let record = signer("record");
     let reset = |node: &str| process::run(&["reset-database", "--data-dir", &devnet.path(node)]);
     reset("v3").unwrap();
-    assert!(signer("record") == record, "the signing record is as it was");
+    assert!(signer("record") == record, "the signing record must not change");
     let exists = |devnet: &Devnet, name: &str| fs::exists(devnet.path("v3") + "/" + name).unwrap();
     assert!(!exists(&devnet, "database") && exists(&devnet, "database.old-1"));
 
     assert!(reset("v0").is_err(), "a running node's database is not reset");
 
-    // Killed when a chunk is there, it goes on with that snapshot, unless an epoch has ended meanwhile.
+    // A node that is killed after storing a chunk resumes the same snapshot, unless an epoch has ended in the meantime.
     let mut from = devnet.log(3).len();
     devnet.run(3);
     let mut resumed = false;
@@ -82,7 +83,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     assert!(resumed, "{}", devnet.log(3));
     devnet.wait_height(3, start);
     assert!(devnet.log(3).contains("the database begins at a snapshot"), "{}", devnet.log(3));
-    assert!(!has_block(&devnet, 3, start - 150), "it begins in the middle");
+    assert!(!has_block(&devnet, 3, start - 150), "blocks before the snapshot must be absent");
 
     // Without v0 every block needs the vote of v3.
     devnet.kill(0);
@@ -90,7 +91,7 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     devnet.wait_height(1, now + 5);
     devnet.wait_height(3, now + 5);
 
-    // What a snapshot brought is checked like any other database, and what came after it executed again.
+    // A database restored from a snapshot verifies like any other, and the blocks after the snapshot are re-executed.
     devnet.run(0);
     devnet.wait_height(0, now + 5);
     let from = first_height(&devnet, 3);
@@ -103,5 +104,5 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     let verified = process::json(&["verify", "--data-dir", &data, "--genesis", &genesis]);
     let height = |name: &str| verified[name].as_u64().unwrap();
     assert!(height("oldestHeight") > 1 && height("baseHeight") > height("oldestHeight"), "{verified}");
-    assert!(height("checkpoints") > 0, "blocks were executed again: {verified}");
+    assert!(height("checkpoints") > 0, "no blocks were re-executed: {verified}");
 }

@@ -1,5 +1,5 @@
-//! A light client of a real network: over several epochs with changing validators, with a transaction proven from the
-//! genesis alone, and with nodes in front of it that lie.
+//! Tests the light client against a real network: several epochs with changing validators, a transaction proven from
+//! the genesis alone, and Byzantine nodes that forge responses.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ fn light(devnet: &Devnet, more: &[&str]) -> Result<serde_json::Value, String> {
     Ok(serde_json::from_str(&output).unwrap())
 }
 
-/// Queues a new key for the validator of v3, whose node goes on without a vote.
+/// Queues a new key for v3's validator. The node keeps running without a vote.
 fn rotate(devnet: &Devnet) -> String {
     let owner = devnet.genesis().genesis.validators[3].owner.clone().unwrap();
     SignerFolder::open_or_create(devnet.path("spare").as_ref(), "spare").unwrap();
@@ -39,7 +39,7 @@ fn rotate(devnet: &Devnet) -> String {
     sent["id"].as_str().unwrap().to_owned()
 }
 
-/// Links and headers over REST are the same canonical bytes.
+/// Checks that the REST API serves epoch links and headers in their canonical encoding.
 fn rest_serves_the_same_bytes(devnet: &Devnet) {
     let get = |path: &str| -> (u16, serde_json::Value) {
         let (status, body) = devnet.get(0, path).unwrap();
@@ -70,35 +70,35 @@ fn now() -> u64 {
     std::time::UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap()
 }
 
-/// What a lying node changes in the answers of the real one behind it.
+/// How a Byzantine proxy alters the responses of the real node behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lie {
-    /// Validators of its own in the first link.
+enum Forgery {
+    /// Replaces a validator in the first link.
     Validators,
-    /// The same, with a boundary that names them.
+    /// Replaces a validator and updates the epoch boundary to match.
     Boundary,
-    /// A certificate without a quorum.
+    /// Truncates a certificate to less than a quorum.
     FewSigners,
-    /// The second link first.
+    /// Omits the first link.
     SkippedEpoch,
-    /// Another state in the last header.
+    /// Changes the state root in the latest header.
     State,
-    /// A failed transaction instead of an applied one.
+    /// Reports an applied transaction as failed.
     Outcome,
-    /// Another receipts root in the header that names the checkpoint, to fit nothing.
+    /// Changes the receipts root in the header that contains the checkpoint, so that no proof matches it.
     Receipts,
-    /// Bytes of no form.
+    /// Returns bytes that cannot be decoded.
     Garbage,
 }
 
-struct Liar {
-    lie: Lie,
+struct ByzantineProxy {
+    lie: Forgery,
     real: LedgerClient<Channel>,
 }
 
-impl Liar {
-    /// Serves on a port of its own; ends with the runtime.
-    async fn start(devnet: &Devnet, lie: Lie) -> String {
+impl ByzantineProxy {
+    /// Starts the proxy on a free port and returns its URL. It stops with the runtime.
+    async fn start(devnet: &Devnet, lie: Forgery) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let real = LedgerClient::connect(devnet.url(0)).await.unwrap();
@@ -107,26 +107,26 @@ impl Liar {
         format!("http://{address}")
     }
 
-    fn twist_links(&self, links: &mut Vec<Vec<u8>>) {
-        if self.lie == Lie::SkippedEpoch {
+    fn forge_links(&self, links: &mut Vec<Vec<u8>>) {
+        if self.lie == Forgery::SkippedEpoch {
             links.remove(0);
             return;
         }
         let Some(first) = links.first_mut() else { return };
         let mut link = Link::decode(first.clone().into()).unwrap();
         match self.lie {
-            Lie::Validators => link.next[0].key.0[0] ^= 1,
-            Lie::Boundary => {
+            Forgery::Validators => link.next[0].key.0[0] ^= 1,
+            Forgery::Boundary => {
                 link.next[0].key.0[0] ^= 1;
                 let validators = bizra_driver::validators_hash(link.block.epoch.next(), &link.next);
                 link.block.boundary.as_mut().unwrap().validators = validators;
                 link.finalization.vote.digest = link.block.digest();
             }
-            Lie::FewSigners => link.finalization.signatures.truncate(1),
+            Forgery::FewSigners => link.finalization.signatures.truncate(1),
             _ => {}
         }
         *first = link.encode().into();
-        if self.lie == Lie::Garbage {
+        if self.lie == Forgery::Garbage {
             first.truncate(17);
         }
     }
@@ -135,11 +135,11 @@ impl Liar {
 type Answer<T> = Result<Response<T>, Status>;
 
 fn nothing<T>() -> Answer<T> {
-    Err(Status::unimplemented("a liar only answers light clients"))
+    Err(Status::unimplemented("this proxy only serves light clients"))
 }
 
 #[tonic::async_trait]
-impl Ledger for Liar {
+impl Ledger for ByzantineProxy {
     type SubmitStreamStream = tokio_stream::Empty<Result<v1::SubmitEvent, Status>>;
 
     async fn get_chain(&self, request: Request<v1::GetChainRequest>) -> Answer<v1::GetChainResponse> {
@@ -148,7 +148,7 @@ impl Ledger for Liar {
 
     async fn get_epoch_links(&self, request: Request<v1::GetEpochLinksRequest>) -> Answer<v1::GetEpochLinksResponse> {
         let mut answer = self.real.clone().get_epoch_links(request.into_inner()).await?.into_inner();
-        self.twist_links(&mut answer.links);
+        self.forge_links(&mut answer.links);
         Ok(Response::new(answer))
     }
 
@@ -158,8 +158,8 @@ impl Ledger for Liar {
         let mut answer = self.real.clone().get_headers(request).await?.into_inner();
         let mut headers = Headers::decode(answer.headers.clone().into()).unwrap();
         match self.lie {
-            Lie::State if !naming => headers.blocks[0].checkpoint.state.0[0] ^= 1,
-            Lie::Receipts if naming => headers.blocks[0].checkpoint.receipts.0[0] ^= 1,
+            Forgery::State if !naming => headers.blocks[0].checkpoint.state.0[0] ^= 1,
+            Forgery::Receipts if naming => headers.blocks[0].checkpoint.receipts.0[0] ^= 1,
             _ => return Ok(Response::new(answer)),
         }
         answer.headers = headers.encode().into();
@@ -168,46 +168,46 @@ impl Ledger for Liar {
 
     async fn get_proof(&self, request: Request<v1::GetProofRequest>) -> Answer<v1::GetProofResponse> {
         let mut answer = self.real.clone().get_proof(request.into_inner()).await?.into_inner();
-        if self.lie == Lie::Outcome {
+        if self.lie == Forgery::Outcome {
             answer.outcome = 1;
         }
         Ok(Response::new(answer))
     }
 
     async fn submit(&self, _: Request<v1::SubmitRequest>) -> Answer<v1::SubmitResponse> {
-        nothing()
+        not_served()
     }
 
     async fn submit_stream(&self, _: Request<Streaming<v1::SubmitRequest>>) -> Answer<Self::SubmitStreamStream> {
-        nothing()
+        not_served()
     }
 
     async fn get_transaction(&self, _: Request<v1::GetTransactionRequest>) -> Answer<v1::GetTransactionResponse> {
-        nothing()
+        not_served()
     }
 
     async fn get_account(&self, _: Request<v1::GetAccountRequest>) -> Answer<v1::GetAccountResponse> {
-        nothing()
+        not_served()
     }
 
     async fn get_block(&self, _: Request<v1::GetBlockRequest>) -> Answer<v1::GetBlockResponse> {
-        nothing()
+        not_served()
     }
 
     async fn get_checkpoint(&self, _: Request<v1::GetCheckpointRequest>) -> Answer<v1::GetCheckpointResponse> {
-        nothing()
+        not_served()
     }
 
     async fn get_validator(&self, _: Request<v1::GetValidatorRequest>) -> Answer<v1::GetValidatorResponse> {
-        nothing()
+        not_served()
     }
 
     async fn get_validator_set(&self, _: Request<v1::GetValidatorSetRequest>) -> Answer<v1::GetValidatorSetResponse> {
-        nothing()
+        not_served()
     }
 }
 
-/// A client that starts from the genesis and asks these nodes in turn.
+/// Returns a client that starts from the genesis and queries these nodes in order.
 fn client(devnet: &Devnet, urls: &[String]) -> LightClient {
     let genesis = devnet.genesis();
     let sources = urls.iter().map(|url| Source::new(url).unwrap()).collect();
@@ -219,11 +219,19 @@ fn lied(client: &LightClient) -> bool {
     matches!(client.sources()[0].fault(), Some(Fault::Lied(_)))
 }
 
-/// Every lie is found and named, the next node is used, and alone a liar gets nobody anywhere.
-async fn liars_are_named_and_passed_by(devnet: &Devnet, id: TransactionId) {
-    let about_links = [Lie::Validators, Lie::Boundary, Lie::FewSigners, Lie::SkippedEpoch, Lie::Garbage, Lie::State];
+/// Checks that the client detects each forgery, names its source and uses the next node. With only the Byzantine node,
+/// the client must fail.
+async fn byzantine_nodes_are_reported_and_skipped(devnet: &Devnet, id: TransactionId) {
+    let about_links = [
+        Forgery::Validators,
+        Forgery::Boundary,
+        Forgery::FewSigners,
+        Forgery::SkippedEpoch,
+        Forgery::Garbage,
+        Forgery::State,
+    ];
     for lie in about_links {
-        let liar = Liar::start(devnet, lie).await;
+        let liar = ByzantineProxy::start(devnet, lie).await;
         let mut both = client(devnet, &[liar.clone(), devnet.url(1)]);
         let head = both.sync(now()).await.unwrap();
         assert!(lied(&both), "{lie:?}: {:?}", both.sources()[0].fault());
@@ -232,8 +240,8 @@ async fn liars_are_named_and_passed_by(devnet: &Devnet, id: TransactionId) {
         let LightClientError::NoHelp(faults) = &alone else { panic!("{alone}") };
         assert!(faults[0].0 == liar && alone.to_string().contains("LIED"), "{alone}");
     }
-    for lie in [Lie::Outcome, Lie::Receipts] {
-        let liar = Liar::start(devnet, lie).await;
+    for lie in [Forgery::Outcome, Forgery::Receipts] {
+        let liar = ByzantineProxy::start(devnet, lie).await;
         let mut both = client(devnet, &[liar.clone(), devnet.url(1)]);
         both.sync(now()).await.unwrap();
         assert!(!lied(&both), "{lie:?}");
@@ -247,7 +255,7 @@ async fn liars_are_named_and_passed_by(devnet: &Devnet, id: TransactionId) {
 }
 
 #[test]
-fn a_light_client_trusts_the_genesis_and_nobody_else() {
+fn a_light_client_trusts_only_the_genesis() {
     let mut devnet = Devnet::make(4, &["--accounts", "50", "--epoch-blocks", "32"]);
     (0..4).for_each(|node| devnet.run(node));
     (0..4).for_each(|node| {
@@ -263,7 +271,7 @@ fn a_light_client_trusts_the_genesis_and_nobody_else() {
     };
     assert_ne!(keys(0), keys(5), "the rotation changed the validators");
 
-    // From the genesis, with a proof; then from where the last run ended.
+    // Sync from the genesis and prove a transaction, then resume from the saved trust file.
     let trust = devnet.path("trust.json");
     let found =
         light(&devnet, &["--node", &devnet.url(1), "--trust", &trust, "--trust-period", "3600", "--transaction", &id])
@@ -273,24 +281,24 @@ fn a_light_client_trusts_the_genesis_and_nobody_else() {
     let anchor = found["anchor"].as_str().unwrap().to_owned();
     let again = light(&devnet, &["--node", &devnet.url(2), "--trust", &trust, "--trust-period", "3600"]).unwrap();
     assert!(again["height"].as_u64() >= found["height"].as_u64(), "{again} after {found}");
-    // What it believes is what the nodes hold.
+    // The verified block matches the block that the nodes store.
     let height = found["height"].to_string();
     let block = process::json(&["blocks", "--from", &height, "--limit", "1", "--node", &devnet.url(3)]);
     assert_eq!((&block[0]["hash"], &block[0]["checkpoint"]), (&found["hash"], &found["checkpoint"]));
 
-    // An anchor that somebody vouches for, and one that nobody should.
+    // A correct anchor is accepted, and a wrong one is rejected.
     assert!(light(&devnet, &["--node", &devnet.url(0), "--anchor", &anchor]).is_ok());
     let (epoch, _) = anchor.split_once(':').unwrap();
     let refused =
         light(&devnet, &["--node", &devnet.url(0), "--anchor", &format!("{epoch}:{}", "00".repeat(32))]).unwrap_err();
     assert!(refused.contains("the trusted one is 0000"), "{refused}");
-    // Too old: by the clock, and for a client of another chain.
+    // An expired trust period is rejected.
     let refused = light(&devnet, &["--node", &devnet.url(0), "--trust-period", "0"]).unwrap_err();
     assert!(refused.contains("--anchor EPOCH:DIGEST"), "{refused}");
     let genesis = devnet.genesis();
     assert_eq!(shortest_unbonding(&genesis.genesis.parameters), Duration::from_millis(64 * 32 * 25));
 
-    // A proof by itself, checked from the genesis.
+    // Verify a standalone proof from the genesis.
     let proof = process::run(&["proof", "get", &id, "--node", &devnet.url(0)]).unwrap();
     std::fs::write(devnet.path("inclusion.json"), &proof).unwrap();
     let genesis = devnet.path("genesis.json");
@@ -311,10 +319,10 @@ fn a_light_client_trusts_the_genesis_and_nobody_else() {
     rest_serves_the_same_bytes(&devnet);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let id = TransactionId(bizra_proto::ceremony::decode_hex(&id).unwrap());
-    runtime.block_on(liars_are_named_and_passed_by(&devnet, id));
+    runtime.block_on(byzantine_nodes_are_reported_and_skipped(&devnet, id));
     drop(runtime);
 
-    // The whole chain, on disk, through every set of validators.
+    // Verify the whole chain on disk, across all validator sets.
     drop(load);
     (0..4).for_each(|node| devnet.stop(node));
     let arguments = ["verify", "--data-dir", &devnet.path("v0"), "--genesis", &devnet.path("genesis.json")];

@@ -1,4 +1,4 @@
-//! What the operator makes of real nodes: who validates in each epoch, and whose key is whose.
+//! Tests the operator's view of real nodes: the validator set of each epoch and the key of each node.
 
 use std::process::Stdio;
 
@@ -13,7 +13,7 @@ fn an_operator_follows_the_chain_through_its_epochs_and_has_every_validator_prov
     let authority = certify(&devnet, &[("v0", "v0", "v0"), ("v1", "v1", "v1"), ("v2", "v2", "v2"), ("v3", "v3", "v3")]);
     (0..4).for_each(|node| devnet.run(node));
     devnet.wait_height(0, 2);
-    // A chain with something to do is faster, and few transactions leave the processor to the tests beside this one.
+    // Load makes the chain faster. A low rate leaves CPU time for tests that run in parallel.
     let mut load = devnet.load(4, &["--count", "100000", "--rate", "10", "--accounts", "50"]);
     let mut load = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let all = (0..4).map(|node| (node, (1, 4))).collect();

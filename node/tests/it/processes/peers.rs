@@ -1,4 +1,5 @@
-//! Who a node is, is what it proves, not what it is called; and peers come with the configuration file, without a restart.
+//! A node is identified by the key that it proves, not by its name. Peers are reloaded from the configuration file
+//! without a restart.
 
 use std::fs;
 use std::path::Path;
@@ -10,10 +11,10 @@ use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, SignerFolder};
 use bizra_test_support::wait_for_count;
 
-/// The fourth validator runs under another name than the genesis gives it, as one that joined later has none there.
+/// The fourth validator runs under a name that is not in the genesis, like a validator that joined later.
 const RENAMED: &str = "newcomer";
 
-/// Writes a configuration whole or not at all, as the mount of a `ConfigMap` does.
+/// Replaces a configuration file atomically, as a `ConfigMap` mount does.
 fn write(file: &str, configuration: &Configuration) {
     let aside = Path::new(file).with_extension("new");
     fs::write(&aside, toml::to_string(configuration).unwrap()).unwrap();
@@ -34,7 +35,7 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
             authority.sign_request(&key.certificate_request(name).unwrap(), std::slice::from_ref(name)).unwrap();
         fs::write(&configuration.tls.certificate_file, certificate).unwrap();
     }
-    // v2 never runs, so the others need each other: none may sign before two of them have answered it (S5).
+    // v2 never runs, so the others need each other: none may sign until two peers have responded to it (S5).
     let mut complete = configurations;
     for peer in complete.iter_mut().flat_map(|configuration| &mut configuration.peers) {
         if peer.name == "v3" {
@@ -52,8 +53,8 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     let alone = wait("the start of v0", || devnet.height(0));
     wait_for_count("the peers of v0", 1, || devnet.count(0, "bizra_network_connected_peers"));
     let refusals = || Some(devnet.metrics(0)?.count("bizra_network_streams_refused_total", &["unknown_name"]));
-    wait_for_count("the refusals of the unknown validator", 3, refusals);
-    // Whoever sends a transaction meanwhile is told in time that it may still be executed, and how not to send it twice.
+    wait_for_count("the rejections of the unknown validator", 3, refusals);
+    // A client that times out learns that its transaction may still be executed, and how to avoid sending it twice.
     let (key, recipient, node) = (devnet.path("v0/owner.key"), "07".repeat(32), devnet.url(0));
     let send = ["tx", "send", "--amount", "0", "--to", &recipient, "--key", &key, "--wait", "1", "--node", &node];
     // A node that is still starting rejects the transaction instead.
@@ -61,7 +62,7 @@ fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
         Some(run(&send).unwrap_err()).filter(|error| error.contains("may still be executed"))
     });
     assert!(error.contains("--nonce 0"), "{error}");
-    assert_eq!(devnet.height(0), Some(alone), "two of four validators are no quorum, and the third is unknown");
+    assert_eq!(devnet.height(0), Some(alone), "two of four validators are not a quorum, and the third is unknown");
 
     (0..2).for_each(|node| write(&devnet.configuration_file(node), &complete[node]));
     devnet.wait_height(0, alone + 20);

@@ -1,4 +1,4 @@
-//! A network whose rules change while it runs, and a validator that contradicts itself in it: real nodes, real disks.
+//! Tests a protocol upgrade and an equivocating validator in a running network, with real nodes and disks.
 
 use bizra_driver::PublicKey;
 use bizra_node::block_store::BlockStore;
@@ -18,13 +18,13 @@ use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 use crate::common::process::Process;
 
-/// Transfers at the first three validators until the load is dropped: blocks come as fast as they may.
+/// Sends transfers to the first three validators until the process is dropped, so that blocks come at the maximum rate.
 fn start_load(devnet: &Devnet) -> Process {
     let arguments = ["--count", "6000", "--rate", "50", "--accounts", "20", "--drain", "1"];
     Process::quiet(&mut devnet.load(3, &arguments))
 }
 
-/// A node in this process, which can be told to be an old one.
+/// An in-process node that can be limited to an older protocol version.
 struct InProcess {
     status: StatusHandle,
     stop: oneshot::Sender<()>,
@@ -38,7 +38,7 @@ impl InProcess {
         let status = node.status().clone();
         let (stop, stopped) = oneshot::channel::<()>();
         let ended = tokio::spawn(node.run_until(async {
-            // Told to stop, or never.
+            // Stop only on request, not when the sender is dropped.
             if stopped.await.is_err() {
                 std::future::pending::<()>().await;
             }
@@ -46,9 +46,9 @@ impl InProcess {
         Self { status, stop, ended }
     }
 
-    /// Waits until it ends by itself.
+    /// Waits until the node exits without being asked to.
     async fn termination(self) -> Termination {
-        let ended = tokio::time::timeout(HANG_TIMEOUT, self.ended).await.expect("it goes on").unwrap();
+        let ended = tokio::time::timeout(HANG_TIMEOUT, self.ended).await.expect("the node exits").unwrap();
         drop(self.stop);
         ended.unwrap_err()
     }
@@ -59,10 +59,10 @@ fn latest_set(devnet: &Devnet, node: usize) -> Option<(u64, u64)> {
     Some((set["epoch"].as_u64()?, set["protocolVersion"].as_u64()?))
 }
 
-/// P1 to P3, V7: three of four validators know the latest version and activate it; the fourth stops, is upgraded, and goes on. Then
-/// it contradicts itself, and the chain is told by the node that saw it.
+/// P1 to P3, V7: three of four validators support the latest version and activate it. The fourth exits, is upgraded and
+/// resumes. It then equivocates, and the node that saw the votes reports them to the chain.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
+async fn a_protocol_upgrade_activates_without_the_last_node_and_equivocation_is_reported() {
     let mut devnet = Devnet::make(4, &["--accounts", "20", "--epoch-blocks", "32", "--protocol-version", "1"]);
     (0..3).for_each(|node| devnet.run(node));
     let old = InProcess::start(&devnet, Protocol::V1).await;
@@ -70,7 +70,7 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
     assert_eq!(latest_set(&devnet, 0), Some((0, 1)));
     let load = start_load(&devnet);
 
-    // It says beforehand that it will need an upgrade.
+    // The old node reports in advance that it will need an upgrade.
     let warned = old.status.wait_for(|status| status.newer_protocol_power == 3);
     let warned = tokio::time::timeout(HANG_TIMEOUT, warned).await.expect("the others signal");
     assert_eq!((warned.protocol_version, warned.supported_protocol_version, warned.total_power), (1, 1, 4));
@@ -83,14 +83,14 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
     assert!(epoch >= 1 && version == u64::from(latest.0));
     let metric = format!("\nbizra_consensus_protocol_version {latest}\n");
     wait("the metric", || devnet.metrics(0)?.0.contains(&metric).then_some(()));
-    // Started again it says the same, at once.
+    // After a restart, it exits immediately for the same reason.
     let again = InProcess::start(&devnet, Protocol::V1).await;
     assert_eq!(again.termination().await.reason, ExitReason::UpgradeRequired);
-    // The others have gone on without it, and with its new binary it follows them.
+    // The others have continued without it. It will follow them once it runs the new binary.
     let epoch = wait("the next epoch", || latest_set(&devnet, 1).filter(|(later, _)| *later > epoch)).0;
-    // T2: its turns come to nothing meanwhile, and all the others say so alike.
+    // T2: v3 misses its turns in the meantime, and all other nodes report that.
     for node in 0..3 {
-        wait("fewer turns for who is away", || {
+        wait("a lower reputation for the stopped validator", || {
             let set = devnet.json(node, "/v1/validator-sets/latest")?;
             let of = |index: usize| {
                 let member = &set["members"][index];
@@ -103,7 +103,8 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
     devnet.run(3);
     wait("the upgraded node", || latest_set(&devnet, 3).filter(|set| *set >= (epoch, version)));
 
-    // Two votes of v3 in one view, known to v0 alone. The chain idles meanwhile: blocks tell of the last epochs only.
+    // Store two conflicting votes of v3 for one view in v0's database only. Stop the load first, because blocks can
+    // carry evidence only for recent epochs.
     drop(load);
     devnet.stop(0);
     let configuration = devnet.configuration(0);
@@ -135,9 +136,9 @@ async fn new_rules_activate_without_the_last_node_and_report_a_contradiction() {
             (validator["status"] == "Jailed").then_some(())
         });
     }
-    // It is out of the next set, which goes on without it.
+    // The next validator set excludes v3, and the chain continues.
     let _load = start_load(&devnet);
-    let members = wait("a set without it", || {
+    let members = wait("a validator set without v3", || {
         let set = devnet.json(1, "/v1/validator-sets/latest")?;
         let members = set["members"].as_array()?.clone();
         (members.len() == 3).then_some(members)

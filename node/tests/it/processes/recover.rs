@@ -1,5 +1,5 @@
-//! Half of the validators are destroyed with their volumes, and owners restart the chain: real processes, real disks, and
-//! the commands of `docs/runbooks/mass-loss.md`.
+//! Half of the validators are destroyed with their volumes, and the owners restart the chain. The test uses real
+//! processes and disks, and the commands in `docs/runbooks/mass-loss.md`.
 
 use std::fs;
 use std::process::Stdio;
@@ -17,7 +17,7 @@ use bizra_simplex::types::{Digest, Epoch};
 use bizra_test_support::wait_for_count;
 use serde_json::Value;
 
-/// What a node says is final: height and hash.
+/// Returns the height and hash of a node's last finalized block.
 fn tip(devnet: &Devnet, node: usize) -> Option<(u64, String)> {
     let chain = devnet.json(node, "/v1/chain")?;
     Some((chain["finalizedHeight"].as_u64()?, chain["finalizedHash"].as_str()?.to_owned()))
@@ -32,7 +32,7 @@ fn read(path: &str) -> Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
 }
 
-/// Takes a node's volume away, to `old-NAME`, and puts a fresh one with the same configuration in its place.
+/// Moves a node's volume to `old-NAME` and replaces it with an empty one that has the same configuration.
 fn destroy(devnet: &Devnet, node: usize) {
     let (name, old) = (format!("v{node}"), format!("old-v{node}"));
     fs::rename(devnet.path(&name), devnet.path(&old)).unwrap();
@@ -41,13 +41,13 @@ fn destroy(devnet: &Devnet, node: usize) {
     let fresh = text.replace(&format!("devnet-{name}"), &format!("devnet-{name}-again"));
     assert_ne!(fresh, text);
     fs::write(devnet.path(&format!("{name}/node.toml")), fresh).unwrap();
-    // The old one, should it come back: its own folder, its own certificate.
+    // Give the old volume its own directory and certificate, so that the test can start it later.
     let returned =
         text.replace(&devnet.path(&name), &devnet.path(&old)).replace(&format!("{name}.crt"), &format!("{old}.crt"));
     fs::write(devnet.path(&format!("{old}/node.toml")), returned).unwrap();
 }
 
-/// The key report of a node, as `init-key` gives it to the kubelet.
+/// Runs `init-key` for a node and returns the path of the key report that the kubelet would read.
 fn key_report(devnet: &Devnet, node: usize) -> String {
     let configuration = devnet.configuration(node);
     let report = devnet.path(&format!("v{node}.json"));
@@ -111,12 +111,12 @@ impl Recovery<'_> {
 }
 
 #[test]
-fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
+fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     let mut devnet = Devnet::make(4, &["--accounts", "100", "--epoch-blocks", "32"]);
     admit(&devnet, 4);
     (0..4).for_each(|node| devnet.run(node));
     devnet.wait_height(0, 2);
-    // Owner keys are kept apart from the machines.
+    // Owner keys are stored outside the nodes' volumes.
     (0..4).for_each(|node| {
         fs::copy(devnet.path(&format!("v{node}/owner.key")), devnet.path(&format!("owner-{node}.key"))).unwrap();
     });
@@ -126,7 +126,7 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
 
     let executed = devnet.wait_executed(0, 500);
 
-    // Under load, two are gone from one moment to the next. What each has told clients to be final must stay.
+    // Kill two validators at once under load. Every block that any node reported as final must survive.
     let mut load = devnet.load(4, &["--count", "4000", "--rate", "400", "--accounts", "50"]);
     let mut load = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let gone = AtomicBool::new(false);
@@ -165,7 +165,7 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     let seconds = wait_for_count("the stall", stalled_seconds().unwrap() + 1, stalled_seconds);
     let stalled = devnet.height(0).unwrap();
     wait_for_count("the stall", seconds + 1, stalled_seconds);
-    assert!(devnet.height(0).unwrap() <= stalled + 1, "half of the power finalises nothing");
+    assert!(devnet.height(0).unwrap() <= stalled + 1, "half of the power must not finalize blocks");
     for node in [2, 3] {
         destroy(&devnet, node);
     }
@@ -173,7 +173,7 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
         devnet.stop(node);
     }
 
-    // Reports, key reports, draft.
+    // Collect recovery reports and key reports, and draft the restart document.
     let recovery = Recovery { devnet: &devnet, genesis: devnet.path("genesis.json") };
     for node in [0, 1] {
         let (config, out) = (devnet.configuration_file(node), devnet.path(&format!("report-v{node}.json")));
@@ -186,13 +186,13 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     assert!(!drafted.contains("MAY LOSE"), "{drafted}");
     let document = read(&devnet.path("restart.json"));
     let height = document["height"].as_u64().unwrap();
-    assert!(height >= highest, "the restart is at {height}, and clients were told of {highest}");
+    assert!(height >= highest, "the restart is at {height}, and clients saw height {highest} as final");
     let authority = certify(
         &devnet,
         &[("v0", "v0", "v0"), ("v1", "v1", "v1"), ("v2", "v2", "v2"), ("v3", "v3", "v3"), ("old-v2", "v2", "old-v2")],
     );
 
-    // Too few, foreign and wrong signatures.
+    // Insufficient, foreign and invalid signatures are rejected.
     assert!(recovery.apply("restart.json", "v0").unwrap_err().contains("power 0 of 4"));
     for owner in [0, 1] {
         recovery.sign("restart.json", owner).unwrap();
@@ -201,19 +201,23 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     run(&["keygen", "--out", &devnet.path("owner-9.key")]).unwrap();
     fs::copy(devnet.path("restart.json"), devnet.path("foreign.json")).unwrap();
     recovery.sign("foreign.json", 9).unwrap();
-    assert!(recovery.apply("foreign.json", "v0").unwrap_err().contains("power 2 of 4"), "a stranger's weighs nothing");
+    assert!(
+        recovery.apply("foreign.json", "v0").unwrap_err().contains("power 2 of 4"),
+        "only owners' signatures count"
+    );
     let mut forged = document.clone();
     forged["mayLoseFinality"] = Value::Bool(true);
     forged["signatures"] = read(&devnet.path("restart.json"))["signatures"].clone();
     fs::write(devnet.path("forged.json"), serde_json::to_vec(&forged).unwrap()).unwrap();
     assert!(recovery.apply("forged.json", "v0").unwrap_err().contains("not valid for this document"));
     assert!(!devnet.path("v0/signer/restart-1").is_empty() && !fs::exists(devnet.path("v0/signer/restart-1")).unwrap());
-    // A new node cannot weigh them yet. It takes more signatures of the same document later.
+    // A new node cannot check the signers' power yet. It accepts more signatures for the same document later.
     assert!(recovery.apply("restart.json", "v2").unwrap().contains("does not hold its last block"));
     recovery.sign("restart.json", 2).unwrap();
     assert!(recovery.apply("restart.json", "v2").unwrap().contains("signatures of more owners"));
 
-    // A crash in the middle: the floor is up, the document not pinned. The node signs nothing; the same command goes on.
+    // Simulate a crash after the floor is raised and before the document is pinned. The node signs nothing, and the
+    // same command resumes the work.
     let epoch = document["epoch"].as_u64().unwrap();
     recovery::raise_floor(&devnet.configuration(0), Epoch(epoch)).unwrap();
     fs::write(devnet.path("v0/signer/restart.new"), b"half").unwrap();
@@ -224,18 +228,19 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     for node in [1, 2, 3] {
         recovery.apply("restart.json", &format!("v{node}")).unwrap();
     }
-    // An older copy of the record could sign for the old set: it does not start.
+    // The node refuses to start with an older copy of the record, which could sign for the old validator set.
     let applied = fs::read(&record).unwrap();
     fs::write(&record, before).unwrap();
     let refused = devnet.node(1).output().unwrap();
     assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("is an older copy"));
     fs::write(&record, applied).unwrap();
-    // Another document with the same number, as rightly signed as the first.
+    // A second document with the same restart number is rejected, even with valid signatures.
     recovery.draft(&["report-v0.json", "report-v1.json"], "second.json", &["--may-lose-finality"]).unwrap();
     (0..4).for_each(|owner| drop(recovery.sign("second.json", owner).unwrap()));
     assert!(recovery.apply("second.json", "v1").unwrap_err().contains("another document of restart 1 is pinned"));
 
-    // The network finalises again, with what was final, past the end of the first epoch, with four votes or three.
+    // The network keeps all finalized blocks and finalizes new ones past the end of the first epoch, with three or four
+    // votes.
     (0..4).for_each(|node| devnet.run(node));
     let again = devnet.wait_height(0, height + 3);
     (0..4).for_each(|node| {
@@ -253,7 +258,8 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
     let chain = devnet.json(0, &format!("/v1/blocks/{end}")).unwrap();
     assert!(chain["epoch"].as_u64().unwrap() > epoch, "{chain}");
 
-    // Who trusts only the genesis stops there; with the document it goes on, and again from what it has kept.
+    // A light client that trusts only the genesis stops at the restart. With the document it continues, and it can
+    // resume from its trust file.
     let (genesis, url, period) = (devnet.path("genesis.json"), devnet.url(3), "86400");
     let light = ["light", "--genesis", &genesis, "--node", &url, "--trust-period", period];
     let stops = command(&light).output().unwrap();
@@ -269,7 +275,8 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
         );
     }
 
-    // An operator hears of the new validators from survivors with more than a third of the power of the epoch before, or is told by people.
+    // The operator learns the new validator set from survivors with more than a third of the previous epoch's power, or
+    // from an administrator.
     let set = devnet.json(2, &format!("/v1/validator-sets/{epoch}")).unwrap();
     let told = Mark { epoch, hash: Digest(decode_hex(set["hash"].as_str().unwrap()).unwrap()), block: None };
     for (nodes, mark) in [(vec![0, 1, 2, 3], None), (vec![2, 3], Some(told))] {
@@ -280,16 +287,16 @@ fn owners_restart_a_chain_of_which_half_the_validators_are_destroyed() {
         });
     }
 
-    // A destroyed validator comes back with its old volume, in the place of its successor: nobody talks to it.
+    // A destroyed validator returns with its old volume in place of its successor. The other nodes reject it.
     devnet.kill(2);
     let log = devnet.path("old-v2/test.log");
     let mut old = command(&["run", "--config", &devnet.path("old-v2/node.toml")]);
     let old = Process::logged(&mut old, &log);
-    wait("a refusal", || devnet.log(0).contains("genesis or last restart").then_some(()));
+    wait("a rejection", || devnet.log(0).contains("genesis or last restart").then_some(()));
     let went_on = devnet.wait_height(0, end + 5);
     devnet.wait_height(3, went_on);
-    let old_height = devnet.height(2).expect("the old node answers");
-    assert!(old_height <= height, "it follows nothing after the restart");
+    let old_height = devnet.height(2).expect("the old node responds");
+    assert!(old_height <= height, "the old node must not follow the restarted chain");
     drop(old);
     devnet.run(2);
     devnet.wait_height(2, went_on);

@@ -1,4 +1,4 @@
-//! Payments at full nodes, which order nothing: validators get them, and one of those is killed.
+//! Full nodes do not order transactions, so they relay them to validators. One validator is killed during the test.
 
 use std::process::Stdio;
 
@@ -7,18 +7,18 @@ use crate::common::patience::wait;
 use crate::common::process::{json, run};
 
 #[test]
-fn what_full_nodes_take_becomes_final_though_a_validator_is_killed() {
+fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_killed() {
     let mut devnet = Devnet::with_full_nodes(4, 2);
     (0..6).for_each(|node| devnet.run(node));
     let key = devnet.path("account.key");
     let recipient = "07".repeat(32);
     (0..6).for_each(|node| devnet.wait_ready(node));
-    // One account through one node after the other, as behind a Service.
+    // Send one account's payments to the full nodes in turn, as a Service would.
     for payment in 0..10 {
         let url = devnet.url(4 + payment % 2);
         run(&["tx", "send", "--to", &recipient, "--amount", "1", "--wait", "--key", &key, "--node", &url]).unwrap();
     }
-    // With nothing but REST, as in docs/clients.md.
+    // Submit through the REST API alone, as in docs/clients.md.
     let chain = devnet.json(4, "/v1/chain").unwrap();
     let expiry = (chain["finalizedHeight"].as_u64().unwrap() + 1_000).to_string();
     let sender = json(&["account", "--key", &key, "--node", &devnet.url(4)])["address"].clone();

@@ -1,4 +1,5 @@
-//! Folders that released versions left, opened with the present one. `tests/released/make.sh` makes another.
+//! Opens data directories written by released versions with the current version. `tests/released/make.sh` records a new
+//! one.
 
 use std::fs;
 use std::process::Command;
@@ -11,17 +12,17 @@ use crate::common::devnet::Devnet;
 use crate::common::patience::wait;
 use crate::common::process;
 
-/// Cargo runs tests in the folder of their package.
+/// Relative to the package directory, where Cargo runs tests.
 const RELEASED: &str = "tests/released";
 
-/// True if everything that was said before is still said; later versions may say more.
-fn still_says(now: &Value, before: &Value) -> bool {
+/// Returns true if `now` contains everything in `before`. Later versions may add fields.
+fn is_superset(now: &Value, before: &Value) -> bool {
     match (now, before) {
         (Value::Object(now), Value::Object(before)) => {
-            before.iter().all(|(name, before)| now.get(name).is_some_and(|now| still_says(now, before)))
+            before.iter().all(|(name, before)| now.get(name).is_some_and(|now| is_superset(now, before)))
         }
         (Value::Array(now), Value::Array(before)) => {
-            now.len() == before.len() && now.iter().zip(before).all(|(now, before)| still_says(now, before))
+            now.len() == before.len() && now.iter().zip(before).all(|(now, before)| is_superset(now, before))
         }
         _ => now == before,
     }
@@ -59,7 +60,7 @@ fn open_and_continue(commit: &str) {
     let folder = unpack(commit);
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let (data, genesis, key) = (path("v0"), path("genesis.json"), path("owner.key"));
-    // Before a node of this version has written there.
+    // Check the data before a node of this version writes to it.
     for command in ["replay", "verify"] {
         let report = process::json(&[command, "--data-dir", &data, "--genesis", &genesis]);
         assert!(report["blocks"].as_u64() > Some(96), "{command}: {report}");
@@ -72,7 +73,7 @@ fn open_and_continue(commit: &str) {
     let answers: Map<String, Value> = serde_json::from_str(&answers).unwrap();
     for (path, before) in &answers {
         let now = devnet.json(0, path).unwrap();
-        assert!(still_says(&now, before), "{path}: {now}\nbefore: {before}");
+        assert!(is_superset(&now, before), "{path}: {now}\nbefore: {before}");
     }
 
     let epoch = || devnet.json(0, "/v1/validator-sets/latest")?["epoch"].as_u64();

@@ -1,4 +1,5 @@
-//! Commands as they are used in a shell: their output is cut off, redirected and read by scripts, and files come from editors.
+//! Tests the commands as they are used in a shell: output is truncated, redirected or parsed, and input files come from
+//! editors.
 
 use std::fs;
 use std::process::Stdio;
@@ -8,8 +9,8 @@ use bizra_proto::exit::{ExitReason, Termination};
 use crate::common::devnet::Devnet;
 use crate::common::process::{command, run};
 
-/// Runs a command whose output nobody reads, as after `| head -1`.
-fn unread(arguments: &[&str]) {
+/// Runs a command with a closed standard output, as after `| head -1`, and asserts that it succeeds silently.
+fn run_with_closed_stdout(arguments: &[&str]) {
     let mut child = command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     let output = child.wait_with_output().unwrap();
@@ -18,7 +19,7 @@ fn unread(arguments: &[&str]) {
 }
 
 #[test]
-fn output_that_nobody_reads_is_no_failure_and_a_genesis_is_told_by_its_bytes() {
+fn a_closed_stdout_is_not_an_error_and_a_genesis_is_identified_by_its_bytes() {
     let mut devnet = Devnet::make(1, &[]);
     devnet.run(0);
     devnet.wait_height(0, 2);
@@ -30,7 +31,7 @@ fn output_that_nobody_reads_is_no_failure_and_a_genesis_is_told_by_its_bytes() {
         &["blocks", "--node", &node],
         &["events", "--from", "1", "--follow", "--node", &node],
     ] {
-        unread(arguments);
+        run_with_closed_stdout(arguments);
     }
 
     let document: serde_json::Value = serde_json::from_slice(&fs::read(&genesis).unwrap()).unwrap();
@@ -51,7 +52,7 @@ fn output_that_nobody_reads_is_no_failure_and_a_genesis_is_told_by_its_bytes() {
 }
 
 #[test]
-fn a_key_report_can_be_redirected_and_becomes_part_of_a_genesis_however_it_was_saved() {
+fn a_key_report_redirected_as_utf16_can_be_used_in_a_genesis() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let (data, report, genesis) = (path("data"), path("v0.json"), path("genesis.json"));

@@ -1,4 +1,4 @@
-//! A node that cannot or must not run stops with its own exit code and says why, and nothing it holds is changed.
+//! A node that cannot or must not run exits with a specific code and message, and leaves its data unchanged.
 
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -7,7 +7,7 @@ use crate::common::devnet::Devnet;
 use crate::common::process::run as run_command;
 use bizra_proto::exit::{ExitReason, Termination};
 
-/// Runs the node until it stops by itself; its exit reason and termination message.
+/// Runs the node until it exits, and returns its exit reason and termination message.
 fn run(devnet: &Devnet) -> Termination {
     let log = devnet.path("termination.json");
     let output = devnet.node(0).env("BIZRA_TERMINATION_LOG", &log).output().unwrap();
@@ -36,7 +36,7 @@ fn manifest(database: &str) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_broken_configuration_is_named() {
+fn an_invalid_configuration_error_names_the_field() {
     let devnet = Devnet::make(1, &[]);
     let config = devnet.configuration_file(0);
     let text = std::fs::read_to_string(&config).unwrap();
@@ -47,7 +47,7 @@ fn a_broken_configuration_is_named() {
 }
 
 #[test]
-fn another_genesis_than_the_pinned_one_is_refused() {
+fn a_genesis_that_differs_from_the_pinned_one_is_rejected() {
     let devnet = Devnet::make(1, &[]);
     let genesis = devnet.path("genesis.json");
     let mut file = std::fs::OpenOptions::new().append(true).open(genesis).unwrap();
@@ -58,7 +58,7 @@ fn another_genesis_than_the_pinned_one_is_refused() {
 }
 
 #[test]
-fn a_taken_port_is_named() {
+fn the_error_for_a_port_in_use_names_the_port() {
     let devnet = Devnet::make(1, &[]);
     let _taken = TcpListener::bind(("127.0.0.1", devnet.peer_port(0))).unwrap();
     let termination = run(&devnet);
@@ -67,7 +67,7 @@ fn a_taken_port_is_named() {
 }
 
 #[test]
-fn a_corrupt_database_is_told_from_a_failing_disk() {
+fn a_corrupt_database_is_distinguished_from_a_failing_disk() {
     let devnet = Devnet::make(1, &[]);
     let database = devnet.path("v0/database");
     corrupt(&manifest(&database));
@@ -76,7 +76,7 @@ fn a_corrupt_database_is_told_from_a_failing_disk() {
 }
 
 #[test]
-fn a_reset_that_is_ordered_for_a_damaged_database_leaves_a_sound_one_alone() {
+fn reset_if_corrupt_keeps_a_valid_database_and_runs_once_per_order() {
     let devnet = Devnet::make(1, &[]);
     let data = devnet.path("v0");
     let database = devnet.path("v0/database");
@@ -91,14 +91,14 @@ fn a_reset_that_is_ordered_for_a_damaged_database_leaves_a_sound_one_alone() {
     corrupt(&manifest(&database));
     assert_eq!(run(&devnet).reason, ExitReason::DatabaseCorrupt);
     order("pod-1");
-    assert!(std::path::Path::new(&database).exists(), "an order counts once");
+    assert!(std::path::Path::new(&database).exists(), "each --order value is used at most once");
     order("pod-2");
     assert!(!std::path::Path::new(&database).exists());
     assert_eq!(signer(), before);
 }
 
 #[test]
-fn a_signing_record_that_lost_both_copies_of_a_slot_refuses() {
+fn a_signing_record_that_lost_both_copies_of_a_slot_is_rejected() {
     let devnet = Devnet::make(1, &[]);
     let path = devnet.path("v0/signer/record");
     let mut bytes = std::fs::read(&path).unwrap();
@@ -113,11 +113,11 @@ fn a_signing_record_that_lost_both_copies_of_a_slot_refuses() {
 
     std::fs::remove_file(&path).unwrap();
     let termination = run(&devnet);
-    assert_eq!(termination.reason, ExitReason::SigningRecordRefused, "a missing record is never made again");
+    assert_eq!(termination.reason, ExitReason::SigningRecordRefused, "a missing record is never recreated");
 }
 
 #[test]
-fn keys_copied_to_another_volume_are_refused() {
+fn keys_copied_to_another_volume_are_rejected() {
     let devnet = Devnet::make(1, &[]);
     let config = devnet.configuration_file(0);
     let text = std::fs::read_to_string(&config).unwrap();
@@ -131,7 +131,7 @@ fn keys_copied_to_another_volume_are_refused() {
 }
 
 #[test]
-fn keys_that_refuse_are_set_aside_by_order_and_sound_ones_never() {
+fn replace_refused_moves_rejected_keys_aside_and_keeps_valid_ones() {
     let devnet = Devnet::make(1, &[]);
     let (data, configuration) = (devnet.path("v0"), devnet.configuration(0));
     let chain = devnet.genesis().genesis.chain_id;
@@ -143,7 +143,7 @@ fn keys_that_refuse_are_set_aside_by_order_and_sound_ones_never() {
     let key = || std::fs::read(devnet.path("v0/signer/consensus.key")).unwrap();
     let first = key();
     init("pod-1").unwrap();
-    assert_eq!(key(), first, "its record is sound");
+    assert_eq!(key(), first, "a key with a valid record is kept");
 
     std::fs::remove_file(devnet.path("v0/signer/record")).unwrap();
     init("pod-1").unwrap();
@@ -153,11 +153,11 @@ fn keys_that_refuse_are_set_aside_by_order_and_sound_ones_never() {
     assert_eq!(aside, first, "nothing is deleted");
     init("pod-1").unwrap();
     assert_eq!(key(), second);
-    // An order counts once, whatever becomes of the keys it made.
+    // Each ID is used at most once, even if the keys that it created are later rejected.
     std::fs::remove_file(devnet.path("v0/signer/tls.key")).unwrap();
     assert!(init("pod-1").is_err());
     assert_eq!(key(), second);
     init("pod-2").unwrap();
     assert_ne!(key(), second);
-    assert!(init("../x").is_err(), "an order is no path");
+    assert!(init("../x").is_err(), "the ID must not be a path");
 }

@@ -1,4 +1,4 @@
-//! What the gateway of the operator's making does: with a real Envoy, rate-limit service and Redis, in front of real nodes.
+//! Tests the operator's gateway configuration with a real Envoy, rate-limit service and Redis in front of real nodes.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,7 +17,7 @@ use crate::keys::request_until_keys_are_fetched;
 
 const ISSUER: &str = "https://id.example";
 
-/// What the command line says, to whoever this token is of.
+/// Runs `bizra-node` with this token and returns its JSON output.
 fn bizra(token: &str, arguments: &[&str]) -> Value {
     let mut command = Command::new(named("BIZRA_NODE_BINARY"));
     let output = command.args(arguments).args(["--output", "json"]).env("BIZRA_TOKEN", token).output().unwrap();
@@ -25,7 +25,7 @@ fn bizra(token: &str, arguments: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Gateways of an issuer who has this key.
+/// A gateway stack with its token issuer and the issuer's signing key.
 struct Edge {
     stack: Stack,
     issuer: Issuer,
@@ -33,7 +33,7 @@ struct Edge {
 }
 
 impl Edge {
-    /// On a thread of its own, since tests that await have no other to wait on.
+    /// Starts the stack on a separate thread, because an async test cannot block on a second runtime.
     fn start(gateways: usize, requests_per_minute: i32) -> Self {
         std::thread::spawn(move || Self::begin(gateways, requests_per_minute)).join().unwrap()
     }
@@ -48,10 +48,10 @@ impl Edge {
         let stack =
             Stack::start(&named("BIZRA_NODE_BINARY"), &Settings { gateway, gateways, full_nodes: 2, devnet: &[] });
         let edge = Self { stack, issuer, key };
-        // The keys are fetched by themselves, and the nodes looked up.
+        // Envoy fetches the keys and resolves the nodes in the background.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         for index in 0..gateways {
-            wait("the gateway to know the keys", || {
+            wait("the gateway to fetch the keys", || {
                 let answer = runtime.block_on(edge.client(index, "first").get("/v1/chain"));
                 (answer.status == 200).then_some(())
             });
@@ -59,18 +59,18 @@ impl Edge {
         edge
     }
 
-    /// A client of a gateway, with a token of this user.
+    /// Returns a client for a gateway, with a token for this user.
     fn client(&self, gateway: usize, user: &str) -> Client {
         Client::new(self.stack.gateways[gateway], Some(&self.key.sign(&claims(ISSUER, user))))
     }
 
-    /// Key of the devnet's account with money.
+    /// Returns the key file of the devnet's funded account.
     fn account_key(&self) -> String {
         self.stack.devnet().join("account.key").to_str().unwrap().to_owned()
     }
 }
 
-/// One gateway for all tests that leave it as it is.
+/// Returns the gateway shared by all tests that do not modify it.
 fn shared() -> &'static Edge {
     static SHARED: OnceLock<Edge> = OnceLock::new();
     SHARED.get_or_init(|| Edge::start(1, 100_000))
@@ -86,7 +86,8 @@ fn changed(claims: &Value, name: &str, value: Value) -> Value {
     claims
 }
 
-/// Everything that is no token of the issuer's, or none for here and now.
+/// Returns tokens that are forged, malformed, expired, not yet valid or meant for another audience, each with a
+/// description.
 fn forgeries(key: &Key) -> Vec<(String, String)> {
     let good = claims(ISSUER, "mallory");
     let token = key.sign(&good);
@@ -142,10 +143,10 @@ fn forgeries(key: &Key) -> Vec<(String, String)> {
         }
     }
     let other = Key::new(&key.id);
-    add("of another key of that name".to_owned(), other.sign(&good));
-    add("of a key nobody published".to_owned(), Key::new("unknown").sign(&good));
+    add("signed by another key with the same ID".to_owned(), other.sign(&good));
+    add("signed by an unpublished key".to_owned(), Key::new("unknown").sign(&good));
     let own = json!({"alg": "ES256", "kid": "mine", "jwk": other.public(), "jku": "http://127.0.0.1:1/keys"});
-    add("that brings its key along".to_owned(), other.sign_with(&own, &good.to_string()));
+    add("with an embedded key".to_owned(), other.sign_with(&own, &good.to_string()));
     for algorithm in
         ["none", "None", "NONE", "", "HS256", "HS384", "HS512", "RS256", "PS256", "ES384", "ES512", "EdDSA", "es256"]
     {
@@ -154,7 +155,7 @@ fn forgeries(key: &Key) -> Vec<(String, String)> {
         let bare = format!("{}.{payload}.", base64(header.to_string().as_bytes()));
         add(format!("alg {algorithm:?} without a signature"), bare);
     }
-    // Signed with what everybody can read.
+    // Algorithm confusion: use public data as the HMAC secret.
     let public = key.public();
     for secret in [public["x"].as_str().unwrap().to_owned(), public.to_string(), String::new()] {
         let signed = format!("{}.{payload}", base64(json!({"alg": "HS256", "kid": key.id}).to_string().as_bytes()));
@@ -163,9 +164,9 @@ fn forgeries(key: &Key) -> Vec<(String, String)> {
         add("HS256 with a public secret".to_owned(), format!("{signed}.{}", base64(tag.as_ref())));
     }
     add("without alg".to_owned(), key.sign_with(&json!({"kid": key.id}), &good.to_string()));
-    add("claims that are none".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), "[1]"));
-    add("claims cut short".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), &good.to_string()[..40]));
-    // One letter is another, in every part.
+    add("claims are not an object".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), "[1]"));
+    add("truncated claims".to_owned(), key.sign_with(&json!({"alg": "ES256", "kid": key.id}), &good.to_string()[..40]));
+    // Change one character in each part.
     let flip = |text: &str, at: usize| {
         let mut text = text.as_bytes().to_vec();
         text[at] = if text[at] == b'A' { b'B' } else { b'A' };
@@ -191,13 +192,13 @@ fn forgeries(key: &Key) -> Vec<(String, String)> {
         "...".to_owned(),
         "x".to_owned(),
     ] {
-        add("parts that are missing or too many".to_owned(), odd);
+        add("missing or extra parts".to_owned(), odd);
     }
     all
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn forged_and_stale_tokens_are_refused_and_reach_no_node() {
+async fn forged_and_stale_tokens_are_rejected_and_reach_no_node() {
     let edge = shared();
     let forgeries = forgeries(&edge.key);
     assert!(forgeries.len() >= 80, "{}", forgeries.len());
@@ -206,12 +207,12 @@ async fn forged_and_stale_tokens_are_refused_and_reach_no_node() {
     for (what, token) in &forgeries {
         client.set_token(token);
         let answer = client.get("/v1/chain?forged").await;
-        // Whom it is for is looked at first, and is another answer.
+        // The audience is checked first, and a wrong audience has a different status.
         let refusals = [(401, "Unauthorized"), (403, "Forbidden")];
         let refusal = (answer.status, answer.json()["title"].as_str().unwrap_or_default().to_owned());
         assert!(refusals.contains(&(refusal.0, &refusal.1)), "{what}: {refusal:?} {token}");
     }
-    // Not in the place where tokens are: then there is none.
+    // A token anywhere but in a bearer `Authorization` header is ignored.
     let good = edge.key.sign(&claims(ISSUER, "mallory"));
     let mut client = Client::new(edge.stack.gateways[0], None);
     let (cookie, basic) = (format!("access_token={good}"), format!("Basic {good}"));
@@ -234,7 +235,7 @@ async fn forged_and_stale_tokens_are_refused_and_reach_no_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_is_good_for_what_its_scopes_say_however_they_are_written() {
+async fn a_token_grants_its_scopes_in_every_supported_notation() {
     let edge = shared();
     let good = claims(ISSUER, "reader");
     for (name, scopes, expected) in [
@@ -255,7 +256,7 @@ async fn a_token_is_good_for_what_its_scopes_say_however_they_are_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn people_see_the_pages_without_a_token_and_nothing_else() {
+async fn only_the_explorer_is_accessible_without_a_token() {
     let gateway = shared().stack.gateways[0];
     for (path, status) in [
         ("/explorer", 200),
@@ -268,12 +269,12 @@ async fn people_see_the_pages_without_a_token_and_nothing_else() {
         let answer = Client::new(gateway, None).get(path).await;
         assert_eq!(answer.status, status, "{path}: {}", answer.body);
     }
-    // Each address has a budget of its own, and not that of all who have no name.
+    // Anonymous clients are rate-limited per IP address and do not share one budget.
     let answer = Client::new(gateway, None).get("/explorer").await;
     assert!(answer.header("x-ratelimit-limit").starts_with("100000"), "{:?}", answer.headers);
 }
 
-/// Seconds of the clock.
+/// Returns the Unix time in seconds.
 fn clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
@@ -300,7 +301,7 @@ fn assert_exact_limit(responses: &[(u64, Answer, u64)]) {
     assert_eq!(refusal.json()["title"], "TooManyRequests");
 }
 
-/// Requests a minute and user.
+/// The allowed requests per minute and user.
 const LIMIT: usize = 5;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -328,7 +329,7 @@ async fn the_limit_is_exact_over_two_gateways_and_a_thousand_users() {
         }
     }
 
-    // Without counters nobody is refused for what he has not done, and without their service neither.
+    // The gateway fails open when Redis or the rate-limit service is down.
     for what in ["Redis", "the rate-limit service"] {
         if what == "Redis" {
             drop(edge.stack.redis.take());
@@ -343,22 +344,23 @@ async fn the_limit_is_exact_over_two_gateways_and_a_thousand_users() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn keys_are_replaced_under_load_and_nobody_is_refused() {
+async fn key_rotation_under_load_rejects_no_request() {
     let edge = Edge::start(1, 100_000);
     let second = Key::new("second");
     let mut client = edge.client(0, "first");
-    // As an issuer does it: published first, used when everybody knows it, and the old one withdrawn when its tokens are over.
+    // Rotate as a real issuer does: publish the new key, use it once every gateway has it, and withdraw the old key
+    // when its tokens have expired.
     edge.issuer.publish(&[&edge.key, &second]);
     request_until_keys_are_fetched(&edge.stack, &mut client).await;
     client.set_token(&second.sign(&claims(ISSUER, "first")));
     assert_eq!(client.get("/v1/chain").await.status, 200, "the new key is accepted beside the old one");
     edge.issuer.publish(&[&second]);
     request_until_keys_are_fetched(&edge.stack, &mut client).await;
-    assert_eq!(edge.client(0, "first").get("/v1/chain").await.status, 401, "the old key counts no more");
+    assert_eq!(edge.client(0, "first").get("/v1/chain").await.status, 401, "the old key must be rejected");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_does_not_answer_is_left_alone_after_five_failures_and_comes_back() {
+async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored() {
     let edge = Edge::start(1, 100_000);
     // The node that served each request of a user, according to the access log.
     let nodes = |user: &str| -> Vec<Value> {
@@ -414,7 +416,7 @@ async fn a_node_that_does_not_answer_is_left_alone_after_five_failures_and_comes
 }
 
 #[test]
-fn whoever_sends_slowly_is_cut_off_after_three_seconds() {
+fn a_slow_request_times_out_after_three_seconds() {
     let edge = shared();
     // A busy machine delays the response, so the configuration stands in for an upper limit on the time.
     for setting in ["request_timeout", "request_headers_timeout"] {
@@ -438,10 +440,10 @@ fn whoever_sends_slowly_is_cut_off_after_three_seconds() {
     }
 }
 
-/// The devnet has one account with money: its payments take turns.
+/// Serializes the payments from the devnet's only funded account.
 static PAYER: Mutex<()> = Mutex::new(());
 
-/// A payment of that account, signed where no node is: the body of a request.
+/// Signs a payment from that account offline and returns the request body.
 fn signed(edge: &Edge, client: &mut Client, runtime: &Runtime, to: &str) -> String {
     let key = edge.account_key();
     let mut get = |path: &str| runtime.block_on(client.get(path)).json();
@@ -454,18 +456,18 @@ fn signed(edge: &Edge, client: &mut Client, runtime: &Runtime, to: &str) -> Stri
 }
 
 #[test]
-fn a_payment_has_one_id_from_the_gateways_log_to_the_event_in_its_block() {
+fn a_payment_keeps_its_trace_id_from_the_gateway_log_to_its_event() {
     let edge = shared();
     let _turn = PAYER.lock();
     let token = edge.key.sign(&claims(ISSUER, "payer"));
     let gateway = format!("http://{}", edge.stack.gateways[0]);
     let key = edge.account_key();
-    // With the command line, which speaks gRPC.
+    // Pay with the CLI, which uses gRPC.
     let to = "07".repeat(32);
     bizra(&token, &["tx", "send", "--key", &key, "--to", &to, "--amount", "3", "--wait", "--node", &gateway]);
     assert_eq!(bizra(&token, &["account", &to, "--node", &gateway])["balance"], "3");
 
-    // With nothing but HTTP; the caller has begun the trace.
+    // Pay with HTTP alone, in a trace that the client has started.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut client = Client::new(edge.stack.gateways[0], Some(&token));
     let payment = signed(edge, &mut client, &runtime, &to);
@@ -488,7 +490,7 @@ fn a_payment_has_one_id_from_the_gateways_log_to_the_event_in_its_block() {
 }
 
 #[test]
-fn a_client_made_from_the_interfaces_description_pays() {
+fn a_client_generated_from_the_openapi_document_can_pay() {
     let edge = shared();
     let _turn = PAYER.lock();
     let token = edge.key.sign(&claims(ISSUER, "generated"));
@@ -533,7 +535,7 @@ fn a_client_made_from_the_interfaces_description_pays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn paths_that_are_written_otherwise_are_the_same_for_the_rules() {
+async fn paths_are_normalized_before_authorization() {
     let edge = shared();
     let token = changed(&claims(ISSUER, "reader"), "scope", json!("read"));
     let mut client = Client::new(edge.stack.gateways[0], Some(&edge.key.sign(&token)));

@@ -1,5 +1,5 @@
-//! A gateway behind a real identity provider, ory/hydra: a machine gets its token by client credentials, pays with it, and goes on while
-//! the provider's keys are replaced.
+//! Tests a gateway with a real identity provider, ory/hydra. A machine client obtains a token with client credentials,
+//! pays with it and keeps working while the provider rotates its keys.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -45,11 +45,11 @@ impl Hydra {
         assert!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
         let process = Process::start(&hydra(&["serve", "all", "--dev"]), &folder.join("hydra.log"));
         wait("the identity provider", || std::net::TcpStream::connect(public).ok());
-        wait("its other port", || std::net::TcpStream::connect(admin).ok());
+        wait("Hydra's admin port", || std::net::TcpStream::connect(admin).ok());
         Self { _process: process, public: Client::new(public, None), admin: Client::new(admin, None), issuer }
     }
 
-    /// What a machine does that has a secret.
+    /// Requests a token with the client credentials grant.
     async fn token(&mut self) -> String {
         let form = "grant_type=client_credentials&client_id=till&client_secret=of-the-till&audience=bizra&scope=read+tx:submit";
         let headers = [("content-type", "application/x-www-form-urlencoded")];
@@ -66,10 +66,10 @@ impl Hydra {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Hydra, which takes minutes to build; make test-all runs it"]
-async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_replaced() {
+async fn a_machine_pays_with_client_credentials_and_keeps_working_during_key_rotation() {
     let folder = tempfile::tempdir().unwrap();
     let mut hydra = Hydra::start(folder.path());
-    // It makes its keys when the first one asks, and two sets of them if a second one does meanwhile, of which each is told one.
+    // Hydra generates its keys on the first request. Two concurrent first requests would each get a different key set.
     assert_eq!(hydra.public.get("/.well-known/jwks.json").await.status, 200);
     let till = json!({
         "client_id": "till", "client_secret": "of-the-till", "grant_types": ["client_credentials"],
@@ -89,7 +89,7 @@ async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_repla
         progress.observe(client.get("/v1/chain").await.status);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert_eq!(client.get("/v1/events?from=1:0").await.status, 403, "not among its scopes");
+    assert_eq!(client.get("/v1/events?from=1:0").await.status, 403, "the token lacks this scope");
     let paid = Command::new(&node)
         .args([
             "tx",
@@ -109,12 +109,12 @@ async fn a_machine_pays_with_client_credentials_and_goes_on_while_keys_are_repla
         .unwrap();
     assert!(paid.status.success(), "{}", String::from_utf8_lossy(&paid.stderr));
 
-    // The provider signs with a new key at once. Whoever keeps his token while it is good notices nothing.
+    // The provider signs with the new key immediately. A client that keeps its token until it expires is not affected.
     let key = |token: &str| token.split('.').next().unwrap().to_owned();
     hydra.post("/admin/keys/hydra.jwt.access-token", &json!({"alg": "RS256", "kid": "next", "use": "sig"})).await;
     request_until_keys_are_fetched(&stack, &mut client).await;
     let renewed = hydra.token().await;
     client.set_token(&renewed);
     request_until_keys_are_fetched(&stack, &mut client).await;
-    assert_ne!(key(&renewed), key(&token), "the key is another one");
+    assert_ne!(key(&renewed), key(&token), "the signing key must have changed");
 }

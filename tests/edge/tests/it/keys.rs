@@ -1,4 +1,4 @@
-//! Load during the replacement of an issuer's keys.
+//! Generates load while an issuer rotates its keys.
 
 use bizra_edge::{Client, Stack};
 use bizra_test_support::Progress;

@@ -1,4 +1,4 @@
-//! Events through a gateway, whose connections end all the time.
+//! Streams events through a gateway over connections that are closed repeatedly.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -12,9 +12,9 @@ use bizra_proto::v1::events_client::EventsClient;
 use bizra_test_support::{HANG_TIMEOUT, Process, Progress, named};
 use serde_json::json;
 
-const CUTS: usize = 1_000;
+const DISCONNECTS: usize = 1_000;
 
-/// Where an event is in the log.
+/// The height and index of an event.
 type Position = (u64, u32);
 
 fn position(text: &str) -> Position {
@@ -22,10 +22,11 @@ fn position(text: &str) -> Position {
     (height.parse().unwrap(), index.parse().unwrap())
 }
 
-/// Nodes take 64 readers, and need a moment to notice that one is gone.
+/// A node accepts 64 subscribers and takes a moment to notice that one has disconnected.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Reads a few events behind this one as browsers do, and hangs up. None if the node cannot tell of them now.
+/// Reads `count` events after `last` as a browser does, then disconnects. Returns no events if the node cannot serve
+/// them now.
 fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position> {
     let mut stream = TcpStream::connect(gateway).unwrap();
     stream.set_read_timeout(Some(HANG_TIMEOUT)).unwrap();
@@ -34,7 +35,7 @@ fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position>
     let mut reader = BufReader::new(stream);
     let mut line = String::new();
     reader.read_line(&mut line).unwrap();
-    // Too many readers, or the next block is not there yet.
+    // There are too many subscribers, or the next block does not exist yet.
     if [" 429 ", " 404 "].iter().any(|status| line.contains(status)) {
         std::thread::sleep(PAUSE);
         return Vec::new();
@@ -46,7 +47,7 @@ fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position>
     }
     let (mut text, mut found) = (String::new(), Vec::new());
     while found.len() < count {
-        // A chunk: its length, its bytes, and the end of a line.
+        // A chunk consists of its length, its data and a line ending.
         line.clear();
         reader.read_line(&mut line).unwrap();
         let mut chunk = vec![0; usize::from_str_radix(line.trim(), 16).unwrap() + 2];
@@ -61,7 +62,7 @@ fn over_rest(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position>
     found
 }
 
-/// The same over gRPC.
+/// Like `over_rest`, with gRPC.
 async fn over_grpc(gateway: SocketAddr, last: Position, count: usize) -> Vec<Position> {
     let mut client = EventsClient::connect(format!("http://{gateway}")).await.unwrap();
     let from = Some(v1::EventPosition { height: last.0, index: last.1 });
@@ -78,8 +79,8 @@ async fn over_grpc(gateway: SocketAddr, last: Position, count: usize) -> Vec<Pos
     found
 }
 
-/// The log up to this event, as a node itself tells it in one piece.
-async fn told(node: &str, last: Position) -> Vec<Position> {
+/// Reads the event log up to `last` directly from a node, in one stream.
+async fn read_from_node(node: &str, last: Position) -> Vec<Position> {
     let from = Some(v1::EventPosition { height: 1, index: 0 });
     let request = v1::SubscribeRequest { from, ..Default::default() };
     let mut events =
@@ -93,7 +94,7 @@ async fn told(node: &str, last: Position) -> Vec<Position> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_cuts_lose_no_event_and_double_none() {
+async fn a_thousand_disconnects_neither_lose_nor_duplicate_events() {
     let node = named("BIZRA_NODE_BINARY");
     let stack = tokio::task::block_in_place(|| {
         let gateway = json!({"rateLimit": {"requestsPerMinute": 1_000_000}});
@@ -105,10 +106,10 @@ async fn a_thousand_cuts_lose_no_event_and_double_none() {
     let _load = Process::start(&load, Path::new("/dev/null"));
 
     let gateway = stack.gateways[0];
-    // As if the first one had been read.
+    // Treat the first event as already read.
     let mut read = vec![(1, 0)];
     let (mut cut, mut progress) = (0, Progress::new("more events"));
-    while cut < CUTS {
+    while cut < DISCONNECTS {
         progress.observe(cut);
         let (last, count) = (read[read.len() - 1], 1 + cut * 7 % 12);
         let events = if cut % 2 == 0 {
@@ -120,7 +121,7 @@ async fn a_thousand_cuts_lose_no_event_and_double_none() {
         cut += usize::from(!events.is_empty());
         read.extend(events);
     }
-    let told = told(&full_nodes[0], read[read.len() - 1]).await;
-    assert!(read.len() > 5 * CUTS, "{} events", read.len());
-    assert!(read == told, "{} events were read, and {} were told of", read.len(), told.len());
+    let told = read_from_node(&full_nodes[0], read[read.len() - 1]).await;
+    assert!(read.len() > 5 * DISCONNECTS, "{} events", read.len());
+    assert!(read == told, "read {} events, but the node has {}", read.len(), told.len());
 }

@@ -1,4 +1,4 @@
-//! What the chart brings for Prometheus and Grafana, held against real answers of both sides.
+//! Checks the chart's Prometheus rules and Grafana dashboards against a real Prometheus and real nodes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,7 +25,7 @@ fn rules() -> Vec<Value> {
     rules["groups"].as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap().clone()).collect()
 }
 
-/// Names in a text that begin with ours, as the reference has them: a histogram has one for all its series.
+/// Returns the BIZRA and process metric names in a text. As in the reference, all series of a histogram have one name.
 fn metrics(text: &str) -> BTreeSet<String> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_' && letter != ':');
     let own = words.filter(|word| word.starts_with("bizra_") || word.starts_with("process_"));
@@ -37,7 +37,7 @@ fn metrics(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn each_alert_has_a_test_that_holds_and_a_page_to_read() {
+fn each_alert_has_a_passing_test_and_a_runbook() {
     let tested = Command::new(program("promtool")).args(["test", "rules", "rules.yaml"]).output().unwrap();
     assert!(tested.status.success(), "{}", String::from_utf8_lossy(&tested.stderr));
     let tests = fs::read_to_string("rules.yaml").unwrap();
@@ -47,12 +47,12 @@ fn each_alert_has_a_test_that_holds_and_a_page_to_read() {
         let page = rule["annotations"]["runbook_url"].as_str().unwrap();
         let page =
             fs::read_to_string(format!("../../{page}")).unwrap_or_else(|error| panic!("{name}: {page}: {error}"));
-        assert!(page.contains(name), "the page of {name} does not name it");
+        assert!(page.contains(name), "the runbook of {name} does not name it");
     }
 }
 
 #[test]
-fn rules_and_dashboards_ask_for_metrics_that_there_are() {
+fn rules_and_dashboards_query_only_existing_metrics() {
     let reference = metrics(&fs::read_to_string("../../docs/reference/metrics.md").unwrap());
     let asked = ["network", "node", "operator"].into_iter().flat_map(expressions);
     let asked = asked.chain(rules().into_iter().map(|rule| rule["expr"].as_str().unwrap().to_owned()));
@@ -61,12 +61,12 @@ fn rules_and_dashboards_ask_for_metrics_that_there_are() {
 }
 
 #[test]
-fn every_panel_shows_something_of_a_live_network_and_nothing_alerts() {
+fn a_healthy_network_fills_every_panel_and_raises_no_alert() {
     let chain = Chain::start();
     let ports: Vec<u16> = (0..4).map(|node| chain.monitoring_port(node)).collect();
     let prometheus = Prometheus::start(&ports);
     let _load = chain.load(600);
-    // One that is refused.
+    // Send one transaction that is rejected.
     let headers = [("Content-Type", "application/octet-stream")];
     let refused =
         bizra_test_support::http::post(chain.rest_port(0), "/v1/transactions", &headers, b"no transaction").unwrap();
@@ -77,9 +77,9 @@ fn every_panel_shows_something_of_a_live_network_and_nothing_alerts() {
     for record in rules().iter().filter_map(|rule| rule["record"].as_str()) {
         wait(record, || (!prometheus.ask(record).is_empty()).then_some(()));
     }
-    // How full the disk is that this runs on is nobody's fault.
+    // Ignore the volume alert, which depends on the disk of the test machine.
     let alerts = || prometheus.ask(r#"ALERTS{alertname!~"BizraOperatorAbsent|BizraVolumeFilling"}"#);
-    // A node may be late for a moment on a busy machine. What stays would wake somebody.
+    // A node may lag briefly on a busy machine. Only an alert that persists would page an administrator.
     for alert in alerts() {
         let name = &alert["metric"]["alertname"];
         wait(&format!("the end of {name}"), || {

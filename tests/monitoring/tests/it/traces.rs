@@ -1,4 +1,4 @@
-//! What a real Jaeger shows of a payment and of its block.
+//! Checks the traces of a payment and its block in a real Jaeger.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 #[test]
 #[ignore = "needs Jaeger; make test-all runs it"]
-fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
+fn a_payments_trace_links_to_its_blocks_spans_on_every_node() {
     let jaeger = Jaeger::start();
     let chain = Chain::start_traced(Some(&jaeger.collector()));
     let mut sign = Command::new(named("BIZRA_NODE_BINARY"));
@@ -19,7 +19,7 @@ fn a_payment_leads_from_its_clients_trace_to_its_block_on_every_node() {
     assert!(signed.status.success(), "{}", String::from_utf8_lossy(&signed.stderr));
     let signed = json!({"transaction": String::from_utf8(signed.stdout).unwrap().trim()}).to_string();
 
-    // The full node hands it on to a validator.
+    // The full node relays the payment to a validator.
     let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
     let parent = format!("00-{trace}-{span}-01");
     let headers = [("content-type", "application/json"), ("traceparent", parent.as_str())];

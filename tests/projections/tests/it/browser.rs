@@ -6,13 +6,13 @@ use bizra_projections::Chain;
 use bizra_test_support::{http, named, wait};
 use serde_json::Value;
 
-/// What somebody wrote who would like others' browsers to do something.
+/// A memo that attempts cross-site scripting.
 const MEMO: &str = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 
-/// What a browser that runs no page's scripts has in its profile.
+/// Browser preferences that disable JavaScript.
 const WITHOUT_SCRIPTS: &str = r#"{"profile": {"default_content_setting_values": {"javascript": 2}}}"#;
 
-/// A page as it is after some seconds of the browser's time, and what the console says.
+/// Returns the DOM of a page after three seconds of virtual time, and the console output.
 fn browse(url: &str, scripts: bool) -> (String, String) {
     let profile = tempfile::tempdir().unwrap();
     if !scripts {
@@ -38,8 +38,8 @@ fn bizra(arguments: &[&str]) -> Value {
 
 #[test]
 #[ignore = "starts Chromium 15 times; make test-all runs it"]
-fn pages_work_with_scripts_and_without_and_foreign_text_stays_text() {
-    // A console that speaks is heard, and a script that may not run says nothing.
+fn pages_work_with_and_without_scripts_and_escape_untrusted_text() {
+    // Check the setup: console output is captured, and disabled scripts produce none.
     let script = "data:text/html,<script>console.error('so')</script>";
     assert!(browse(script, true).1.contains("so") && browse(script, false).1.is_empty());
 
@@ -67,7 +67,7 @@ fn pages_work_with_scripts_and_without_and_foreign_text_stays_text() {
         }
     }
 
-    chain.ask_for_the_most();
+    chain.release_excessive_stake();
     let (most, port) = ("9223372036854775807", chain.rest_port(4));
     let events = wait("the event", || {
         let (_, events) = http::get(port, "/v1/events?from=1:0&types=TransactionFailed&follow=false")?;

@@ -1,4 +1,4 @@
-//! Read models and the explorer beside a real chain.
+//! Tests projections and the explorer against a real chain.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod browser;

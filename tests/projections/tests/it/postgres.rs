@@ -1,4 +1,4 @@
-//! Real databases under a real chain.
+//! Tests the PostgreSQL projection with a real database and a real chain.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ pub(crate) async fn reach(client: &Client, height: i64) {
     }
 }
 
-/// Everything that the store has of transactions must be what the node's own log says, one by one.
+/// Asserts that every stored transaction and block matches the node's event log. Returns the number of transactions.
 async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
     let height = watermark(client).await;
     let request = v1::SubscribeRequest {
@@ -67,14 +67,14 @@ async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
         .map(|row| ((row.get(0), row.get(1)), (row.get(2), row.get(3), row.get(4), row.get(5), row.get(6), row.get(7))))
         .collect();
     assert_eq!(rows.len(), stored.len());
-    assert!(stored == told, "{} transactions are stored, and {} were told of", stored.len(), told.len());
+    assert!(stored == told, "{} transactions are stored, but the log has {}", stored.len(), told.len());
     let rows = client.query("SELECT height, hash, transactions FROM bizra.blocks", &[]).await.unwrap();
     let stored: BTreeMap<i64, (Vec<u8>, i32)> = rows.iter().map(|row| (row.get(0), (row.get(1), row.get(2)))).collect();
-    assert!(stored == blocks, "{} blocks are stored, and {} were told of", stored.len(), blocks.len());
+    assert!(stored == blocks, "{} blocks are stored, but the log has {}", stored.len(), blocks.len());
     told.len()
 }
 
-/// Every account must have the figures that the node gives for the same height.
+/// Asserts that every stored account matches the node's state at the same height. Returns the number of accounts.
 async fn compare_accounts(chain: &Chain, client: &Client) -> usize {
     let height = watermark(client).await.cast_unsigned();
     let mut ledger = LedgerClient::connect(chain.grpc(4)).await.unwrap();
@@ -93,7 +93,8 @@ async fn compare_accounts(chain: &Chain, client: &Client) -> usize {
     rows.len()
 }
 
-/// Goes through the history of the account with money, page by page, as clients of a node do, and looks at the explorer. Returns the pages.
+/// Pages through the funded account's history as a client of the node does, and checks its explorer page. Returns the
+/// number of pages.
 fn compare_history(chain: &Chain) -> usize {
     let port = chain.rest_port(4);
     let ask = |path: &str| http::get(port, path).unwrap();
@@ -127,7 +128,7 @@ fn compare_history(chain: &Chain) -> usize {
 }
 
 /// Runs every query that the manual shows, for the account with the most transactions.
-async fn run_the_manual(client: &Client) -> usize {
+async fn run_documented_queries(client: &Client) -> usize {
     let manual = std::fs::read_to_string("../../docs/projections/postgresql.md").unwrap();
     let busiest =
         "SELECT encode(account, 'hex') FROM bizra.account_transactions GROUP BY account ORDER BY count(*) DESC LIMIT 1";
@@ -142,13 +143,13 @@ async fn run_the_manual(client: &Client) -> usize {
         // Nothing failed in this chain, and this account has no stake.
         let may_be_empty =
             ["failure IS NOT NULL", "turns_missed > 0", "owner ="].iter().any(|word| query.contains(word));
-        assert!(may_be_empty || !rows.is_empty(), "{query} finds nothing");
+        assert!(may_be_empty || !rows.is_empty(), "{query} returned no rows");
     }
     queries.len()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_half_seen() {
+async fn postgresql_stores_every_row_once_despite_kills_and_a_rebuild_is_atomic() {
     let (chain, mut postgres) = (Chain::start(), Postgres::start());
     let kills = kills(12);
     let load = chain.load(3 * kills + 120);
@@ -156,9 +157,9 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
     chain.owner(&["stake", "reserve", "5000"]);
     chain.owner(&["stake", "release", "2000"]);
     chain.owner(&["validator", "register", "newcomer"]);
-    chain.ask_for_the_most();
+    chain.release_excessive_stake();
     for round in 1..=kills {
-        // Two at once: one of them finds that the other was there first.
+        // Run two projections at once, so that one finds blocks that the other has already written.
         let projections = [(); 2].map(|()| chain.monitored_projection(&["postgres", "--database", &url, "--ca", &ca]));
         let ports = projections.each_ref().map(|(_, port)| *port);
         wait_for_write(&ports);
@@ -175,7 +176,7 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
     }
 
     let client = client(&postgres).await;
-    // As the first version left it.
+    // Revert to the schema of the first version.
     client
         .batch_execute(
             "DROP VIEW bizra.blocks; ALTER TABLE bizra_1.blocks DROP COLUMN signalled_version; DROP TABLE bizra_1.migrations;
@@ -188,7 +189,7 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
     reach(&client, height + 2).await;
     let unknown = "SELECT max(height) FROM bizra.blocks WHERE signalled_version IS NULL";
     assert_eq!(client.query_one(unknown, &[]).await.unwrap().get::<_, i64>(0), height);
-    // Readers see a whole chain all the time, while it is written anew.
+    // Readers must see a complete chain throughout the rebuild.
     let before = watermark(&client).await;
     let tables = "SELECT current FROM bizra.generations";
     assert_eq!(client.query_one(tables, &[]).await.unwrap().get::<_, i32>(0), 1);
@@ -205,11 +206,11 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
         let row = client.query_one(whole, &[]).await.unwrap();
         let (blocks, height): (i64, i64) = (row.get(0), row.get(1));
         assert!(blocks == height && height >= before, "{blocks} blocks at height {height}");
-        assert!(started.elapsed() < 2 * HANG_TIMEOUT, "the rebuild does not end");
+        assert!(started.elapsed() < 2 * HANG_TIMEOUT, "the rebuild did not finish");
     }
     client.batch_execute("SET ROLE reader; SELECT * FROM bizra.blocks LIMIT 1; RESET ROLE").await.unwrap();
 
-    // The writer has noticed, and goes on in the new tables.
+    // The writer detects the rebuild and continues in the new tables.
     chain.wait_for_transactions(3_100);
     // Two epochs of 64 blocks.
     chain.wait_for_height(130);
@@ -221,7 +222,7 @@ async fn postgresql_has_every_row_once_whoever_is_killed_and_a_rebuild_is_never_
     let (transactions, accounts) =
         (compare_transactions(&chain, &client).await, compare_accounts(&chain, &client).await);
     assert!(transactions > 3_000 && accounts > 100, "{transactions} transactions, {accounts} accounts");
-    assert_eq!(run_the_manual(&client).await, 10);
+    assert_eq!(run_documented_queries(&client).await, 10);
     let most =
         "SELECT count(*) FROM bizra.transactions WHERE amount = 9223372036854775807 AND failure = 'InsufficientStake'";
     assert_eq!(client.query_one(most, &[]).await.unwrap().get::<_, i64>(0), 1);

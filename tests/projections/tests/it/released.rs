@@ -1,4 +1,5 @@
-//! The read model that a released version wrote, continued by the current one. `node/tests/released/make.sh` recorded it with its chain.
+//! The current version continues a projection that a released version wrote. `node/tests/released/make.sh` recorded the
+//! projection with its chain.
 
 use std::process::Command;
 
@@ -10,7 +11,7 @@ use crate::postgres::{client, reach, watermark};
 const RELEASED: &str = "../../node/tests/released/072e8a8";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_released_read_model_keeps_its_rows_and_follows_its_chain() {
+async fn a_released_projection_keeps_its_rows_and_follows_its_chain() {
     let (folder, postgres) = (tempfile::tempdir().unwrap(), Postgres::start());
     // Older versions of psql do not know the commands \restrict and \unrestrict.
     let restore = r#"tar -xzf "$1.tar.gz" -C "$2" && gzip -dc "$1.sql.gz" | grep -Ev '^\\(un)?restrict ' | "$3" -q -v ON_ERROR_STOP=1 "$4""#;

@@ -1,4 +1,5 @@
-//! PostgreSQL's partitions: they are made once, and those of the oldest transactions go while blocks and balances stay.
+//! Tests PostgreSQL partitions. Each is created once, and the oldest transaction partitions are dropped while blocks
+//! and balances are kept.
 
 use bizra_ledger::events::{BlockRecord, WholeBlock};
 use bizra_projection::postgres::{Generation, Postgres as Store, PostgresSink};
@@ -11,7 +12,7 @@ use tokio_postgres::{Client, NoTls};
 
 const GENESIS: Digest = Digest([7; 32]);
 
-/// An empty block, far above the last one: each is in a partition of its own.
+/// Writes an empty block. Callers choose heights far apart, so that each block is in a separate partition.
 async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkError> {
     let block = Block { height: Height(height), ..Block::genesis(GENESIS, 1) };
     let (hash, record) = (Digest([1; 32]), BlockRecord::default());
@@ -20,7 +21,8 @@ async fn write_block(sink: &mut PostgresSink, height: u64) -> Result<u64, SinkEr
     sink.write(rows, Tip::from(&whole)).await
 }
 
-/// Heights that have transactions, how many blocks there are, and the height from which on readers may count on transactions.
+/// Returns the heights that have transactions, the number of blocks, and the lowest height at which readers can rely on
+/// transactions.
 async fn stored(client: &Client) -> (Vec<i64>, i64, i64) {
     let heights = client.query("SELECT DISTINCT height FROM bizra.transactions ORDER BY 1", &[]).await.unwrap();
     let rest = "SELECT count(*), (SELECT oldest_height FROM bizra.watermark) FROM bizra.blocks";
@@ -42,7 +44,7 @@ fn store(server: &Postgres) -> Store {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_that_begin_a_partition_at_once_one_writes_and_the_other_goes_on_behind_it() {
+async fn of_two_writers_that_create_a_partition_at_once_one_succeeds_and_one_is_overtaken() {
     let server = Postgres::start();
     let store = store(&server);
     for height in (0..10).map(|number| number * 200_000 + 1) {
@@ -57,7 +59,7 @@ async fn of_two_that_begin_a_partition_at_once_one_writes_and_the_other_goes_on_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them() {
+async fn the_oldest_transactions_are_dropped_after_the_watermark_moves_and_readers_finish() {
     let server = Postgres::start();
     let mut sink = store(&server).open(Generation::Current).await.unwrap();
     let (mut client, connection) = tokio_postgres::connect(&server.url(), NoTls).await.unwrap();
@@ -65,7 +67,7 @@ async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them
     let heights = [1, 100_001, 200_001];
     for height in heights {
         write_block(&mut sink, height).await.unwrap();
-        // Two of them are more than is to be kept.
+        // Two such partitions exceed the retention limit.
         let fill = "INSERT INTO bizra_1.transactions SELECT $1, n, decode(md5(n::text), 'hex'), '', 1, 'Transfer', NULL, NULL, 1, 1,
              decode(repeat(md5(n::text), 4), 'hex'), 1, NULL FROM generate_series(1, 20000) n";
         client.execute(fill, &[&height.cast_signed()]).await.unwrap();
@@ -73,10 +75,10 @@ async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them
     let all = heights.map(u64::cast_signed).to_vec();
     assert_eq!(stored(&client).await, (all.clone(), 3, 0));
 
-    // First readers are told.
+    // The first pass only moves the watermark that readers see.
     sink.maintain().await.unwrap();
     assert_eq!(stored(&client).await, (all.clone(), 3, 200_000));
-    // Whoever still reads is not disturbed.
+    // An active reader is not interrupted.
     let reading = client.transaction().await.unwrap();
     reading.query("SELECT count(*) FROM bizra.transactions", &[]).await.unwrap();
     sink.maintain().await.unwrap();
@@ -85,7 +87,7 @@ async fn the_oldest_transactions_go_once_readers_were_told_and_nobody_reads_them
 
     sink.maintain().await.unwrap();
     assert_eq!(stored(&client).await, (vec![200_001], 3, 200_000));
-    // Nothing more: the partition that is written stays, and the chain goes on.
+    // The current partition is never dropped, and writes continue.
     sink.maintain().await.unwrap();
     write_block(&mut sink, 200_002).await.unwrap();
     assert_eq!(stored(&client).await, (vec![200_001], 4, 200_000));

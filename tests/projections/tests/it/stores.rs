@@ -1,4 +1,4 @@
-//! Stores that keep a part of the chain each, beside the log of the node.
+//! Compares the stores that each hold part of the chain with the node's event log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +28,7 @@ async fn cassandra_session(server: &Server) -> Session {
     SessionBuilder::new().known_node(server.address()).build().await.unwrap()
 }
 
-/// Every block of the log has its row, and there is no other.
+/// Asserts that the table has exactly one row for each block in the log.
 async fn compare_cassandra(server: &Server, chain: &Chain, height: i64) {
     let session = cassandra_session(server).await;
     let position = "SELECT height FROM chain.watermark WHERE one = true";
@@ -58,13 +58,13 @@ async fn compare_cassandra(server: &Server, chain: &Chain, height: i64) {
         })
         .collect();
     assert_eq!(rows.len(), stored.len());
-    assert!(stored == told, "{} blocks are stored, and {} were told of", stored.len(), told.len());
+    assert!(stored == told, "{} blocks are stored, but the log has {}", stored.len(), told.len());
 }
 
-/// Owner, name, key, turns led and missed before, and the last block that it made.
+/// A validator's owner, name, key, turns led, turns missed, and the height of its last proposed block.
 type Validator = (String, String, String, i64, i64, i64);
 
-/// What the log says of every validator at its end.
+/// Returns the state of every validator at the end of the log.
 fn validators(log: &Log) -> BTreeSet<Validator> {
     let (mut members, mut blocks, mut last) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for event in log.values() {
@@ -98,7 +98,7 @@ async fn compare_mongodb(server: &Server, chain: &Chain, height: i64) {
     let position =
         async || watermark.find_one(doc! {}).await.unwrap().map_or(0, |found| found.get_i64("height").unwrap());
     reach("MongoDB", height, &position).await;
-    // The chain goes on: what is looked at must be of one height.
+    // The chain keeps growing, so retry until all documents are from one height.
     let (height, found) = loop {
         let before = position().await;
         let found = database.collection::<Document>("validators").find(doc! {}).await.unwrap();
@@ -120,7 +120,7 @@ async fn compare_mongodb(server: &Server, chain: &Chain, height: i64) {
     assert_eq!(stored.len(), 4);
 }
 
-/// From the first block that it has, a cache has every block and every receipt.
+/// Asserts that the cache has every block and receipt, starting from its first block.
 async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
     let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
     let mut connection = client.get_multiplexed_async_connection().await.unwrap();
@@ -148,7 +148,7 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
     assert!(told.len() > 100, "{} blocks are cached", told.len());
     assert!(
         told.iter().all(|(height, hash)| stored.get(height) == Some(&hash.as_str())),
-        "blocks are missing, or others"
+        "blocks are missing, or differ"
     );
     let place = |receipt: &Value| (receipt["height"].as_u64().unwrap(), receipt["index"].as_u64().unwrap());
     let receipts: BTreeSet<(u64, u64)> = all("transaction").await.iter().map(place).collect();
@@ -166,7 +166,7 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Cassandra, MongoDB and Redis; make test-all runs it"]
-async fn cassandra_mongodb_and_redis_say_what_the_log_says_whoever_is_killed() {
+async fn cassandra_mongodb_and_redis_match_the_event_log_despite_kills() {
     let (mut cassandra, mut mongodb, mut redis) = (cassandra(), mongodb(), redis());
     let replication = "CREATE KEYSPACE chain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
     cassandra_session(&cassandra).await.query_unpaged(replication, &[]).await.unwrap();
@@ -205,7 +205,7 @@ async fn cassandra_mongodb_and_redis_say_what_the_log_says_whoever_is_killed() {
     let (executed, height) = (chain.wait_for_transactions(0), chain.height().await);
     chain.wait_for_transactions(executed + 1_100);
     chain.wait_for_height(height + 110);
-    // Blocks go on to be made, without transactions.
+    // The chain continues with empty blocks.
     drop(load);
     let height = chain.height().await.cast_signed();
     compare_cassandra(&cassandra, &chain, height).await;

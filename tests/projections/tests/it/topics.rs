@@ -1,4 +1,4 @@
-//! Events on a real Kafka, under a real chain.
+//! Tests the Kafka projection with a real broker and a real chain.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use bizra_proto::v1;
 use bizra_test_support::wait_for_count;
 use prost::Message as _;
 
-/// What a reader has who leaves out what is not above the last position of its partition, and how often it had to.
-fn once(kafka: &Kafka) -> (Log, usize) {
+/// Reads all events and skips records that are not after the last position in their partition. Returns the events and
+/// the number of skipped records.
+fn read_deduplicated(kafka: &Kafka) -> (Log, usize) {
     let (mut events, mut again) = (Log::new(), 0);
     let partitions = (0..12).map(|partition| ("transactions", partition)).chain([("blocks", 0)]);
     for (topic, partition) in partitions {
@@ -24,7 +25,7 @@ fn once(kafka: &Kafka) -> (Log, usize) {
             last = Some(position);
             for event in record.events {
                 let position = (event.height, event.index);
-                assert!(events.insert(position, event).is_none(), "{position:?} is there twice");
+                assert!(events.insert(position, event).is_none(), "{position:?} is duplicated");
             }
         }
     }
@@ -32,16 +33,16 @@ fn once(kafka: &Kafka) -> (Log, usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_goes_by_positions_has_every_event_once_whoever_is_killed() {
+async fn a_consumer_that_deduplicates_by_position_sees_every_event_once_despite_kills() {
     let (chain, mut kafka) = (Chain::start(), Kafka::start("devnet"));
     let properties = kafka.client_with_tls();
     let projection = || chain.monitored_projection(&["kafka", "--properties", properties.to_str().unwrap()]);
     let kills = kills(8);
     let load = chain.load(3 * kills + 120);
-    chain.ask_for_the_most();
-    // One in the middle of a write at least, which is a matter of chance.
+    chain.release_excessive_stake();
+    // Continue until at least one kill has interrupted a write, which depends on timing.
     for round in 0..kills + 100 {
-        if round >= kills && tokio::task::block_in_place(|| once(&kafka)).1 > 0 {
+        if round >= kills && tokio::task::block_in_place(|| read_deduplicated(&kafka)).1 > 0 {
             break;
         }
         let (running, port) = projection();
@@ -61,11 +62,11 @@ async fn a_reader_that_goes_by_positions_has_every_event_once_whoever_is_killed(
     drop(load);
     let height = chain.height().await;
     tokio::task::block_in_place(|| wait_for_count("the height on the topics", height, || Some(kafka.progress())));
-    let (mut events, again) = tokio::task::block_in_place(|| once(&kafka));
+    let (mut events, again) = tokio::task::block_in_place(|| read_deduplicated(&kafka));
     events.retain(|(at, _), _| *at <= height);
     let told = chain.log(height).await;
     assert!(told.values().any(|event| event.amount == Some(i64::MAX.cast_unsigned())));
     assert!(again > 0, "no projection was killed in the middle of a write");
-    assert!(events == told, "{} events are on the topics, and {} were told of", events.len(), told.len());
+    assert!(events == told, "{} events are on the topics, but the log has {}", events.len(), told.len());
     assert!(events.len() > 10_000, "{} events", events.len());
 }

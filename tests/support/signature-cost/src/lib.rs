@@ -1,4 +1,4 @@
-//! What a signature check costs by itself: the floor under what a transaction can cost a validator.
+//! Measures the cost of a signature check alone, which is the lower bound of a transaction's cost to a validator.
 
 use bizra_ledger::PayloadBuilder;
 use bizra_node::mempool::PayloadVerifier;
@@ -10,27 +10,29 @@ use getrandom::SysRng;
 use getrandom::rand_core::UnwrapErr;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Signatures of a payload, and of a batch of `ed25519-zebra`. Not the node's constant: no change of ours may move the unit.
+/// The number of signatures in a payload and in an `ed25519-zebra` batch. It is independent of the node's constant, so
+/// that changes to the node do not change the unit of measurement.
 const BATCH: usize = 1_024;
 
-/// Together as many senders as a run has.
+/// Together, the payloads have as many senders as a benchmark run.
 const PAYLOADS: usize = 10;
 
 /// Memo that makes a transfer 256 bytes long.
 const MEMO: [u8; 60] = [b'.'; 60];
 
-/// Microseconds of CPU a signature.
+/// CPU time per signature, in microseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckCost {
-    /// As a validator checks the payloads of others: decoding included, senders seen before.
+    /// The cost when a validator checks another node's payloads, including decoding, with senders that it has seen
+    /// before.
     pub node: f64,
-    /// `ed25519-zebra`'s own batch check of the same signatures.
+    /// The cost of a plain `ed25519-zebra` batch check of the same signatures.
     pub zebra: f64,
 }
 
-/// Measures on all cores at once, as busy as the validators keep them.
+/// Measures on all cores at once, to match the load that validators create.
 pub fn measure() -> Result<CheckCost, String> {
-    let chain = ChainId::new("bench").ok_or("the chain id is not one")?;
+    let chain = ChainId::new("bench").ok_or("the chain ID is invalid")?;
     let keys: Vec<SigningKey> = (0..PAYLOADS * BATCH).map(key).collect();
     let transactions: Option<Vec<Bytes>> = keys.iter().map(|key| transfer(chain, key)).collect();
     let transactions = transactions.ok_or("a transfer cannot be signed")?;
@@ -44,7 +46,7 @@ pub fn measure() -> Result<CheckCost, String> {
         threads.into_iter().map(|thread| thread.join().ok().flatten()).collect()
     });
     let costs: Option<Vec<CheckCost>> = costs.into_iter().collect();
-    let costs = costs.ok_or("a valid signature was refused")?;
+    let costs = costs.ok_or("a valid signature was rejected")?;
     let mean = |cost: fn(&CheckCost) -> f64| costs.iter().map(cost).sum::<f64>() / costs.len() as f64;
     Ok(CheckCost { node: mean(|cost| cost.node), zebra: mean(|cost| cost.zebra) })
 }
@@ -52,17 +54,17 @@ pub fn measure() -> Result<CheckCost, String> {
 fn measure_here(chain: ChainId, payloads: &[Bytes], signed: &[(VerificationKeyBytes, Signature)]) -> Option<CheckCost> {
     let mut verifier = PayloadVerifier::new(chain);
     let mut check = || verifier.verify(payloads).iter().all(Result::is_ok);
-    // The first time its keys are new.
+    // The first pass warms the verifier's key cache.
     let (warm, (valid, node)) = (check(), timed(&mut check));
     let (zebra_valid, zebra) = timed(|| signed.chunks(BATCH).all(self::check));
     let count = signed.len() as f64;
     (warm && valid && zebra_valid).then_some(CheckCost { node: node / count, zebra: zebra / count })
 }
 
-/// Signatures that [`Pace`] checks each time: a millisecond or two.
+/// The number of signatures in one [`Pace`] measurement, which takes one or two milliseconds.
 const PACE_SIGNATURES: usize = 64;
 
-/// How fast the machine is at a moment. Others on the same processors make every calculation dearer.
+/// Measures the current speed of the machine. Other workloads on the same CPUs slow down every computation.
 pub struct Pace(Vec<(VerificationKeyBytes, Signature)>);
 
 impl Default for Pace {
@@ -72,13 +74,13 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Microseconds of CPU that a signature check takes now.
+    /// Returns the current CPU time of one signature check, in microseconds.
     pub fn measure(&self) -> f64 {
         timed(|| check(&self.0)).1 / self.0.len() as f64
     }
 }
 
-/// A batch check of `ed25519-zebra`.
+/// Verifies a batch with `ed25519-zebra`.
 fn check(signed: &[(VerificationKeyBytes, Signature)]) -> bool {
     let mut verifier = Verifier::new();
     for (key, signature) in signed {
@@ -87,7 +89,7 @@ fn check(signed: &[(VerificationKeyBytes, Signature)]) -> bool {
     verifier.verify(UnwrapErr(SysRng)).is_ok()
 }
 
-/// Microseconds of this thread's CPU.
+/// Runs `work` and returns its result and the thread's CPU time in microseconds.
 fn timed<T>(work: impl FnOnce() -> T) -> (T, f64) {
     let cpu = || {
         let time = clock_gettime(ClockId::ThreadCPUTime);
