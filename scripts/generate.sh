@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# generate.sh FOLDER: has the built programs in FOLDER write all generated files.
+# generate.sh BIN_DIR: writes all generated files, using the built programs in BIN_DIR.
 set -euo pipefail
 bin=$1
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -11,9 +11,16 @@ section() {
     "$bin/$2" metrics
 }
 {
-    printf '# Metrics\n\nOf each process, in the text format of Prometheus under `/metrics`. Names stay from version to version. A histogram has the series `_bucket`, `_sum` and `_count`.\n'
+    cat <<'END'
+# Metrics
+
+Nodes, projections and the operator serve metrics at `/metrics` in the Prometheus text format. Metric names are stable
+across versions. Each histogram is exposed as three series, with the suffixes `_bucket`, `_sum` and `_count`. To collect
+the metrics, see [Monitoring](../monitoring.md).
+END
     section 'Nodes, port 7500' bizra-node
     section 'Projections' bizra-projection
     section 'Operator, port 8080' bizra-operator
 } >docs/reference/metrics.md
 echo docs/reference/metrics.md
+python3 -B scripts/reference "$bin"

@@ -1,0 +1,171 @@
+"""Generates the REST reference from the OpenAPI document that a temporary one-validator devnet serves."""
+
+import json
+import re
+import socket
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from page import GenerationError, document, link, paragraph, sentence, table
+
+Json = dict[str, Any]
+
+START_ATTEMPTS = 3
+TIMEOUT_SECONDS = 60
+PORTS_PER_NODE = 10
+# Validation keywords that are not listed here would be missing from the page, so they are errors.
+SCHEMA_KEYWORDS = {"$ref", "type", "format", "minimum", "items", "description"}
+OBJECT_KEYWORDS = {"type", "description", "required", "properties", "additionalProperties"}
+
+
+def free_base_port() -> int:
+    """Finds consecutive free loopback ports below the ephemeral range, where no outgoing connection can take them."""
+    for base in range(10_000, 20_000, PORTS_PER_NODE):
+        try:
+            for port in range(base, base + PORTS_PER_NODE):
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
+        except OSError:
+            continue
+        return base
+    raise GenerationError("found no free loopback ports for a devnet")
+
+
+def wait_for_url(devnet: subprocess.Popen[bytes], log: Path) -> str | None:
+    """Returns the REST address that the devnet prints when it is ready, or None if it fails to start."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while devnet.poll() is None and time.monotonic() < deadline:
+        if ready := re.search(r"REST (http://127\.0\.0\.1:\d+)\s", log.read_text(errors="replace")):
+            return ready[1]
+        time.sleep(0.05)
+    return None
+
+
+def fetch_openapi(node: Path) -> Json:
+    # Another process can take a port between the probe and the start of the node.
+    for _ in range(START_ATTEMPTS):
+        with tempfile.TemporaryDirectory(prefix="bizra-reference-") as directory:
+            log = Path(directory, "output")
+            command = [str(node), "devnet", "--validators=1", "--accounts=1", "--stop-on-stdin-close"]
+            command += [f"--dir={directory}/devnet", f"--base-port={free_base_port()}"]
+            with log.open("wb") as output:
+                devnet = subprocess.Popen(command, env={}, stdin=subprocess.PIPE, stdout=output, stderr=output)
+            try:
+                if url := wait_for_url(devnet, log):
+                    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+                    with without_proxy.open(f"{url}/v1/openapi.json", timeout=TIMEOUT_SECONDS) as response:
+                        openapi: Json = json.load(response)
+                    return openapi
+            finally:
+                try:
+                    # Closing standard input stops the devnet.
+                    devnet.communicate(timeout=TIMEOUT_SECONDS)
+                except subprocess.TimeoutExpired:
+                    devnet.kill()
+                    devnet.wait()
+            failure = log.read_text(errors="replace")
+    raise GenerationError(f"the devnet did not start:\n{failure}")
+
+
+def check_keywords(schema: Json, supported: set[str]) -> None:
+    if unknown := schema.keys() - supported:
+        raise GenerationError(f"unsupported OpenAPI keywords {sorted(unknown)} in {json.dumps(schema)}")
+
+
+def type_name(schema: Json) -> str:
+    check_keywords(schema, SCHEMA_KEYWORDS)
+    if "$ref" in schema:
+        name = schema["$ref"].removeprefix("#/components/schemas/")
+        return link(name, name)
+    names = []
+    for name in schema["type"] if isinstance(schema["type"], list) else [schema["type"]]:
+        if name == "array":
+            name = f"array of {type_name(schema['items'])}"
+        elif name == "integer" and schema.get("minimum") == 0:
+            name = f"u{schema['format']}" if "format" in schema else "unsigned integer"
+        elif name != "null" and "minimum" in schema:
+            name += f" (at least {schema['minimum']})"
+        names.append(name)
+    return " or ".join(names)
+
+
+def body(message: Json) -> str:
+    content = message.get("content", {})
+    return ", ".join(f"{type_name(each['schema'])} as `{media_type}`" for media_type, each in content.items())
+
+
+def description(item: Json) -> str:
+    return sentence(item.get("description", ""))
+
+
+def yes_or_no(value: object) -> str:
+    return "Yes" if value else "No"
+
+
+def route_blocks(route: str, operation: Json) -> Iterator[str]:
+    yield f"### `{route}`"
+    yield paragraph(operation["summary"])
+    yield paragraph(description(operation))
+    if parameters := operation.get("parameters"):
+        rows = (
+            [f"`{each['name']}`", each["in"], type_name(each["schema"]), yes_or_no(each["required"]), description(each)]
+            for each in parameters
+        )
+        yield table(["Parameter", "In", "Type", "Required", "Description"], rows)
+    if "requestBody" in operation:
+        yield paragraph(f"Request body: {body(operation['requestBody'])}.")
+    responses = ([status, body(each), description(each)] for status, each in operation["responses"].items())
+    yield table(["Status", "Body", "Description"], responses)
+
+
+def schema_blocks(name: str, schema: Json) -> Iterator[str]:
+    check_keywords(schema, OBJECT_KEYWORDS)
+    yield f"### {name}"
+    yield paragraph(description(schema))
+    rows = (
+        [f"`{field}`", type_name(each), yes_or_no(field in schema.get("required", [])), description(each)]
+        for field, each in schema["properties"].items()
+    )
+    yield table(["Field", "Type", "Required", "Description"], rows)
+    if schema.get("additionalProperties") is False:
+        yield "No other fields are allowed."
+
+
+def render(openapi: Json) -> str:
+    routes = {
+        f"{method.upper()} {path}": operation
+        for path, methods in openapi["paths"].items()
+        for method, operation in methods.items()
+    }
+    summaries = (
+        [link(f"`{route}`", route), sentence(each["summary"].split(". ")[0])] for route, each in routes.items()
+    )
+    blocks = [
+        paragraph(
+            """This page lists the routes and schemas of the REST API, which every node serves on port 7300. The same
+            definitions are available from `GET /v1/openapi.json`. For limits, timeouts and error reasons, see the
+            [API reference](api.md#rest)."""
+        ),
+        paragraph(openapi["info"]["description"]),
+        "## Routes",
+        table(["Route", "Purpose"], summaries),
+    ]
+    for route, operation in routes.items():
+        blocks += route_blocks(route, operation)
+    blocks.append("## Schemas")
+    for name, schema in openapi["components"]["schemas"].items():
+        blocks += schema_blocks(name, schema)
+    return document("REST routes and schemas", "the node's OpenAPI document", blocks)
+
+
+def generate(bin_dir: Path) -> str:
+    openapi = fetch_openapi(bin_dir / "bizra-node")
+    try:
+        return render(openapi)
+    except KeyError as error:
+        raise GenerationError(f"an item in the OpenAPI document lacks the key {error}") from error
