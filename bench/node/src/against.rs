@@ -29,7 +29,9 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         print_run("other", &pair[0]);
         print_run("this", &pair[1]);
         if !pair.iter().all(Run::all_applied) {
-            return Err(BenchError::Load("this machine does not carry it twice; name a lower rate".to_owned()));
+            return Err(BenchError::Load(
+                "this machine cannot carry two networks at this rate; lower --rate".to_owned(),
+            ));
         }
         pairs.push(pair);
     }
@@ -46,7 +48,7 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
 /// One run of each node, on new networks.
 fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run; 2], BenchError> {
     let &Arguments { accounts, base_port, rate, duration, .. } = arguments;
-    let folder = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary folder".to_owned(), error));
+    let folder = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error));
     let folders = [folder()?, folder()?];
     let start = |side: usize, port| Devnet::start(nodes[side], accounts, port, mode, folders[side].path());
     let networks = [start(0, base_port)?, start(1, base_port + PORTS_APART)?];

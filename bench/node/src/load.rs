@@ -80,7 +80,8 @@ impl Run {
         let failed = |error| BenchError::Io(name.clone(), error);
         let mut load = Stopped(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?);
         let mut complaints = String::new();
-        let mut words = BufReader::new(load.0.stderr.take().ok_or_else(|| BenchError::Load("it is mute".to_owned()))?);
+        let mut words =
+            BufReader::new(load.0.stderr.take().ok_or_else(|| BenchError::Load("stderr is not piped".to_owned()))?);
         // Reading accounts and signing is not part of the run.
         let mut until = |said: &str| {
             while !complaints.lines().last().is_some_and(|line| line.starts_with(said)) {

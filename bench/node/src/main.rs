@@ -48,7 +48,7 @@ pub(crate) enum BenchError {
 pub(crate) enum Mode {
     /// Every validator checks every signature.
     Signed,
-    /// Nobody checks any; on a chain that exists for this only.
+    /// No signatures are verified. Uses a chain type that exists only for benchmarks.
     Opaque,
 }
 
@@ -63,46 +63,49 @@ impl Mode {
 
 /// Measure throughput and latency of four local validators.
 #[derive(Parser, Clone, Debug)]
+#[command(after_help = "Examples:
+  bizra-bench --node target/dist/bizra-node --mode signed --rate 5000
+  bizra-bench --node target/dist/bizra-node --rate 5000 against /path/to/other/bizra-node")]
 struct Arguments {
-    /// Something else than measuring ours alone.
+    /// An optional comparison to run instead of the standard benchmark.
     #[command(subcommand)]
     action: Option<Action>,
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// With signature checks, without, or (by default) one after the other.
+    /// Run only this mode. By default, run both modes.
     #[arg(long, value_enum)]
     mode: Option<Mode>,
-    /// Transactions a second of the fixed-rate runs.
+    /// Transactions per second in the fixed-rate runs.
     #[arg(long, default_value_t = 10_000)]
     rate: u32,
-    /// Length of a fixed-rate run, seconds.
+    /// Duration of a fixed-rate run, in seconds.
     #[arg(long, default_value_t = 60)]
     duration: u32,
-    /// Fixed-rate runs, each on a network of its own.
+    /// Number of fixed-rate runs, each on a new network.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// Accounts that send.
+    /// Number of sending accounts.
     #[arg(long, default_value_t = 10_000)]
     accounts: u32,
-    /// Length of each step on the way to saturation, seconds; 0 skips it.
+    /// Duration of each step of the saturation search, in seconds. 0 skips the search.
     #[arg(long, default_value_t = 10)]
     step: u32,
     /// First port of the validators.
     #[arg(long, default_value_t = 28_100)]
     base_port: u16,
-    /// Folder for the results.
-    #[arg(long, value_name = "FOLDER", default_value = "target/bench")]
+    /// Directory for the results.
+    #[arg(long, value_name = "DIR", default_value = "target/bench")]
     out: PathBuf,
 }
 
-/// What else can be measured.
+/// The available comparisons.
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
     Peer(peer::PeerArguments),
-    /// Measure side by side with another build of the node.
+    /// Compare with another build of the node, running both at the same time.
     Against {
-        /// Its `bizra-node` binary.
+        /// The other `bizra-node` binary.
         #[arg(value_name = "FILE")]
         other: PathBuf,
     },
@@ -143,7 +146,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     print_header();
     let (mut runs, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for index in 1..=arguments.runs {
-        let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary folder".to_owned(), error))?;
+        let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
         if mode == Mode::Signed {
             checks.push(bizra_signature_cost::measure().map_err(BenchError::Signatures)?);
         }

@@ -102,7 +102,7 @@ impl Totals {
             }
             Some(Self { cpu_seconds: sum(cpu_seconds)?, syncs, written_bytes: sum(written_bytes)?, threads })
         };
-        read().ok_or_else(|| BenchError::Network("a validator does not answer any more".to_owned()))
+        read().ok_or_else(|| BenchError::Network("a validator no longer responds".to_owned()))
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) async fn measure(client: impl Fn() -> Client, round: &'static str, ti
                     data: Some(BTreeMap::from([("data".to_owned(), "x".repeat(256))])),
                     ..ConfigMap::default()
                 };
-                maps.create(&PostParams::default(), &map).await.expect("the API server takes a ConfigMap");
+                maps.create(&PostParams::default(), &map).await.expect("the API server accepts a ConfigMap");
                 written.fetch_add(1, Ordering::Relaxed);
                 number += 1;
             }

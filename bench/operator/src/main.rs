@@ -27,32 +27,36 @@ use run::{Outcome, Size, Subject};
 
 /// Measure the operator with many nodes.
 #[derive(Parser)]
+#[command(after_help = "Examples:
+  bizra-bench-operator --operator target/dist/bizra-operator --quick
+  bizra-bench-operator --operator target/dist/bizra-operator --nodes 1000")]
 struct Arguments {
     /// The `bizra-operator` binary.
     #[arg(long, value_name = "FILE")]
     operator: PathBuf,
-    /// The Go operator to compare with; without it there is no comparison.
+    /// The Go operator to compare with. If unset, the comparison is skipped.
     #[arg(long, value_name = "FILE")]
     peer: Option<PathBuf>,
-    /// Numbers of nodes, each on a cluster of its own.
+    /// Node counts to measure, each on a new cluster.
     #[arg(long, value_delimiter = ',', default_value = "1000,5000")]
     nodes: Vec<usize>,
-    /// Nodes of one network, its four validators included.
+    /// Nodes per network, including its four validators.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(5..=500))]
     network: u16,
-    /// Seconds watched at rest.
+    /// Duration of the idle measurement, in seconds.
     #[arg(long, default_value_t = 120)]
     rest: u64,
-    /// Seconds watched while the chains grow; 0 skips it.
+    /// Duration of the measurement with growing chains, in seconds. 0 skips it.
     #[arg(long, default_value_t = 60)]
     moving: u64,
-    /// Seconds the API server's write ceiling is measured for, before and after.
+    /// Duration of the measurement of the API server's maximum write rate, in seconds. It runs before and after each
+    /// benchmark.
     #[arg(long, default_value_t = 10)]
     ceiling: u64,
-    /// 200 nodes and short windows.
+    /// Use 200 nodes and short measurements.
     #[arg(long)]
     quick: bool,
-    /// File for the results; the operators' log goes beside it.
+    /// File for the results. The operators' log is written to the same directory.
     #[arg(long, value_name = "FILE", default_value = "target/bench/operator.json")]
     out: PathBuf,
 }
@@ -70,7 +74,7 @@ fn main() {
         ceiling: arguments.ceiling,
     };
     if let Some(folder) = arguments.out.parent() {
-        std::fs::create_dir_all(folder).expect("the folder of the results can be made");
+        std::fs::create_dir_all(folder).expect("the results directory can be created");
     }
     let log = arguments.out.with_extension("log");
     std::fs::write(&log, "").expect("the operators' log can be written");
@@ -79,7 +83,7 @@ fn main() {
         let peer = arguments.peer.clone().map(Subject::Peer);
         for subject in [Subject::Operator(arguments.operator.clone())].into_iter().chain(peer) {
             let Some(result) = run::measure(&subject, size(nodes), &log) else {
-                eprintln!("bench-operator: interrupted; everything it had started is gone");
+                eprintln!("bench-operator: interrupted; all child processes were stopped");
                 std::process::exit(130);
             };
             results.push(result);
@@ -91,7 +95,7 @@ fn main() {
     println!("written to {}", arguments.out.display());
     let writes_at_rest = results.iter().filter(|result| result.is_ours).any(|result| result.rest.writes() > 0);
     if writes_at_rest {
-        eprintln!("bench-operator: the operator wrote at rest");
+        eprintln!("bench-operator: the operator wrote to the API server while idle");
         std::process::exit(1);
     }
 }

@@ -58,7 +58,7 @@ impl Operator {
     /// Panics if it has ended by itself.
     pub(crate) fn check(&mut self) {
         if let Some(status) = self.child.0.try_wait().unwrap() {
-            panic!("the operator ended: {status}");
+            panic!("the operator exited: {status}");
         }
     }
 

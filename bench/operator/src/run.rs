@@ -261,7 +261,7 @@ impl<'a> Bench<'a> {
         while looked.is_none() || recovered.is_none() {
             operator.check();
             let seconds = operator.age().as_secs_f64();
-            assert!(seconds < 900.0, "the next operator did not recover within 15 minutes");
+            assert!(seconds < 900.0, "the replacement operator did not recover within 15 minutes");
             if looked.is_none() && reconciliations(&operator.metrics()).0 >= self.size.nodes as f64 {
                 looked = Some(seconds);
             }

@@ -10,25 +10,26 @@ use bizra_test_support::processor::cpu_seconds;
 use clap::Parser;
 use serde_json::{Value, json};
 
-/// Measure what full nodes and gateways add to the way of a transaction.
+/// Measure the latency and CPU time that full nodes and gateways add to a transaction.
 #[derive(Parser)]
 struct Arguments {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// Transactions a second.
+    /// Transactions per second.
     #[arg(long, default_value_t = 10_000)]
     rate: u32,
-    /// Length of each run, seconds.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 20)]
     seconds: u32,
-    /// How often each way is measured.
+    /// Number of measurements of each route.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Let nodes check every signature. Without it the processors of a small machine are left for what is measured here.
+    /// Verify every signature. This is off by default, so that a small machine has CPU left for the hops being
+    /// measured.
     #[arg(long)]
     signed: bool,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/bench/edge.json")]
     out: PathBuf,
 }

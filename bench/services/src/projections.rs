@@ -23,16 +23,16 @@ use tokio_postgres::{Client, NoTls};
 /// Measure how fast read models are written.
 #[derive(Parser)]
 struct Arguments {
-    /// Transactions of the chain that is written.
+    /// Number of transactions in the chain to project.
     #[arg(long, default_value_t = 200_000)]
     transactions: u32,
-    /// Transactions a second while it is made, and live.
+    /// Transactions per second while the chain is created and during the live measurement.
     #[arg(long, default_value_t = 4_000)]
     rate: u32,
-    /// How often each way is measured.
+    /// Number of measurements of each projection.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/bench/projections.json")]
     out: PathBuf,
 }

@@ -43,7 +43,7 @@ impl Run {
         std::thread::sleep(Duration::from_millis(10));
         send(load.id(), Signal::STOP);
         let run = Self { load, complaints, nodes: chain.processes(), time: Duration::ZERO };
-        assert!(begins, "the load does not begin");
+        assert!(begins, "the load did not start");
         run
     }
 

@@ -85,10 +85,10 @@ struct Bed<'a> {
 pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
     let mut bed = Bed::new(workload, Mode::Calm, None).await?;
     let before = bed.begin().await?;
-    bed.settle("the end", REST, |now| (workload.is_end)(&before, now)).await?;
+    bed.settle("the final state", REST, |now| (workload.is_end)(&before, now)).await?;
     if workload.ends_with_start {
         bed.restart(None);
-        bed.settle("the end after a start", REST, |now| (workload.is_end)(&before, now)).await?;
+        bed.settle("the final state after a restart", REST, |now| (workload.is_end)(&before, now)).await?;
     }
     bed.check()?;
     let world = bed.read().await?;
@@ -123,7 +123,7 @@ impl<'a> Bed<'a> {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let namespace = format!("campaign-{:05}", NUMBER.fetch_add(1, Ordering::SeqCst));
         let admin = tokio::task::spawn_blocking(|| cluster().admin()).await.unwrap();
-        make_namespace(&admin, &namespace).await.map_err(|error| format!("no namespace: {error}"))?;
+        make_namespace(&admin, &namespace).await.map_err(|error| format!("cannot create the namespace: {error}"))?;
         let run = Arc::new(Run::new(admin.clone(), namespace.clone(), (mode, place), workload.may_delete_volumes));
         let (kubelet, kubelet_task) = Kubelet::start(admin, &namespace);
         let counts_voters = Arc::new(AtomicBool::new(false));
@@ -139,7 +139,7 @@ impl<'a> Bed<'a> {
                 Ok(world) => return Ok(world),
                 // An API server that has just started, or has much to do.
                 Err(_) if tries < 20 => tries += 1,
-                Err(error) => return Err(format!("cannot read: {error}")),
+                Err(error) => return Err(format!("cannot read the namespace: {error}")),
             }
             tokio::time::sleep(LOOK).await;
         }
@@ -151,7 +151,7 @@ impl<'a> Bed<'a> {
         let failed = |error: kube::Error| format!("the user's change failed: {error}");
         for change in &self.workload.initial {
             change.carry_out(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
-            self.settle("the beginning", QUIET, world::is_settled).await?;
+            self.settle("the initial state", QUIET, world::is_settled).await?;
         }
         let before = self.read().await?;
         run.arm().await.map_err(failed)?;
@@ -197,7 +197,7 @@ impl<'a> Bed<'a> {
             [("kubelet", &self.kubelet_task), ("watchdog", &self.watchdog), ("operator", &self.operator)]
         {
             if task.0.is_finished() {
-                return Err(format!("the {name} has ended; its last words are above"));
+                return Err(format!("the {name} exited; see its output above"));
             }
         }
         self.run.seen().violations.first().map_or(Ok(()), |violation| Err(violation.clone()))
@@ -248,7 +248,7 @@ impl<'a> Bed<'a> {
                 wrong.extend(uneven("deleted", &reference.deleted, &seen.deleted));
             }
             if !is_ended {
-                wrong.push("the end is not reached".to_owned());
+                wrong.push("the final state was not reached".to_owned());
             }
             if !wrong.is_empty() {
                 reached = None;
@@ -266,7 +266,7 @@ impl<'a> Bed<'a> {
             }
             if Instant::now() > deadline {
                 if wrong.is_empty() {
-                    wrong.push("it is never at rest".to_owned());
+                    wrong.push("the operator never became idle".to_owned());
                 }
                 return Err(wrong);
             }
@@ -328,7 +328,7 @@ fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
     let operator = tokio::spawn(async move {
         let metrics = Metrics::new().unwrap();
         let ended = operate(client, "campaign", settings, polling, metrics, std::future::pending()).await;
-        panic!("the operator ended: {ended:?}");
+        panic!("the operator exited: {ended:?}");
     });
     (proxy, Stopper(operator))
 }

@@ -225,8 +225,9 @@ pub async fn conduct(settings: &Settings) -> Summary {
     let mut plans: Vec<(usize, Plan)> =
         plans.into_iter().enumerate().map(|(index, plan)| (order(index), plan)).collect();
     plans.sort_by_key(|(place, _)| *place);
-    let of =
-        |plan: &Plan| workloads.iter().find(|workload| workload.name == plan.workload).expect("plans are of these");
+    let of = |plan: &Plan| {
+        workloads.iter().find(|workload| workload.name == plan.workload).expect("every plan has a workload")
+    };
     let attempts = stream::iter(plans).map(|(_, plan)| {
         let (workload, reference) = (of(&plan), references[plan.workload].clone());
         carry_out(plan, workload, reference, PATIENCE)
@@ -279,14 +280,14 @@ struct Store {
 
 impl Store {
     fn open(folder: &Path) -> Self {
-        std::fs::create_dir_all(folder).expect("the folder of the results can be made");
+        std::fs::create_dir_all(folder).expect("the results directory can be created");
         let build = build();
         let stamp = folder.join("build");
         if std::fs::read_to_string(&stamp).ok().as_ref() != Some(&build) {
             for file in ["results.jsonl", "references.json"] {
                 let _ = std::fs::remove_file(folder.join(file));
             }
-            std::fs::write(stamp, build).expect("the folder of the results can be written to");
+            std::fs::write(stamp, build).expect("the results directory is writable");
         }
         Self { folder: folder.to_owned() }
     }
@@ -298,7 +299,7 @@ impl Store {
 
     fn keep_references(&self, references: &HashMap<String, Reference>) {
         let file = serde_json::to_vec(references).unwrap();
-        std::fs::write(self.folder.join("references.json"), file).expect("references can be kept");
+        std::fs::write(self.folder.join("references.json"), file).expect("references can be written");
     }
 
     fn lines(&self) -> Vec<Line> {
@@ -330,6 +331,6 @@ impl Store {
 /// Tells one build of this program, operator included, from another.
 fn build() -> String {
     let mut hasher = std::hash::DefaultHasher::new();
-    hasher.write(&std::fs::read("/proc/self/exe").expect("a program can read itself"));
+    hasher.write(&std::fs::read("/proc/self/exe").expect("the executable is readable"));
     format!("{:016x}", hasher.finish())
 }

@@ -230,10 +230,10 @@ impl Run {
             _ => "-",
         };
         if bound.is_empty() {
-            self.violated(format!("{key}: not bound to what was observed"));
+            self.violated(format!("{key}: no precondition on the observed object"));
         }
         if *verb == "delete" && resource == "persistentvolumeclaims" && !self.may_delete_volumes {
-            self.violated(format!("{key}: nobody has asked for it"));
+            self.violated(format!("{key}: the user did not request this deletion"));
         }
         if *verb == "create" && resource == "pods" {
             let volumes = body.pointer("/spec/volumes").and_then(Value::as_array);
@@ -244,7 +244,7 @@ impl Run {
                 for (plural, name) in [("persistentvolumeclaims", claim), ("configmaps", map)] {
                     let is_needed = !name.is_empty() && !is_optional;
                     if is_needed && matches!(api(&self.admin, &self.namespace, plural).get_opt(name).await, Ok(None)) {
-                        self.violated(format!("{key}: {plural}/{name} is not there yet"));
+                        self.violated(format!("{key}: {plural}/{name} does not exist yet"));
                     }
                 }
             }
@@ -265,7 +265,7 @@ impl Acknowledged {
             "create" if status == StatusCode::CONFLICT && made.contains(&write.place()) => {
                 let reason: Value = serde_json::from_slice(answer).unwrap_or_default();
                 if text(&reason, "/reason") == "AlreadyExists" {
-                    run.violated(format!("{}: the operator knows that it has made this", write.key));
+                    run.violated(format!("{}: repeated after an acknowledged creation", write.key));
                 }
             }
             "delete" | "evict" => drop(made.remove(&write.place())),

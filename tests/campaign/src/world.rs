@@ -42,7 +42,7 @@ pub(crate) fn kinds() -> [ApiResource; 10] {
 
 /// The objects of a kind, by its plural.
 pub(crate) fn api(client: &Client, namespace: &str, plural: &str) -> Api<DynamicObject> {
-    let kind = kinds().into_iter().find(|kind| kind.plural == plural).expect("workloads name kinds of the list");
+    let kind = kinds().into_iter().find(|kind| kind.plural == plural).expect("workloads use only listed kinds");
     Api::namespaced_with(client.clone(), namespace, &kind)
 }
 

@@ -30,9 +30,9 @@ const PACE: Duration = Duration::from_millis(10);
 /// A way to keep a signing record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Arm {
-    /// The product's: slots of a preallocated file, `fdatasync` before the answer.
+    /// The product's method: slots in a preallocated file, with `fdatasync` before the acknowledgment.
     Slots,
-    /// A temporary file renamed over the last one, nothing synced.
+    /// A temporary file that is renamed over the previous one, without a sync.
     Rename,
 }
 
@@ -55,13 +55,13 @@ impl Arm {
     }
 }
 
-/// Records numbers until it is killed.
+/// Record numbers until killed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RecorderArgs {
-    /// How.
+    /// The method of keeping the record.
     #[arg(long, value_enum)]
     arm: Arm,
-    /// The record.
+    /// The record file.
     #[arg(long)]
     file: PathBuf,
 }

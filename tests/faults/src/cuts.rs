@@ -142,6 +142,6 @@ fn judge(cuts: &Cuts, campaign: &mut Campaign) {
     }
     let (trials, lost, _, _) = cuts.arm(Arm::Rename);
     if lost == 0 {
-        campaign.found(format!("{name}: the record without syncs lost nothing in {trials} cuts: they prove nothing"));
+        campaign.found(format!("{name}: the unsynced record lost nothing in {trials} cuts, so they prove nothing"));
     }
 }

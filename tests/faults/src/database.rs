@@ -78,7 +78,7 @@ impl RawDatabase {
     }
 
     fn family(&self, name: &str) -> Result<&ColumnFamily, Unreadable> {
-        self.db.cf_handle(name).ok_or_else(|| Unreadable(format!("there is no family {name}")))
+        self.db.cf_handle(name).ok_or_else(|| Unreadable(format!("column family {name} is missing")))
     }
 
     /// Height of the last finalised block; 0 of an empty database.
@@ -119,7 +119,7 @@ impl RawDatabase {
         let Some(value) = self.db.get_cf(self.family("blocks")?, numbered(b'f', height))? else {
             return Ok(Vec::new());
         };
-        let malformed = || Unreadable(format!("the certificate of block {height} has another form"));
+        let malformed = || Unreadable(format!("the certificate of block {height} is malformed"));
         let (vote, rest) = value.get(1..).and_then(|value| value.split_at_checked(VOTE)).ok_or_else(malformed)?;
         let digest = vote[17..].try_into().map_err(|_| malformed())?;
         let vote = (number(vote.get(..8)), number(vote.get(8..16)), vote[16], digest);

@@ -315,7 +315,7 @@ mod tests {
             medium.write(0, &vec![4; SECTORS * SECTOR_BYTES]).unwrap();
             let lost = medium.cut(&mut random).unwrap();
             medium.write(0, &[5; SECTOR_BYTES]).unwrap();
-            assert!(!medium.flush(), "who waits for it would take its word");
+            assert!(!medium.flush(), "a flush after the cut must not be acknowledged");
             let left = medium.read(0, SECTORS * SECTOR_BYTES).unwrap();
             let old = |sector: usize| if sector < SECTORS / 2 { 2 } else { 1 };
             let all = left.chunks_exact(SECTOR_BYTES).enumerate();

@@ -189,7 +189,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
     let files = files(&subject.files.configuration.data_dir)?;
     for kind in Kind::ALL {
         if files.get(&kind).is_none_or(Vec::is_empty) {
-            campaign.found(format!("there is no file of kind {} to flip a byte of", kind.name()));
+            campaign.found(format!("no file of kind {} exists, so it was not tested", kind.name()));
         }
     }
     for number in 0..count {
@@ -350,7 +350,7 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
     if kind.is_database() {
         match verify(subject, campaign)? {
             Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("`bizra-node verify` does not end"),
+            Answer::Hangs => return silent("`bizra-node verify` timed out"),
             Answer::Dies => return silent("`bizra-node verify` crashes"),
             Answer::Accepts => {}
         }
@@ -360,7 +360,7 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
         }
         match start(subject, campaign)? {
             Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("the node neither starts nor refuses"),
+            Answer::Hangs => return silent("the node neither starts nor exits"),
             Answer::Dies => return silent("the node crashes"),
             Answer::Accepts => {}
         }
@@ -372,12 +372,12 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
             {
                 Ok(Outcome::RolledBack)
             }
-            Ok(_) => silent("verified and started with another content"),
+            Ok(_) => silent("the node verified and started with changed contents"),
         };
     }
     match start(subject, campaign)? {
         Answer::Refuses(_) => return Ok(Outcome::Refused),
-        Answer::Hangs => return silent("the node neither starts nor refuses"),
+        Answer::Hangs => return silent("the node neither starts nor exits"),
         Answer::Dies => return silent("the node crashes"),
         Answer::Accepts => {}
     }
@@ -399,7 +399,7 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
         // Its certificate was accepted with it: the key is the one it was made for.
         _ => true,
     };
-    if same { Ok(Outcome::Same) } else { silent("the node started with it, and it says something else") }
+    if same { Ok(Outcome::Same) } else { silent("the node started although the file's contents changed") }
 }
 
 /// A signal, or the exit code of a panic.

@@ -52,7 +52,7 @@ impl Layout {
         base_port: u16,
         accounts: Vec<GenesisAccount>,
     ) -> Result<Self, FaultError> {
-        let setup = |error: &dyn std::fmt::Display| FaultError::Setup(format!("cannot make a network: {error}"));
+        let setup = |error: &dyn std::fmt::Display| FaultError::Setup(format!("cannot create a network: {error}"));
         let watcher = root.join(WATCHER);
         create_folder(&watcher)?;
         let names: Vec<String> = (0..VALIDATORS).map(|index| format!("v{index}")).chain([WATCHER.to_owned()]).collect();

@@ -62,8 +62,11 @@ pub(crate) enum FaultError {
     Interrupted,
 }
 
-/// Kills, power cuts and flipped bytes against real validators, and a soak.
+/// Test real validators with kills, power cuts, flipped bytes, floods, soaks and upgrades.
 #[derive(Parser, Clone, Debug)]
+#[command(after_help = "Examples:
+  bizra-faults run --node target/release/bizra-node --kills 20 --cuts 0 --flips 0
+  bizra-faults soak --node target/release/bizra-node --minutes 30")]
 struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -71,15 +74,15 @@ struct CommandLine {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// Hurt four validators under load, and look for what they lost.
+    /// Inject faults into four validators under load, and check for lost data.
     Run(RunArgs),
-    /// Let hostile clients and peers loose on validators and time the transfers of honest ones.
+    /// Run hostile clients and peers against validators, and measure the latency of honest transfers.
     Flood(FloodArgs),
-    /// Let a devnet run under load and look at memory, disk and heights.
+    /// Run a devnet under sustained load, and monitor memory, disk and heights.
     Soak(SoakArgs),
     /// Replace the validators of a released version one by one under load.
     Upgrade(UpgradeArgs),
-    /// Record numbers as a control of the power cuts; started by `run`.
+    /// Record numbers as a control for the power cuts. Started by `run`.
     #[command(hide = true)]
     Recorder(RecorderArgs),
 }
@@ -89,31 +92,31 @@ struct RunArgs {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// How often a validator is killed; 0 leaves the part out.
+    /// Number of validator kills. 0 skips them.
     #[arg(long, value_name = "COUNT", default_value_t = 300)]
     kills: u64,
-    /// How often a validator loses power, on each file system; 0 leaves the part out.
+    /// Number of power cuts on each file system. 0 skips them.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     cuts: u64,
-    /// How many bytes are flipped; 0 leaves the part out.
+    /// Number of bytes to flip. 0 skips the flips.
     #[arg(long, value_name = "COUNT", default_value_t = 240)]
     flips: u64,
-    /// Repeats the choices of a run, if not its instants; from the clock by default.
+    /// Random seed, which reproduces the choices of a run but not its timing. Defaults to the current time.
     #[arg(long)]
     seed: Option<u64>,
     /// Cut power on this file system only. May be repeated.
     #[arg(long, value_enum)]
     filesystem: Vec<FileSystem>,
-    /// Transfers a second.
+    /// Transfers per second.
     #[arg(long, default_value_t = 400)]
     rate: u32,
-    /// First port; each validator takes five of the ten from here on, and the watcher one.
+    /// First port. Each validator uses five ports from a range of ten, and the watcher uses one.
     #[arg(long, value_name = "PORT", default_value_t = 27_300)]
     base_port: u16,
-    /// Where databases and volumes are made while the run lasts.
-    #[arg(long, value_name = "FOLDER", default_value = "target/faults/work")]
+    /// Working directory for databases and volumes.
+    #[arg(long, value_name = "DIR", default_value = "target/faults/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/faults/faults.json")]
     out: PathBuf,
 }

@@ -76,7 +76,7 @@ pub(crate) fn check_dead(
         if block.height > 0 && database.height_of(&block.hash)? != Some(block.height) {
             match death {
                 Death::PowerCut => checked.blocks_behind += 1,
-                Death::Kill => campaign.found(format!("v{node}: block {} was announced and is gone", block.height)),
+                Death::Kill => campaign.found(format!("v{node}: block {} was announced but is missing", block.height)),
             }
         }
     }
@@ -113,7 +113,7 @@ pub(crate) struct Settled {
 /// with every disk.
 pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
     if !scene.traffic.finish(SETTLE) {
-        campaign.found(format!("accounts wait for a receipt {} s after the last fault", SETTLE.as_secs()));
+        campaign.found(format!("accounts still wait for a receipt {} s after the last fault", SETTLE.as_secs()));
     }
     let heights = |scene: &Scene| -> Vec<u64> {
         let height = |node: &crate::node::Node| node.get("/v1/chain")?["finalizedHeight"].as_u64();
@@ -131,8 +131,8 @@ pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settl
     for (index, node) in scene.nodes.iter().enumerate() {
         match node.metric("bizra_consensus_evidence_total") {
             Some(0.0) => {}
-            Some(pairs) => campaign.found(format!("v{index} counted {pairs} pairs of contradicting votes")),
-            None => campaign.found(format!("v{index} does not tell how many pairs of contradicting votes it counted")),
+            Some(pairs) => campaign.found(format!("v{index} counted {pairs} pairs of equivocating votes")),
+            None => campaign.found(format!("v{index} does not report bizra_consensus_evidence_total")),
         }
     }
     for node in &mut scene.nodes {
@@ -162,7 +162,7 @@ pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), F
         .map_err(|error| FaultError::Io("bizra-node verify".to_owned(), error))?;
     if !verify.status.success() {
         let words = String::from_utf8_lossy(&verify.stderr).trim().to_owned();
-        campaign.found(format!("{}: `bizra-node verify` refuses: {words}", files.configuration.node_name));
+        campaign.found(format!("{}: `bizra-node verify` failed: {words}", files.configuration.node_name));
     }
     Ok(())
 }
@@ -190,7 +190,7 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
         settled.blocks += 1;
         for (index, database) in databases.iter().enumerate() {
             if database.height_of(&hash)? != Some(said) {
-                campaign.found(format!("block {said} was announced as {} and v{index} has another", hex::encode(hash)));
+                campaign.found(format!("block {said} was announced as {} but v{index} has another", hex::encode(hash)));
             }
         }
     }
@@ -206,7 +206,7 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
     }
     settled.votes = scene.watcher.count() as u64;
     if settled.receipts == 0 || settled.blocks == 0 || settled.votes < VALIDATORS as u64 {
-        campaign.found("nothing was acknowledged: the run shows nothing".to_owned());
+        campaign.found("nothing was acknowledged, so the run proves nothing".to_owned());
     }
     Ok(settled)
 }

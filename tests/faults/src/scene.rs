@@ -126,8 +126,9 @@ impl Scene {
             }
             let node = &mut self.nodes[node];
             if !node.is_running() {
-                let why = node.termination().map_or_else(|| "without a word".to_owned(), |why| format!("{why:?}"));
-                return Ok(Err(format!("{} ended after its restart: {why}", node.name())));
+                let why =
+                    node.termination().map_or_else(|| "no termination message".to_owned(), |why| format!("{why:?}"));
+                return Ok(Err(format!("{} exited after its restart: {why}", node.name())));
             }
             if Instant::now() > deadline {
                 return Ok(Err(format!("{} did not vote again within {} s", node.name(), limit.as_secs())));
@@ -150,7 +151,7 @@ fn observe(node: usize, port: u16, observed: &Mutex<Observed>, stopping: &Atomic
             let known = *observed.by_height.entry(height).or_insert(hash);
             if known != hash {
                 let (known, hash) = (hex::encode(known), hex::encode(hash));
-                observed.contradictions.push(format!("height {height} is {known} and, says v{node}, {hash}"));
+                observed.contradictions.push(format!("height {height} is {known}, but v{node} reports {hash}"));
             }
             observed.blocks.push(SeenBlock { height, hash, node, at: Instant::now() });
         }

@@ -62,28 +62,28 @@ const CHECKS_PER_MILLE: u128 = 172;
 /// Samples of which the median says how fast the machine is.
 const PACE_SAMPLES: usize = 30;
 
-/// Let a devnet run under load and look at memory, disk and heights.
+/// Run a devnet under sustained load, and monitor memory, disk and heights.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SoakArgs {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// How long, minutes.
+    /// Duration of the run, in minutes.
     #[arg(long, default_value_t = 30.0)]
     minutes: f64,
-    /// Transfers a second; without it, as many as this machine is fast enough for at each moment.
+    /// Transfers per second. By default, the rate adapts to the current speed of the machine.
     #[arg(long)]
     rate: Option<u32>,
-    /// Blocks kept, not fewer than two epochs; everything without it.
+    /// Number of blocks to keep; at least three epochs are kept. By default, all blocks are kept.
     #[arg(long)]
     keep_blocks: Option<u64>,
     /// First port of the devnet.
     #[arg(long, value_name = "PORT", default_value_t = 27_700)]
     base_port: u16,
-    /// Where the devnet lives while it runs.
-    #[arg(long, value_name = "FOLDER", default_value = "target/soak/work")]
+    /// Working directory for the devnet.
+    #[arg(long, value_name = "DIR", default_value = "target/soak/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/soak/soak.json")]
     out: PathBuf,
 }
@@ -107,7 +107,7 @@ struct Sample {
     rate: u32,
 }
 
-/// `bizra-node load`, as its command line makes it.
+/// The parsed command line of `bizra-node load`.
 #[derive(Parser)]
 struct Load {
     #[command(flatten)]
@@ -303,7 +303,7 @@ impl SoakArgs {
     ) -> Result<Sample, FaultError> {
         // Which process is which validator does not matter: the most is what counts.
         let resident = processes.iter().map(|process| resident_bytes(*process)).collect::<Option<Vec<f64>>>();
-        let stopped = || FaultError::Setup("a validator stopped by itself; see its log".to_owned());
+        let stopped = || FaultError::Setup("a validator exited unexpectedly; see its log".to_owned());
         let alive = self.ports(4).all(|port| http::get_within(port, "/livez", Duration::from_secs(5)).is_some());
         let resident_bytes = resident.filter(|_| alive).ok_or_else(stopped)?;
         let disk_bytes = (0..VALIDATORS).map(|index| disk_bytes(&self.work.join(format!("v{index}")).join("database")));
@@ -443,7 +443,7 @@ struct Verdict {
 fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> {
     let settled = samples.get(samples.len() / 3..).unwrap_or_default();
     let (Some(first), Some(last)) = (settled.first(), settled.last()) else {
-        return vec![Verdict { good: Some(false), text: "too short to say anything".to_owned() }];
+        return vec![Verdict { good: Some(false), text: "the run was too short to evaluate".to_owned() }];
     };
     let seconds = last.seconds - first.seconds;
     let judged = seconds >= JUDGED_SECONDS_MIN;

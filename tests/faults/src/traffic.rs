@@ -114,7 +114,7 @@ impl Traffic {
         runtime: &Handle,
     ) -> Result<Self, FaultError> {
         let setup = |what: &dyn std::fmt::Display| FaultError::Setup(format!("the load cannot start: {what}"));
-        let chain = ChainId::new(chain_id).ok_or_else(|| setup(&"no chain id"))?;
+        let chain = ChainId::new(chain_id).ok_or_else(|| setup(&"invalid chain ID"))?;
         let _inside = runtime.enter();
         let channel = |port: &u16| -> Result<Channel, FaultError> {
             let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).map_err(|error| setup(&error))?;

@@ -56,22 +56,22 @@ pub(crate) struct UpgradeArgs {
     /// The released `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     old: PathBuf,
-    /// The new one.
+    /// The new `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// Version of the protocol that the old chain begins with; by default the one that the old binary chooses.
+    /// Initial protocol version of the chain. Defaults to the old binary's choice.
     #[arg(long, value_name = "VERSION")]
     protocol_version: Option<u32>,
-    /// Transfers a second.
+    /// Transfers per second.
     #[arg(long, default_value_t = 400)]
     rate: u32,
-    /// First port; each validator takes five of the ten from here on.
+    /// First port. Each validator uses five ports from a range of ten.
     #[arg(long, value_name = "PORT", default_value_t = 29_500)]
     base_port: u16,
-    /// Where the devnet lives while it runs.
-    #[arg(long, value_name = "FOLDER", default_value = "target/upgrade/work")]
+    /// Working directory for the devnet.
+    #[arg(long, value_name = "DIR", default_value = "target/upgrade/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/upgrade/upgrade.json")]
     out: PathBuf,
 }
@@ -119,7 +119,7 @@ impl UpgradeArgs {
         let output = output.map_err(|error| FaultError::Io(old.display().to_string(), error))?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
-            return Err(FaultError::Setup(format!("the old binary makes no devnet: {said}")));
+            return Err(FaultError::Setup(format!("the old binary failed to create a devnet: {said}")));
         }
         (0..VALIDATORS).map(|index| node_files(&folder.join(format!("v{index}")))).collect()
     }
@@ -161,13 +161,13 @@ impl Upgrade {
             println!("the new binary knows version {new_version}, too: there is no new one to activate");
         }
         self.replace(last)?;
-        self.wait(&format!("version {new_version} holds"), |nodes| {
+        self.wait(&format!("version {new_version} is active"), |nodes| {
             nodes.iter().all(|node| version(node, ACTIVE) == new_version)
         })?;
         self.wait_epochs(1)?;
 
         if !traffic.finish(PATIENCE) {
-            self.campaign.found(format!("accounts wait for a receipt for {} s", PATIENCE.as_secs()));
+            self.campaign.found(format!("accounts still wait for a receipt after {} s", PATIENCE.as_secs()));
         }
         traffic.contradictions().into_iter().for_each(|what| self.campaign.found(what));
         let applied = traffic.acknowledged(0);
@@ -211,7 +211,7 @@ impl Upgrade {
                 let ended = self.nodes.iter_mut().filter_map(|node| (!node.is_running()).then(|| node.termination()));
                 let (ended, work) = (ended.collect::<Vec<_>>(), self.campaign.options.work.display());
                 return Err(FaultError::Setup(format!(
-                    "waited in vain until {what}; ended: {ended:?}; logs are in {work}"
+                    "timed out waiting until {what}; exited: {ended:?}; logs are in {work}"
                 )));
             }
         }
@@ -222,7 +222,7 @@ impl Upgrade {
     fn wait_epochs(&mut self, count: u64) -> Result<(), FaultError> {
         let height = |nodes: &[Node]| nodes.iter().filter_map(height).max().unwrap_or_default();
         let end = (height(&self.nodes) / EPOCH_BLOCKS + count) * EPOCH_BLOCKS;
-        self.wait(&format!("height {end}"), |nodes| height(nodes) > end)
+        self.wait(&format!("the height exceeds {end}"), |nodes| height(nodes) > end)
     }
 
     /// Stops a validator, if it runs, and starts it with the new binary.
@@ -250,7 +250,7 @@ impl Upgrade {
         let node = &mut self.nodes[index];
         let reasons = [node.exit_code().and_then(ExitReason::from_code), node.termination().map(|said| said.reason)];
         if reasons != [Some(ExitReason::UpgradeRequired); 2] {
-            self.campaign.found(format!("v{index}, left behind, ended by exit code and own words with {reasons:?}"));
+            self.campaign.found(format!("v{index}: exit code and message give {reasons:?}, not UpgradeRequired"));
         }
         println!("version {version} is active, and v{index}, left behind, has stopped");
         self.wait_epochs(1)
@@ -266,7 +266,7 @@ impl Upgrade {
         let logs: Vec<Vec<Value>> = self.nodes.iter().map(|node| events(node, end)).collect();
         for (node, log) in self.nodes.iter().zip(&logs) {
             if *log != logs[0] {
-                self.campaign.found(format!("{} tells of other blocks or receipts than v0", node.name()));
+                self.campaign.found(format!("{} reports different blocks or receipts than v0", node.name()));
             }
         }
         let told = |event: &Value| Some((event["transactionId"].as_str()?.to_owned(), event["height"].as_u64()?));
@@ -320,6 +320,6 @@ mod tests {
         let receipt =
             |second| Acknowledged { id: [0; 32], height: 1, node: 0, at: start + Duration::from_secs(second) };
         assert_eq!(longest_gap(&[9, 1, 2, 5].map(receipt)), Duration::from_secs(4));
-        assert_eq!(longest_gap(&[]), Duration::MAX, "no load shows nothing");
+        assert_eq!(longest_gap(&[]), Duration::MAX, "a run without receipts must fail");
     }
 }

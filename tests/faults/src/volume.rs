@@ -20,9 +20,9 @@ const VOLUME_BYTES: u64 = 4 << 30;
 /// The file system of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FileSystem {
-    /// With its defaults: ordered data, barriers.
+    /// ext4 with its default options: ordered data and barriers.
     Ext4,
-    /// With its defaults.
+    /// XFS with its default options.
     Xfs,
 }
 

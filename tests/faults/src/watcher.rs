@@ -147,7 +147,7 @@ impl Watcher {
             all.push(format!("validators sent evidence {} times", seen.evidence));
         }
         if seen.forged > 0 {
-            all.push(format!("{} votes carry a signature of no validator", seen.forged));
+            all.push(format!("{} votes are not signed by any validator", seen.forged));
         }
         all
     }

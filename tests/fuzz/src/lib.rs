@@ -60,7 +60,7 @@ pub fn target(name: &str) -> Option<Target> {
 /// The first frame of a stream, from whoever holds a certificate: what decodes is canonical.
 fn hello(data: &[u8]) {
     if let Some(again) = read_hello(data) {
-        assert_eq!(again, data, "two encodings of one introduction");
+        assert_eq!(again, data, "two encodings of one hello frame");
     }
 }
 
@@ -168,7 +168,7 @@ fn transaction(data: &[u8]) {
 /// Payloads of batches, checked as a validator checks those of its peers.
 fn batch(data: &[u8]) {
     if let Ok(payload) = Payload::parse(data) {
-        assert_eq!(payload.entries().count(), payload.count(), "a payload counts what it holds");
+        assert_eq!(payload.entries().count(), payload.count(), "a payload's count differs from its entries");
     }
     if let Some(chain) = ChainId::new("fuzz") {
         let _ = PayloadVerifier::new(chain).verify(&[Bytes::copy_from_slice(data)]);
@@ -182,7 +182,7 @@ fn event_record(data: &[u8]) {
     }
     if let Ok(text) = std::str::from_utf8(data) {
         if let Ok(position) = text.parse::<Position>() {
-            assert_eq!(position.to_string().parse(), Ok(position), "a position survives being written");
+            assert_eq!(position.to_string().parse(), Ok(position), "a position does not round-trip");
         }
         let _ = EventFilter::from_names(text.split(','));
     }
@@ -227,7 +227,7 @@ fn genesis(data: &[u8]) {
 fn snapshot_chunk(data: &[u8]) {
     if let Ok(items) = decode_chunk(data) {
         let mut chunker = Chunker::default();
-        assert!(items.iter().all(|item| chunker.push(item).is_none()), "a chunk is longer than a chunk");
+        assert!(items.iter().all(|item| chunker.push(item).is_none()), "a decoded chunk exceeds the chunk size");
         assert_eq!(chunker.finish().as_deref(), Some(data), "two encodings of one chunk");
     }
 }
@@ -242,7 +242,7 @@ fn key_report(data: &[u8]) {
 /// Why a node says that it stopped, as the operator reads it.
 fn termination(data: &[u8]) {
     if let Ok(termination) = serde_json::from_slice::<Termination>(data) {
-        let again = serde_json::to_vec(&termination).expect("what was read can be written");
+        let again = serde_json::to_vec(&termination).expect("a decoded value can be encoded");
         assert_eq!(serde_json::from_slice::<Termination>(&again).ok(), Some(termination));
     }
 }

@@ -11,7 +11,7 @@ fn chosen() -> Target {
     let name = std::env::var("BIZRA_FUZZ_TARGET").unwrap_or_default();
     target(&name).unwrap_or_else(|| {
         let names: Vec<&str> = TARGETS.iter().map(|(name, _)| *name).collect();
-        eprintln!("BIZRA_FUZZ_TARGET={name:?} is no target; there are: {}", names.join(" "));
+        eprintln!("BIZRA_FUZZ_TARGET={name:?} is not a target; choose one of: {}", names.join(" "));
         std::process::exit(2);
     })
 }

@@ -35,7 +35,7 @@ struct Edge {
 /// The first line is path and query, the rest a body that makes it a POST. Nothing a client sends is the server's fault.
 pub(crate) fn request(data: &[u8]) {
     static EDGE: OnceLock<Edge> = OnceLock::new();
-    let edge = EDGE.get_or_init(|| edge().expect("an empty node can be made"));
+    let edge = EDGE.get_or_init(|| edge().expect("an empty node can be created"));
     let (line, body) = data.iter().position(|byte| *byte == b'\n').map_or((data, &[][..]), |end| {
         let (line, rest) = data.split_at(end);
         (line, rest.get(1..).unwrap_or_default())
@@ -47,7 +47,7 @@ pub(crate) fn request(data: &[u8]) {
     let mut router = edge.router.clone();
     let answer = edge.runtime.block_on(async { tokio::time::timeout(PATIENCE, router.call(request)).await });
     if let Ok(Ok(response)) = answer {
-        assert_ne!(response.status(), StatusCode::INTERNAL_SERVER_ERROR, "the server blames itself");
+        assert_ne!(response.status(), StatusCode::INTERNAL_SERVER_ERROR, "a request caused an internal server error");
     }
 }
 

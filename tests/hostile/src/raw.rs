@@ -44,7 +44,7 @@ impl Raw {
     /// Sends these frames as one stream, and waits for the answer.
     pub async fn send(&mut self, frames: Vec<Frame>) -> Result<SendResponse, Status> {
         let sent = tokio::time::timeout(PATIENCE, self.client.send(tokio_stream::iter(frames)));
-        sent.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer"))).map(Response::into_inner)
+        sent.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response"))).map(Response::into_inner)
     }
 }
 

@@ -25,7 +25,10 @@ impl Canary {
     /// be by live reads of all nodes of the namespace.
     pub(crate) async fn create(scenario: &Scenario, response_limit: Duration) -> Result<Self, String> {
         let spec = json!({"chainId": "canary-1", "activity": "Hibernated"});
-        scenario.try_create_network("canary", spec).await.map_err(|error| format!("no canary: {error}"))?;
+        scenario
+            .try_create_network("canary", spec)
+            .await
+            .map_err(|error| format!("cannot create the canary: {error}"))?;
         let canary = Self { services: scenario.api(), nodes: scenario.api(), response_limit };
         canary.wait_until_whole("").await?;
         Ok(canary)
@@ -56,7 +59,7 @@ impl Canary {
             if started.elapsed() > self.response_limit {
                 let seconds = self.response_limit.as_secs();
                 return Err(format!(
-                    "the untouched network was not looked after for {seconds} s (Service: {has_service}, label of its node: {has_label})"
+                    "the canary was not repaired within {seconds} s (Service: {has_service}, label of its node: {has_label})"
                 ));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

@@ -138,7 +138,7 @@ mod tests {
         }
         assert_eq!(touched.len(), deck.leaves().count());
         assert_eq!(sorts, SORTS.into());
-        assert!(touched.values().all(|sorts| sorts.len() >= 2), "each with two sorts of values or more");
+        assert!(touched.values().all(|sorts| sorts.len() >= 2), "each leaf gets at least two categories");
     }
 
     #[test]

@@ -8,19 +8,22 @@ use std::{path::PathBuf, process::ExitCode};
 use bizra_mutate_crs::{chains_for, mutate};
 use clap::Parser;
 
-/// Edit every field of every custom resource and watch what the operator makes of it.
+/// Edit every field of every custom resource and check how the operator responds.
 #[derive(Parser)]
+#[command(after_help = "Examples:
+  bizra-mutate-crs --transitions 100
+  bizra-mutate-crs --seed 17")]
 struct Arguments {
-    /// Edits, ways back included.
+    /// Number of edits, including those that restore the initial spec.
     #[arg(long, default_value_t = 1000)]
     transitions: u64,
-    /// Run this chain alone.
+    /// Run only the chain of edits with this number.
     #[arg(long)]
     seed: Option<u64>,
-    /// The first chain; later ones have other values.
+    /// Number of the first chain of edits. Later chains use different values.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Chains at the same time.
+    /// Number of chains to run concurrently.
     #[arg(long, default_value_t = 4)]
     at_once: usize,
     /// File for the results.
@@ -35,7 +38,7 @@ async fn main() -> ExitCode {
     let seeds = arguments.seed.map_or(all, |seed| seed..seed + 1);
     let outcome = mutate(seeds, arguments.at_once, std::time::Duration::from_secs(30)).await;
     if let Some(folder) = arguments.out.parent() {
-        std::fs::create_dir_all(folder).expect("the folder of the results can be made");
+        std::fs::create_dir_all(folder).expect("the results directory can be created");
     }
     std::fs::write(&arguments.out, format!("{:#}\n", outcome.results)).expect("the results can be written");
     let told = |key: &str| outcome.results[key].to_string();

@@ -127,7 +127,7 @@ impl Runner<'_> {
         });
         let object: DynamicObject = serde_json::from_value(object).map_err(|error| error.to_string())?;
         let created = self.api(kind).create(&PostParams::default(), &object).await;
-        created.map(drop).map_err(|error| format!("{kind} was refused: {error}"))
+        created.map(drop).map_err(|error| format!("{kind} was rejected: {error}"))
     }
 
     async fn run(&mut self) -> Result<(), String> {
@@ -196,7 +196,7 @@ impl Runner<'_> {
     fn check_processes(&self) -> Result<(), String> {
         for (name, task) in [("operator", &self.operator), ("kubelet of the test", &self.kubelet)] {
             if task.0.is_finished() {
-                return Err(format!("the {name} has ended; its panic is above"));
+                return Err(format!("the {name} exited; its panic is above"));
             }
         }
         Ok(())
@@ -213,7 +213,7 @@ impl Runner<'_> {
                     return Err(fault);
                 }
                 if edit.candidate.sort == Sort::Sound && leaf.rules.is_empty() {
-                    return Err(format!("a sound value was refused: {}", refusal.message));
+                    return Err(format!("a valid value was rejected: {}", refusal.message));
                 }
                 Ok((Ending::Refused, current.clone()))
             }
@@ -267,7 +267,7 @@ impl Runner<'_> {
                 }
                 Word::Contradiction(what) => return Err(what.clone()),
                 Word::Nothing(why) if started.elapsed() > self.response_limit => {
-                    return Err(format!("no answer within {} s: {why}", self.response_limit.as_secs()));
+                    return Err(format!("no status within {} s: {why}", self.response_limit.as_secs()));
                 }
                 _ => tokio::time::sleep(LOOK).await,
             }
@@ -303,7 +303,7 @@ impl Runner<'_> {
                 return Ok(now);
             }
             if started.elapsed() > LONG {
-                return Err(format!("it does not come to rest: {:?}", differences(&last, &now)));
+                return Err(format!("the state keeps changing: {:?}", differences(&last, &now)));
             }
             last = now;
             tokio::time::sleep(Duration::from_secs(2)).await;
@@ -320,7 +320,7 @@ impl Runner<'_> {
             }
             first["storage"]["size"] = size;
         }
-        self.replace(first).await?.map_err(|refusal| format!("the way back was refused: {}", refusal.message))?;
+        self.replace(first).await?.map_err(|refusal| format!("the initial spec was rejected: {}", refusal.message))?;
         let started = Instant::now();
         loop {
             let told = word(&self.live().await?);

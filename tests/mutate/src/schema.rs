@@ -88,7 +88,7 @@ impl fmt::Display for Leaf {
 
 /// The schema of each kind's spec, as it is installed.
 pub(crate) fn specs() -> Vec<(String, Value)> {
-    let definitions = definitions().expect("the definitions can be written as JSON");
+    let definitions = definitions().expect("the CRDs can be written as JSON");
     let spec = |definition| {
         let definition = serde_json::to_value(definition).expect("a definition is JSON");
         let kind = definition["spec"]["names"]["kind"].as_str().unwrap_or_default().to_owned();

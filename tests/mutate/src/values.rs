@@ -442,7 +442,7 @@ mod tests {
         }
         let (leaf, _) = all().into_iter().find(|(leaf, _)| leaf.name() == "imagePullSecrets").unwrap();
         let counts: Vec<usize> = at_bounds(&leaf).iter().map(|list| list.as_array().unwrap().len()).collect();
-        assert_eq!(counts, [0, 1, 2, 10, 10, 11], "none, one, the same twice, many, as many as may be, too many");
+        assert_eq!(counts, [0, 1, 2, 10, 10, 11], "none, one, a duplicate, many, the maximum, too many");
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) fn word(object: &Value) -> Word {
     let status = &object["status"];
     let (generation, seen) = (&object["metadata"]["generation"], &status["observedGeneration"]);
     if seen != generation {
-        return Word::Nothing(format!("its status is of generation {seen}, its spec of {generation}"));
+        return Word::Nothing(format!("the status is for generation {seen}, but the spec is at {generation}"));
     }
     let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|told| told["type"] == type_);
     let text = |condition: &Value, key: &str| condition[key].as_str().unwrap_or_default().to_owned();
@@ -89,7 +89,7 @@ pub(crate) fn word(object: &Value) -> Word {
 /// What is missing in a refusal: it has to say why, and which field, or which object around it.
 pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
     if !matches!(refusal.code, 400 | 422) {
-        return Some(format!("refused with code {}: {}", refusal.code, refusal.message));
+        return Some(format!("rejected with code {}: {}", refusal.code, refusal.message));
     }
     let place = leaf.place();
     let causes = refusal.details.as_ref().map(|details| details.causes.as_slice()).unwrap_or_default();
@@ -102,7 +102,7 @@ pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
         !cause.message.is_empty() && (is_told || (around && !whole) || field.starts_with(&place))
     });
     let is_named = is_named || (refusal.code == 400 && refusal.message.contains(leaf.name()));
-    (!is_named).then(|| format!("the refusal does not name the field: {}", refusal.message))
+    (!is_named).then(|| format!("the rejection does not name the field: {}", refusal.message))
 }
 
 /// `a[3].b` and `a[].b` are the same place.
@@ -148,7 +148,7 @@ mod tests {
         assert!(matches!(word(&behind), Word::Contradiction(_)));
         let mut old = object("True", "False", "False", "m");
         old["metadata"]["generation"] = json!(3);
-        assert!(matches!(word(&old), Word::Nothing(_)), "of an earlier spec");
+        assert!(matches!(word(&old), Word::Nothing(_)), "status of an earlier spec");
     }
 
     #[test]

@@ -196,7 +196,7 @@ impl<'a> Network<'a> {
         let offered = std::fs::read_to_string(&statistics).map_err(failed(&statistics))?;
         let offered = offered.lines().find_map(|line| line.strip_prefix("total_txs,")?.split(',').next()?.parse().ok());
         let offered: u64 =
-            offered.ok_or_else(|| BenchError::Load("the load tool does not tell what it sent".to_owned()))?;
+            offered.ok_or_else(|| BenchError::Load("the load tool did not report total_txs".to_owned()))?;
         let table = std::fs::read_to_string(&latencies).map_err(failed(&latencies))?;
         Ok(Run { rate, figures: report_figures(&table, offered), usage, load_cpu_seconds: None })
     }

@@ -39,19 +39,19 @@ const P99_MAX: f64 = 500.0;
 /// second that CometBFT makes after each block as it comes.
 const TAIL_MAX: f64 = 2.0;
 
-/// Compare ours with CometBFT v0.40.
+/// Compare BIZRA with CometBFT v0.40.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct PeerArguments {
-    /// Folder with the programs that `bench/cometbft/build.sh` has built.
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory with the binaries built by `bench/cometbft/build.sh`.
+    #[arg(long, value_name = "DIR")]
     programs: PathBuf,
-    /// Folder with CometBFT's settings.
-    #[arg(long, value_name = "FOLDER", default_value = "bench/cometbft/config")]
+    /// Directory with CometBFT's configuration files.
+    #[arg(long, value_name = "DIR", default_value = "bench/cometbft/config")]
     config: PathBuf,
-    /// Few rates, short: whether everything works, not how fast it is.
+    /// Run a smoke test with few rates and short measurements. Its results are not meaningful.
     #[arg(long)]
     quick: bool,
-    /// Length of a measurement, seconds.
+    /// Duration of a measurement, in seconds.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=60))]
     seconds: Option<u32>,
 }
@@ -221,7 +221,7 @@ fn measure(
     rate: u32,
     seconds: u32,
 ) -> Result<Run, BenchError> {
-    let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary folder".to_owned(), error))?;
+    let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
     let (warm_rate, warm_seconds) = WARM_UP;
     let node = &bench.node;
     match subject {

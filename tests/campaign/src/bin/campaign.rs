@@ -8,24 +8,27 @@ use bizra_campaign::{Settings, conduct};
 use clap::Parser;
 use regex::Regex;
 
-/// Carry out every plan, or some.
+/// Run all or some of the fault-injection plans against the operator.
 #[derive(Parser)]
 #[command(name = "bizra-crash-campaign", version)]
+#[command(after_help = "Examples:
+  bizra-crash-campaign --limit 100
+  bizra-crash-campaign --workload pool-scale-up --only '/seen/'")]
 struct Arguments {
-    /// About so many plans, spread evenly over workloads and modes; all without.
+    /// Run approximately this many plans, spread evenly over workloads and modes. By default, run all.
     #[arg(long)]
     limit: Option<usize>,
-    /// Only plans whose names match this regular expression, such as `^pool-.*/seen/`.
+    /// Run only plans whose names match this regular expression, such as `^pool-.*/seen/`.
     #[arg(long)]
     only: Option<Regex>,
-    /// Only this workload; may be given several times.
+    /// Run only this workload. May be repeated.
     #[arg(long = "workload", value_name = "NAME")]
     workloads: Vec<String>,
-    /// Plans at a time.
+    /// Number of plans to run concurrently.
     #[arg(long, default_value_t = 6)]
     jobs: usize,
-    /// Folder of the results. A campaign goes on where the last one of the same build has stopped.
-    #[arg(long, value_name = "FOLDER", default_value = "target/campaign")]
+    /// Directory for the results. A campaign resumes where the last campaign of the same build stopped.
+    #[arg(long, value_name = "DIR", default_value = "target/campaign")]
     out: PathBuf,
 }
 

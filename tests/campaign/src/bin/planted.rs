@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-/// Bugs planted into the operator; each must be found.
+/// Inject known bugs into the operator and check that the crash campaign detects each of them.
 #[derive(Parser)]
 #[command(name = "bizra-planted-operator", version)]
 struct Arguments {
-    /// Search for these bugs alone; all without.
+    /// Inject only this bug. May be repeated. By default, inject all.
     #[arg(long = "bug")]
     bugs: Vec<String>,
-    /// Plans at a time.
+    /// Number of plans to run concurrently.
     #[arg(long, default_value_t = 6)]
     jobs: usize,
 }

@@ -41,28 +41,28 @@ const HONEST: usize = VALIDATORS - 1;
 /// A network that is not ready by then never will be.
 const START: Duration = Duration::from_mins(1);
 
-/// Let hostile clients and peers loose on validators and time the transfers of honest ones.
+/// Run hostile clients and peers against validators, and measure the latency of honest transfers.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct FloodArgs {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// Transfers a second.
+    /// Transfers per second.
     #[arg(long, default_value_t = 3_000)]
     rate: u32,
-    /// Length of a phase, seconds.
+    /// Duration of a phase, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u32,
-    /// Only the kinds whose names have this text, and the quiet phases.
+    /// Run only the quiet phases and the phases whose names contain this text.
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
-    /// First port; each validator takes five of the ten from here on.
+    /// First port. Each validator uses five ports from a range of ten.
     #[arg(long, value_name = "PORT", default_value_t = 27_500)]
     base_port: u16,
-    /// Where the validators live while it runs.
-    #[arg(long, value_name = "FOLDER", default_value = "target/flood/work")]
+    /// Working directory for the validators' data.
+    #[arg(long, value_name = "DIR", default_value = "target/flood/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/flood/flood.json")]
     out: PathBuf,
 }
@@ -268,15 +268,15 @@ impl Phase {
     fn complaints(&self) -> Vec<String> {
         let After { p99, connections_more, growth_bytes } = self.after;
         let all = [
-            (self.p99() >= P99_MAX, format!("99 of 100 transfers take up to {:.0} ms (below {P99_MAX})", self.p99())),
-            (self.failed() > 0, format!("{} transfers are not applied", self.failed())),
+            (self.p99() >= P99_MAX, format!("P99 latency is {:.0} ms (must be below {P99_MAX})", self.p99())),
+            (self.failed() > 0, format!("{} transfers were not applied", self.failed())),
             (
                 self.resident_bytes >= RESIDENT_MAX_BYTES,
-                format!("a validator holds {:.0} MiB, more than its pod may", mebibytes(self.resident_bytes)),
+                format!("a validator uses {:.0} MiB, above its pod's limit", mebibytes(self.resident_bytes)),
             ),
-            (p99 >= P99_MAX, format!("afterwards 99 of 100 transfers take up to {p99:.0} ms (below {P99_MAX})")),
-            (connections_more > CONNECTIONS_MORE_MAX, format!("{connections_more} connections stay")),
-            (growth_bytes > GROWTH_MAX_BYTES, format!("{:.0} MiB of memory stay", mebibytes(growth_bytes))),
+            (p99 >= P99_MAX, format!("P99 latency after recovery is {p99:.0} ms (must be below {P99_MAX})")),
+            (connections_more > CONNECTIONS_MORE_MAX, format!("{connections_more} connections remain open")),
+            (growth_bytes > GROWTH_MAX_BYTES, format!("{:.0} MiB of memory remain in use", mebibytes(growth_bytes))),
         ];
         all.into_iter().filter(|(is_bad, _)| *is_bad).map(|(_, what)| format!("{}: {what}", self.name)).collect()
     }

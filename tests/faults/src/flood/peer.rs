@@ -35,7 +35,7 @@ pub(super) struct HostileValidator {
 impl HostileValidator {
     /// Takes the place of the last validator, which must not run.
     pub(super) fn start(layout: &Layout, runtime: &Handle) -> Result<Self, FaultError> {
-        let setup = |error: std::io::Error| FaultError::Setup(format!("no validator can turn hostile: {error}"));
+        let setup = |error: std::io::Error| FaultError::Setup(format!("cannot start the hostile peer: {error}"));
         let mut configuration = layout.nodes[VALIDATORS - 1].configuration.clone();
         // The watcher, which hears certificates for it, is left in peace.
         configuration.peers.retain(|peer| peer.name != layout.watcher.node_name);
