@@ -1,6 +1,7 @@
-//! What a change gains: two builds of the node under the same load, that of this build, at the same time.
+//! Compares two builds of the node by running both at the same time under the same load, which this build generates.
 //!
-//! Runs one after the other differ by more than most changes gain. Side by side both meet the same machine, which has to carry both loads.
+//! Consecutive runs differ by more than most changes gain. Concurrent runs see the same machine noise, but the machine
+//! must be able to carry both loads.
 
 use std::path::Path;
 
@@ -11,17 +12,17 @@ use crate::load::Run;
 use crate::report::{print_header, print_run};
 use crate::{Arguments, BenchError, Mode};
 
-/// From the first port of one network to that of the other.
+/// Offset between the first ports of the two networks.
 const PORTS_APART: u16 = 100;
 
-/// Holds the node of the arguments against another one.
+/// Compares the node named in `arguments` with the build `other`.
 pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result<(), BenchError> {
     println!("{}: {} against {}", mode.name(), arguments.node.display(), other.display());
     print_header();
     let mut pairs = Vec::new();
-    // One pair has no spread.
+    // A standard error needs at least two pairs.
     for index in 0..arguments.runs.max(2) as usize {
-        // Each is the first to start in turn.
+        // Alternate which build starts first.
         let mut nodes = [other, &arguments.node];
         nodes.rotate_left(index % 2);
         let mut pair = measure(arguments, mode, nodes)?;
@@ -45,7 +46,7 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
     Ok(())
 }
 
-/// One run of each node, on new networks.
+/// Measures one run of each build, on new networks.
 fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run; 2], BenchError> {
     let &Arguments { accounts, base_port, rate, duration, .. } = arguments;
     let folder = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error));
@@ -59,7 +60,7 @@ fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run;
             Ok([run(0)?, second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?])
         })
     };
-    // Fills caches and connections.
+    // Warm up caches and connections.
     both(rate, 2)?;
     both(rate, duration)
 }

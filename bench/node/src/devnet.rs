@@ -1,4 +1,4 @@
-//! The validators under test, as `bizra-node devnet` runs them, and what `/metrics` says of them.
+//! Runs the validators under test with `bizra-node devnet` and reads their `/metrics`.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use bizra_test_support::{Metrics, http::is_ok};
 use crate::usage::{Syncs, Watch, children};
 use crate::{BenchError, Mode};
 
-/// Validators of a bench.
+/// Number of validators in a benchmark.
 pub(crate) const VALIDATORS: usize = 4;
 
 /// Ports each validator takes, as documented by `bizra-node devnet`.
@@ -17,7 +17,7 @@ const PORTS_PER_NODE: u16 = 10;
 const GRPC: u16 = 1;
 const MONITORING: u16 = 4;
 
-/// How long the validators may take to come up.
+/// Timeout for the validators to become ready.
 const START: Duration = Duration::from_mins(1);
 
 /// A running devnet; stopped when dropped.
@@ -42,7 +42,7 @@ impl Devnet {
         let child = command
             .args(["--stop-on-stdin-close", "--base-port", &base_port.to_string(), "--dir"])
             .arg(folder)
-            // Closes with this process, however it ends.
+            // The pipe closes when this process exits for any reason, which stops the devnet.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -79,7 +79,7 @@ impl Devnet {
         Watch::start(children(self.child.id())?, Some(syncs))
     }
 
-    /// Stops the validators: waiting closes their parent's standard input, which stops it.
+    /// Stops the validators. `wait` closes the standard input of the devnet process, which then exits.
     pub(crate) fn stop(&mut self) -> Result<(), BenchError> {
         self.child.wait().map_err(|error| BenchError::Io("the validators".to_owned(), error))?;
         Ok(())

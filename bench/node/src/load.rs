@@ -1,4 +1,5 @@
-//! One run of `bizra-node load`, and what the validators spent from its first transaction to its last receipt.
+//! Runs `bizra-node load` once and measures the validators' resource usage from the first transaction to the last
+//! receipt.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
@@ -11,32 +12,33 @@ use crate::BenchError;
 use crate::devnet::{Devnet, VALIDATORS};
 use crate::usage::{Usage, Watch};
 
-/// What `load` says when everything is signed and the clock starts.
+/// Prefix of the line that `load` prints when it has finished signing and starts its clock.
 const STARTS: &str = "submitting";
 
-/// What the peer's load says when nothing more is to come; it then reads the blocks, which is not part of the run.
+/// Prefix of the line that `peer-load` prints when no more responses are due. It then reads the blocks, which is not
+/// part of the run.
 const ENDS: &str = "drained";
 
-/// Seconds of a run that are signed before it begins, at most: 150 MiB at 10,000 a second.
+/// Maximum seconds of load that are signed in advance: 150 MiB at 10,000 transactions per second.
 const SIGNED_AHEAD_MAX: u32 = 60;
 
-/// At least this share of the offered transactions is to be finalised.
+/// Minimum share of the offered transactions that must be finalized.
 pub(crate) const APPLIED_SHARE_MIN: f64 = 0.999;
 
-/// One run of the load and what it cost.
+/// The results and resource usage of one run.
 pub(crate) struct Run {
     pub(crate) rate: u32,
     pub(crate) figures: Value,
     pub(crate) usage: Usage,
-    /// What the load itself took of the processors, seconds; none if it was not looked at.
+    /// CPU seconds used by the load generator, or `None` if they were not measured.
     pub(crate) load_cpu_seconds: Option<f64>,
 }
 
-/// A process that does not outlive what it was started for.
+/// A child process that is killed when dropped.
 pub(crate) struct Stopped(pub(crate) Child);
 
 impl Stopped {
-    /// Waits until it has ended by itself.
+    /// Waits for the process to exit.
     pub(crate) fn wait(mut self) -> std::io::Result<ExitStatus> {
         self.0.wait()
     }
@@ -44,14 +46,14 @@ impl Stopped {
 
 impl Drop for Stopped {
     fn drop(&mut self) {
-        // Both are refused if it has ended already.
+        // Both calls fail if the process has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
 impl Run {
-    /// Offers `rate` transactions a second for `seconds`.
+    /// Offers `rate` transactions per second for `seconds`.
     pub(crate) fn measure(
         node: &Path,
         network: &Devnet,
@@ -62,7 +64,7 @@ impl Run {
         let mut command = Command::new(node);
         command.args(["load", "--output", "json", "--drain", "15", "--rate", &rate.to_string()]);
         command.args(["--duration", &seconds.to_string(), "--accounts", &accounts.to_string()]);
-        // Clients do not sign on the validators' processors.
+        // Sign in advance, because real clients do not sign on the validators' CPUs.
         command.args(["--sign-ahead", &seconds.min(SIGNED_AHEAD_MAX).to_string()]);
         for target in network.targets() {
             command.args(["--target", &target]);
@@ -70,7 +72,7 @@ impl Run {
         Self::of(command, rate, || network.watch())
     }
 
-    /// Runs a load and watches the validators while it submits and waits for answers.
+    /// Runs a load generator and measures the validators while it submits transactions and waits for responses.
     pub(crate) fn of(
         mut command: Command,
         rate: u32,
@@ -111,50 +113,50 @@ impl Run {
         self.figures.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
-    /// Of the transactions offered, those that changed the ledger.
+    /// Share of the offered transactions that changed the ledger.
     pub(crate) fn applied_share(&self) -> f64 {
         let offered = self.number("/offered");
         if offered == 0.0 { 0.0 } else { self.number("/applied") / offered }
     }
 
-    /// True if nearly everything offered changed the ledger.
+    /// Whether nearly all offered transactions changed the ledger.
     pub(crate) fn all_applied(&self) -> bool {
         self.applied_share() >= APPLIED_SHARE_MIN
     }
 
-    /// True if the network kept up: nearly everything final, and at the pace at which it was offered.
+    /// Whether the network finalized nearly all transactions, at the offered rate.
     pub(crate) fn kept_up(&self) -> bool {
         self.all_applied() && self.number("/finalisedPerSecond") >= 0.95 * f64::from(self.rate)
     }
 
-    /// What one validator spends of something on one finalised transaction.
+    /// Converts a total into the cost per validator and finalized transaction.
     fn per_transaction(&self, total: f64) -> f64 {
         let finalised = self.number("/finalised");
         if finalised == 0.0 { 0.0 } else { total / VALIDATORS as f64 / finalised }
     }
 
-    /// Microseconds.
+    /// CPU microseconds per validator and transaction.
     pub(crate) fn cpu_per_transaction(&self) -> f64 {
         self.per_transaction(self.usage.cpu_seconds * 1e6)
     }
 
-    /// Microseconds that one validator spends on one transaction, by name of thread, the most first.
+    /// CPU microseconds per validator and transaction, by thread name, in descending order.
     pub(crate) fn threads_per_transaction(&self) -> impl Iterator<Item = (String, Value)> {
         let each = |(name, seconds): &(String, f64)| (name.clone(), self.per_transaction(seconds * 1e6).into());
         self.usage.threads.iter().map(each)
     }
 
-    /// Microseconds that the load took of the processors for each of its transactions.
+    /// CPU microseconds that the load generator used per transaction.
     pub(crate) fn load_cpu_per_transaction(&self) -> Option<f64> {
         self.load_cpu_seconds.map(|seconds| self.per_transaction(seconds * 1e6 * VALIDATORS as f64))
     }
 
-    /// Waits for the disk, the signing record's included.
+    /// Disk syncs per validator and transaction, including those of the signing record.
     pub(crate) fn syncs_per_transaction(&self) -> Option<f64> {
         self.usage.syncs.map(|syncs| self.per_transaction(syncs))
     }
 
-    /// Bytes that reached the disk, the log, files and their rewriting included.
+    /// Bytes written to disk per validator and transaction, including the log, data files and compaction.
     pub(crate) fn bytes_per_transaction(&self) -> f64 {
         self.per_transaction(self.usage.written_bytes)
     }

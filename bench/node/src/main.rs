@@ -1,9 +1,10 @@
-//! Four validators as processes on loopback, 256-byte transfers at a fixed rate, and where the network saturates; once
-//! with every signature checked by every validator (`signed`), once with none checked (`opaque`).
+//! Measures four validator processes on loopback with 256-byte transfers, first at a fixed rate and then up to
+//! saturation. In `signed` mode every validator verifies every signature. In `opaque` mode none is verified.
 //!
-//! Everything is measured from outside with what the product ships: `bizra-node devnet` runs the validators, `bizra-node
-//! load` submits and times; CPU, memory, syncs and disk are the validators' own, from `/metrics` and `/proc`. The load generator
-//! shares the machine with the validators; its CPU is not counted as theirs.
+//! All measurements are external and use the shipped commands: `bizra-node devnet` runs the validators, and
+//! `bizra-node load` submits and times transactions. The validators' CPU, memory, syncs and disk writes come from
+//! `/metrics` and `/proc`. The load generator shares the machine with the validators, but its CPU time is counted
+//! separately.
 
 mod against;
 mod devnet;
@@ -23,19 +24,19 @@ use devnet::Devnet;
 use load::Run;
 use report::{print_cost_near_saturation, print_header, print_run, print_verdicts, spread};
 
-/// Each step on the way to saturation offers so many times what the last one did, in percent.
+/// The rate of each saturation step, as a percentage of the previous rate.
 const STEP_PERCENT: u32 = 120;
 
-/// Why a bench could not be finished.
+/// An error that ends a benchmark.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BenchError {
     /// A file or process could not be used.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
-    /// The validators did not come up, or stopped.
+    /// The validators did not start, or exited.
     #[error("{0}")]
     Network(String),
-    /// The load gave no figures.
+    /// The load generator produced no results.
     #[error("the load failed: {0}")]
     Load(String),
     /// The bare signature check could not be measured.
@@ -152,7 +153,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
         }
         let mut network = Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, folder.path())?;
         let measure = |rate, seconds| Run::measure(&arguments.node, &network, arguments.accounts, rate, seconds);
-        // Fills caches and connections; not reported.
+        // Warm up caches and connections. This run is not reported.
         measure(arguments.rate.min(1_000), 5)?;
         let run = measure(arguments.rate, arguments.duration)?;
         print_run(&format!("run {index}"), &run);
@@ -191,7 +192,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     write(&arguments.out, mode.name(), &document)
 }
 
-/// Offers more and more until the network no longer keeps up.
+/// Raises the rate until the network no longer keeps up.
 fn saturate(first: &Run, measure: impl Fn(u32) -> Result<Run, BenchError>) -> Result<Vec<Run>, BenchError> {
     let mut steps = Vec::new();
     let (mut rate, mut kept_up) = (first.rate, first.kept_up());
@@ -205,7 +206,7 @@ fn saturate(first: &Run, measure: impl Fn(u32) -> Result<Run, BenchError>) -> Re
     Ok(steps)
 }
 
-/// Processors that validators and load share.
+/// Number of CPUs that the validators and the load generator share.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

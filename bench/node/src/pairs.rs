@@ -1,6 +1,7 @@
-//! Measurements in pairs, whose halves met the same noise.
+//! Statistics for paired measurements, in which both halves of a pair are exposed to the same noise.
 
-/// By how much the second of a pair is larger, in the mean of two pairs or more, and twice the standard error of that.
+/// Formats the mean relative difference of the second value from the first, with twice its standard error. Needs at
+/// least two pairs.
 pub fn difference(pairs: &[[f64; 2]]) -> String {
     let logarithms = pairs.iter().map(|[first, second]| (second / first).ln());
     let count = pairs.len() as f64;
@@ -15,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_both_halves_meet_is_no_error() {
+    fn noise_common_to_a_pair_does_not_count_as_error() {
         assert!(difference(&[[10.0, 5.0], [300.0, 150.0]]).starts_with("-50.0 % ± 0.0 "));
         assert!(difference(&[[100.0, 101.0], [100.0, 103.0]]).starts_with("+2.0 % ± 2.0 "));
     }

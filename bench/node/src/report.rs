@@ -1,22 +1,23 @@
-//! One line a run, then what was aimed at and what came out.
+//! Prints one line per run, followed by the results compared with the targets.
 
 use crate::load::{APPLIED_SHARE_MIN, Run};
 use bizra_signature_cost::CheckCost;
 
-/// 95 of 100 transactions are final within this time, milliseconds.
+/// Target for P95 finality latency, in milliseconds.
 const P95_MAX: f64 = 200.0;
-/// 99 of 100 transactions are final within this time, milliseconds.
+/// Target for P99 finality latency, in milliseconds.
 const P99_MAX: f64 = 500.0;
-/// A signed transaction costs a validator at most so many batch checks of `ed25519-zebra`: a unit that no change of ours moves.
+/// Maximum CPU cost of a signed transaction per validator, in batched `ed25519-zebra` verifications. Changes to BIZRA
+/// do not affect this unit.
 const CHECKS_MAX: f64 = 2.0;
-/// The same at the highest rate that is kept up with.
+/// The same limit at the highest sustained rate.
 const CHECKS_NEAR_SATURATION_MAX: f64 = 1.5;
-/// A validator writes so many bytes for a transaction at most.
+/// Maximum bytes that a validator writes per transaction.
 const BYTES_MAX: f64 = 600.0;
 
-/// Names of threads on the line that says where the time goes.
+/// Maximum number of thread names in the CPU breakdown.
 const THREADS_SHOWN: usize = 8;
-/// Less than this of a transaction's time is not worth a place there, microseconds.
+/// Threads that use fewer microseconds per transaction are omitted from the CPU breakdown.
 const THREAD_SHOWN_MIN: f64 = 0.1;
 
 pub(crate) fn print_header() {
@@ -41,12 +42,12 @@ pub(crate) fn print_run(name: &str, run: &Run) {
     );
 }
 
-/// Least and greatest of a figure over the runs.
+/// Returns the minimum and maximum of a value over the runs.
 pub(crate) fn spread(runs: &[Run], figure: impl Fn(&Run) -> f64) -> (f64, f64) {
     runs.iter().map(figure).fold((f64::MAX, f64::MIN), |(least, most), value| (least.min(value), most.max(value)))
 }
 
-/// Holds the worst of the runs against the aims. `check` is none where signatures are not checked.
+/// Compares the worst run with the targets. `check` is `None` if signatures are not verified.
 pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     let line = |met: bool, what: &str, (least, most): (f64, f64), unit: &str, aim: &str| {
         println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", word(met), runs.len());
@@ -82,7 +83,7 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     }
 }
 
-/// Holds the run with the highest rate that was kept up with against its aim.
+/// Compares the run at the highest sustained rate with its target.
 pub(crate) fn print_cost_near_saturation(run: &Run, check: CheckCost) {
     let [checks, own] = [check.zebra, check.node].map(|unit| run.cpu_per_transaction() / unit);
     println!(

@@ -1,4 +1,4 @@
-//! What processes spend between two moments: processor time, bytes to the disk, memory; from `/proc`.
+//! Reads from `/proc` the CPU time, disk writes and memory that processes use during an interval.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,27 +10,28 @@ use bizra_test_support::processor::{cpu_seconds, name_and_cpu_seconds};
 
 use crate::BenchError;
 
-/// How often memory is looked at.
+/// Interval between memory samples.
 const SAMPLE: Duration = Duration::from_millis(500);
 
-/// Counts the syncs of all validators since they started; none if one does not answer.
+/// Counts the syncs of all validators since they started. Returns `None` if a validator does not respond.
 pub(crate) type Syncs = Box<dyn Fn() -> Option<f64>>;
 
 /// What the validators used during a run.
 pub(crate) struct Usage {
     /// Seconds of CPU, all validators together.
     pub(crate) cpu_seconds: f64,
-    /// Syncs of database and signing record, all validators together; none if they do not tell.
+    /// Database and signing record syncs of all validators, or `None` if they are not reported.
     pub(crate) syncs: Option<f64>,
     /// Bytes sent to the disk, all validators together.
     pub(crate) written_bytes: f64,
-    /// Most memory one validator had resident at any look, bytes.
+    /// Highest sampled resident memory of any one validator.
     pub(crate) resident_bytes_max: f64,
-    /// Seconds of CPU by name of thread, all validators together, the most first. Threads that ended meanwhile are left out.
+    /// CPU seconds of all validators by thread name, in descending order. Threads that exited during the run are
+    /// omitted.
     pub(crate) threads: Vec<(String, f64)>,
 }
 
-/// Looks at the validators until [`Watch::finish`].
+/// Samples the validators until [`Watch::finish`].
 pub(crate) struct Watch {
     validators: Vec<u32>,
     syncs: Option<Syncs>,
@@ -48,7 +49,7 @@ struct Totals {
 }
 
 impl Watch {
-    /// Begins to watch these processes.
+    /// Starts measuring these processes.
     pub(crate) fn start(validators: Vec<u32>, syncs: Option<Syncs>) -> Result<Self, BenchError> {
         let stop = Arc::new(AtomicBool::new(false));
         let (stopped, watched) = (Arc::clone(&stop), validators.clone());
@@ -64,7 +65,7 @@ impl Watch {
         Ok(Self { validators, syncs, before, stop, sampler })
     }
 
-    /// What they spent since.
+    /// Returns their usage since the start.
     pub(crate) fn finish(self) -> Result<Usage, BenchError> {
         let after = Totals::read(&self.validators, self.syncs.as_ref())?;
         self.stop.store(true, Ordering::Relaxed);
@@ -106,17 +107,17 @@ impl Totals {
     }
 }
 
-/// The processes a process has started.
+/// Returns the child processes of `process`.
 pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
     bizra_test_support::processor::children(process)
         .map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
 }
 
-/// Adds the processor time of each thread to those of its name; numbers in names do not tell threads apart.
+/// Adds each thread's CPU time to the total for its name. Numeric suffixes of names are ignored.
 fn add_threads(process: u32, threads: &mut BTreeMap<String, f64>) {
     let Ok(folder) = std::fs::read_dir(format!("/proc/{process}/task")) else { return };
     for thread in folder.flatten() {
-        // It may have ended since.
+        // The thread may have exited.
         let Ok(text) = std::fs::read_to_string(thread.path().join("stat")) else { continue };
         if let Some((name, seconds)) = name_and_cpu_seconds(&text) {
             let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '-' | '_' | ':' | '#'));
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_seen_with_its_threads() {
+    fn usage_and_threads_of_this_process_are_read() {
         let process = std::process::id();
         let mut threads = BTreeMap::new();
         add_threads(process, &mut threads);

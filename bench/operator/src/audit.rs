@@ -1,4 +1,4 @@
-//! What a client asked of the API server, from the server's own audit log.
+//! Counts a client's requests from the API server's audit log.
 
 use std::{
     collections::BTreeMap,
@@ -9,11 +9,11 @@ use std::{
 
 use serde_json::Value;
 
-/// The operator of this project, and the Go operator it is compared with.
+/// User names of the BIZRA operator and of the Go operator that it is compared with.
 pub(crate) const OPERATOR_USER: &str = "system:serviceaccount:bizra-system:bizra-operator";
 pub(crate) const PEER_USER: &str = "system:serviceaccount:bizra-system:peer";
 
-/// Writes the policy and returns the arguments that make the API server follow it.
+/// Writes the audit policy and returns the API server arguments that enable it.
 pub(crate) fn arguments(folder: &Path) -> Vec<String> {
     let policy = format!(
         "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules:\n\
@@ -24,7 +24,7 @@ pub(crate) fn arguments(folder: &Path) -> Vec<String> {
     vec![
         format!("--audit-policy-file={}", file.display()),
         format!("--audit-log-path={}", log(folder).display()),
-        // Megabytes: one file for a whole run.
+        // In megabytes. The log must not rotate during a run.
         "--audit-log-maxsize=100000".to_owned(),
     ]
 }
@@ -45,7 +45,7 @@ impl Requests {
         chosen.map(|(_, count)| count).sum()
     }
 
-    /// Everything that changes something, Events included and renewals of the operator's own lease not.
+    /// Mutating requests, including Events but excluding renewals of the operator's lease.
     pub(crate) fn writes(&self) -> u64 {
         self.count(|verb, resource| is_write(verb) && resource != "leases")
     }
@@ -60,12 +60,12 @@ impl Requests {
         self.count(|verb, resource| is_write(verb) && resource == "leases")
     }
 
-    /// Gets and lists. Watches are asked for once and then only listened to.
+    /// Get and list requests. Watches are excluded, because each is requested only once.
     pub(crate) fn reads(&self) -> u64 {
         self.count(|verb, resource| matches!(verb, "get" | "list") && resource != "leases")
     }
 
-    /// Numbers by verb and resource.
+    /// Request counts by verb and resource.
     pub(crate) fn table(&self) -> BTreeMap<String, u64> {
         self.by_verb_and_resource
             .iter()
@@ -78,7 +78,7 @@ fn is_write(verb: &str) -> bool {
     matches!(verb, "create" | "update" | "patch" | "delete" | "deletecollection")
 }
 
-/// Reads the log from where it stopped last.
+/// An incremental reader of the audit log.
 pub(crate) struct Audit {
     path: PathBuf,
     offset: u64,
@@ -86,12 +86,12 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    /// Of this user, from the start.
+    /// Reads the requests of `user` from the start of the log.
     pub(crate) fn of(user: &'static str, folder: &Path) -> Self {
         Self { path: log(folder), offset: 0, user }
     }
 
-    /// What has been asked since the last call. The server writes each line before it answers.
+    /// Returns the requests since the last call. The server writes each line before it responds.
     pub(crate) fn since(&mut self) -> Requests {
         let mut requests = Requests::default();
         let Ok(mut file) = File::open(&self.path) else { return requests };
@@ -99,7 +99,7 @@ impl Audit {
         let mut reader = BufReader::new(file);
         let mut line = String::new();
         while reader.read_line(&mut line).unwrap() > 0 {
-            // The last line may still be on its way; it is read the next time.
+            // The last line may be incomplete. The next call reads it.
             if !line.ends_with('\n') {
                 break;
             }

@@ -1,4 +1,4 @@
-//! How many writes a second the API server takes at most.
+//! Measures the API server's maximum write rate.
 
 use std::{
     collections::BTreeMap,
@@ -15,10 +15,10 @@ use kube::{
     api::{ObjectMeta, PostParams},
 };
 
-/// Clients that write at the same time, each over a connection of its own.
+/// Number of concurrent clients, each with a separate connection.
 const CLIENTS: usize = 8;
 
-/// Creates `ConfigMap`s of 256 bytes as fast as it goes; returns how many a second.
+/// Creates 256-byte `ConfigMap`s as fast as possible and returns the rate per second.
 pub(crate) async fn measure(client: impl Fn() -> Client, round: &'static str, time: Duration) -> f64 {
     let written = Arc::new(AtomicU64::new(0));
     let started = Instant::now();

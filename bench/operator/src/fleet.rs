@@ -1,4 +1,4 @@
-//! What the operator is asked for, and how far it is.
+//! Creates the custom resources of a benchmark and tracks their readiness.
 
 use std::{
     collections::HashMap,
@@ -23,17 +23,17 @@ use serde_json::{Value, json};
 
 use crate::{kubelet, nodes, nodes::Nodes};
 
-/// Connections over which objects are created at the same time, as when the peers were measured.
+/// Number of concurrent create requests, the same as in the measurements of other operators.
 const CREATORS: usize = 4;
-/// Longest a run may take to be ready, for each node.
+/// Time added to the readiness timeout for each node.
 const PATIENCE_PER_NODE: Duration = Duration::from_millis(500);
 
-/// Kinds of the Go operator.
+/// Returns a resource kind of the Go operator.
 pub(crate) fn peer_kind(kind: &str) -> ApiResource {
     ApiResource::from_gvk(&GroupVersionKind::gvk("peer.bizra.io", "v1", kind))
 }
 
-/// Which of the wanted objects are ready, kept up to date by a watch.
+/// Tracks with a watch which of the expected objects are ready.
 pub(crate) struct Progress {
     ready: Arc<Mutex<HashMap<String, bool>>>,
     wanted: usize,
@@ -76,7 +76,7 @@ impl Progress {
         self.ready.lock().unwrap().values().filter(|ready| **ready).count()
     }
 
-    /// Waits until all wanted objects are ready; `check` is called meanwhile.
+    /// Waits until all expected objects are ready, calling `check` repeatedly.
     pub(crate) async fn all_ready(&self, mut check: impl FnMut()) -> Duration {
         let started = Instant::now();
         let patience = Duration::from_mins(2) + PATIENCE_PER_NODE * u32::try_from(self.wanted).unwrap();
@@ -102,8 +102,8 @@ impl Progress {
     }
 }
 
-/// Creates networks of `of_network` nodes each, `total` nodes altogether: four validators, made by the operator, and
-/// followers, made here as a user would. Their admin ports answer as soon as they run.
+/// Creates `total` nodes in networks of `of_network` nodes each. The operator creates four validators per network, and
+/// this function creates the followers as a user would. A node's admin port responds as soon as its pod runs.
 pub(crate) async fn create_networks(client: &Client, nodes: &Arc<Nodes>, total: usize, of_network: usize) {
     let networks: Vec<(String, usize)> = (0..total.div_ceil(of_network))
         .map(|number| (format!("n{number}"), of_network.min(total - number * of_network)))
@@ -137,7 +137,7 @@ pub(crate) async fn create_networks(client: &Client, nodes: &Arc<Nodes>, total: 
         .await;
 }
 
-/// Creates owners of the Go operator with `of_network` children each.
+/// Creates the Go operator's parent objects, with `of_network` children each.
 pub(crate) async fn create_fleets(client: &Client, total: usize, of_network: usize) {
     let kind = peer_kind("Fleet");
     for number in 0..total.div_ceil(of_network) {
@@ -150,10 +150,10 @@ pub(crate) async fn create_fleets(client: &Client, total: usize, of_network: usi
     }
 }
 
-/// Deletes this many running pods at once, spread over all; returns how many there were.
+/// Deletes up to `count` pods, spread evenly over all pods, and returns the number deleted.
 pub(crate) async fn delete_pods(client: &Client, count: usize, infix: &str) -> usize {
     let pods = Api::<Pod>::all(client.clone()).list_metadata(&kube::api::ListParams::default()).await.unwrap().items;
-    // Followers, or members of the Go operator: what is measured is the restart, not a lost quorum.
+    // Delete only followers or members of the Go operator, to measure the restart and not a loss of quorum.
     let pods: Vec<_> = pods.into_iter().filter(|pod| pod.name_any().contains(infix)).collect();
     let step = (pods.len() / count.max(1)).max(1);
     let chosen: Vec<_> = pods.iter().step_by(step).take(count).collect();

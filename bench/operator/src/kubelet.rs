@@ -1,5 +1,6 @@
-//! Plays the kubelets of all pods: reports keys as the init container does, waits for genesis and certificate as the next one
-//! does, then lets the node run. Two status writes a pod; a real kubelet makes a few more.
+//! Simulates the kubelets of all pods. For each pod it reports keys like the first init container, waits for the
+//! genesis and the certificate like the second, and then starts the node. This takes two status writes per pod; a real
+//! kubelet makes a few more.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -26,10 +27,10 @@ use crate::{nodes::Nodes, volumes::Volumes};
 
 /// Label of the pods of the Go operator; they have no keys to report.
 pub(crate) const PEER_LABEL: &str = "peer.bizra.io/member";
-/// Status writes at the same time, of all kubelets together.
+/// Maximum concurrent status writes across all kubelets.
 const WRITES_MAX: usize = 16;
 
-/// All kubelets.
+/// The simulated kubelets.
 pub(crate) struct Kubelet {
     client: Client,
     nodes: Arc<Nodes>,
@@ -40,11 +41,11 @@ pub(crate) struct Kubelet {
 
 #[derive(Default)]
 struct State {
-    /// What is mounted, by network.
+    /// Mounted documents, by network.
     documents: HashMap<String, Documents>,
-    /// Pods that have reported and wait for documents, by network.
+    /// Pods that have reported their keys and wait for documents, by network.
     waiting: HashMap<String, Vec<Pod>>,
-    /// Uids of pods that have reported, and of those that run.
+    /// UIDs of pods that have reported their keys, and of running pods.
     reported: HashSet<String>,
     running: HashSet<String>,
 }
@@ -55,7 +56,7 @@ struct Documents {
     certificates: Arc<BTreeMap<String, String>>,
 }
 
-/// All a node needs to run.
+/// The documents that a node needs to run.
 struct Ready {
     genesis: Arc<String>,
     certificate: String,
@@ -72,7 +73,7 @@ impl Documents {
     }
 }
 
-/// Address of the nodes of a network; it is named `n<number>`.
+/// Returns the address of the nodes of a network, whose name must be `n<number>`.
 pub(crate) fn address_of(network: &str) -> Ipv4Addr {
     let number: u16 = network.trim_start_matches('n').parse().unwrap_or(0);
     let process = u8::try_from(std::process::id() % 100).unwrap_or(0) + 100;
@@ -81,7 +82,7 @@ pub(crate) fn address_of(network: &str) -> Ipv4Addr {
 }
 
 impl Kubelet {
-    /// Starts playing; it goes on until the runtime ends.
+    /// Starts the simulation, which continues until the runtime shuts down.
     pub(crate) fn start(client: Client, nodes: Arc<Nodes>) -> Arc<Self> {
         let kubelet = Arc::new(Self {
             client,
@@ -97,7 +98,7 @@ impl Kubelet {
         kubelet
     }
 
-    /// How many pods have ever been let run.
+    /// Returns the number of pods started so far.
     pub(crate) fn have_run(&self) -> usize {
         self.state.lock().unwrap().running.len()
     }
@@ -135,7 +136,7 @@ impl Kubelet {
         }
     }
 
-    /// Does what comes next for a pod, unless that is on its way already.
+    /// Starts the next step for a pod, unless it is already in progress.
     fn step(self: &Arc<Self>, pod: Pod) {
         let uid = pod.uid().unwrap();
         let mut state = self.state.lock().unwrap();
@@ -208,7 +209,7 @@ impl Kubelet {
         self.patch(pod, running(address_of(network), Some(init))).await;
     }
 
-    /// A pod that is gone by now needs no status.
+    /// Patches the status of a pod. A pod that was deleted in the meantime is ignored.
     async fn patch(&self, pod: &Pod, status: Value) {
         let _permit = self.writes.acquire().await.unwrap();
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), &pod.namespace().unwrap());
@@ -232,7 +233,7 @@ fn container(name: &str, state: &Value, ready: bool) -> Value {
     })
 }
 
-/// Status of a pod whose node runs.
+/// Returns the status of a pod whose node is running.
 fn running(address: Ipv4Addr, init: Option<Value>) -> Value {
     let mut status = json!({
         "phase": "Running", "podIP": address, "podIPs": [{"ip": address}],

@@ -1,11 +1,13 @@
-//! The operator as a process of its own against a real etcd and kube-apiserver, with thousands of nodes.
+//! Benchmarks the operator process against a real etcd and kube-apiserver, with thousands of nodes.
 //!
-//! What is real: etcd, API server, garbage collector, disruption controller, the operator's binary with the operator's rights,
-//! keys, proofs, certificate requests, and the admin port over mutual TLS. What is played: kubelets and nodes (one program
-//! for all of them), and no scheduler or volume runs. Writes and reads are counted in the API server's audit log, not by the
-//! operator; processor time and memory come from `/proc`. All programs share the machine, this one included.
+//! These parts are real: etcd, the API server, the garbage collector, the disruption controller, the operator's binary
+//! and RBAC permissions, keys, proofs, certificate requests, and the admin port over mutual TLS. This process simulates
+//! all kubelets and nodes. There is no scheduler and no volume provisioner.
+//!
+//! Writes and reads are counted in the API server's audit log, not by the operator. CPU time and memory come from
+//! `/proc`. All processes share the machine, including this one.
 
-// A bench that cannot go on stops and says where.
+// A benchmark that cannot continue panics, which shows the location.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod audit;
@@ -87,7 +89,7 @@ fn main() {
                 std::process::exit(130);
             };
             results.push(result);
-            // After each, so that a later one that fails takes nothing along.
+            // Write after every run, so that a later failure does not lose earlier results.
             write_results(&arguments.out, &results);
         }
     }

@@ -1,6 +1,6 @@
-//! The admin ports of all nodes. Each network has an address of its own on the loopback interface; which of its nodes is
-//! meant, and so which certificate is shown, tells the server name of the TLS handshake. Only the operator of that network
-//! is let in, as on a real node.
+//! Simulates the admin ports of all nodes. Each network has a separate loopback address. The server name in the TLS
+//! handshake selects the node, and therefore the certificate. As on a real node, only the operator of that network is
+//! accepted.
 
 use std::{
     collections::HashMap,
@@ -35,22 +35,22 @@ use tokio::{
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 use tonic::transport::{Server, server::Connected};
 
-/// Handshakes whose connections wait to be served.
+/// Maximum number of established connections that wait to be served.
 const WAITING_MAX: usize = 1024;
-/// How often a growing chain grows.
+/// Interval between blocks while the chains grow.
 const BLOCK_TIME: Duration = Duration::from_secs(4);
 
-/// All nodes that run.
+/// All running nodes.
 pub(crate) struct Nodes {
     by_name: RwLock<HashMap<String, Arc<Node>>>,
     height: AtomicU64,
     /// Whether the chains grow.
     pub(crate) moving: AtomicBool,
-    /// Questions answered.
+    /// Number of status requests served.
     pub(crate) answered: AtomicU64,
 }
 
-/// One of them.
+/// A simulated node.
 struct Node {
     tls: Arc<ServerConfig>,
     said: NodeStatus,
@@ -58,7 +58,7 @@ struct Node {
 }
 
 impl Nodes {
-    /// No node yet; chains stand still at height 1000.
+    /// Creates an empty set of nodes. The chains are halted at height 1000.
     pub(crate) fn new() -> Arc<Self> {
         let nodes = Arc::new(Self {
             by_name: RwLock::default(),
@@ -78,7 +78,7 @@ impl Nodes {
         nodes
     }
 
-    /// Lets a node answer. `operator_ca` signs the only client it lets in.
+    /// Starts a node. It accepts only client certificates signed by `operator_ca`.
     pub(crate) fn run(
         &self,
         said: NodeStatus,
@@ -106,7 +106,7 @@ impl Nodes {
     }
 }
 
-/// Answers for all nodes at this address until the runtime ends.
+/// Serves all nodes at this address until the runtime shuts down.
 pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
     let listener = TcpListener::bind((address, bizra_proto::port::ADMIN)).await.unwrap();
     let (sender, receiver) = mpsc::channel::<Connection>(WAITING_MAX);
@@ -129,7 +129,7 @@ pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
     });
 }
 
-/// None if the client is not the operator, or asks for a node that does not run.
+/// Returns `None` if the client is not the operator or names a node that is not running.
 async fn shake_hands(nodes: &Nodes, socket: TcpStream) -> Option<Connection> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), socket).await.ok()?;
     let node = nodes.named(hello.client_hello().server_name()?)?;
@@ -179,7 +179,7 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Answers every question with what the node of the connection says.
+/// The admin service, which responds for the node that the connection selected.
 struct Answers {
     nodes: Arc<Nodes>,
 }

@@ -1,4 +1,4 @@
-//! An operator as a process, and what it says and uses.
+//! Runs an operator process and reads its metrics and resource usage.
 
 use std::{
     fs::File,
@@ -37,7 +37,8 @@ impl Operator {
         let log = File::options().create(true).append(true).open(log).unwrap();
         let child = command
             .env("KUBECONFIG", kubeconfig)
-            // A replica of its own, as on a cluster: nobody takes a predecessor's lease for its own.
+            // Use a unique pod name, as on a cluster, so that a replica does not take its predecessor's lease for its
+            // own.
             .env("POD_NAME", format!("bench-{port}"))
             // As in config/operator/deployment.yaml.
             .env("MALLOC_ARENA_MAX", "1")
@@ -55,24 +56,24 @@ impl Operator {
         self.started.elapsed()
     }
 
-    /// Panics if it has ended by itself.
+    /// Panics if the process has exited.
     pub(crate) fn check(&mut self) {
         if let Some(status) = self.child.0.try_wait().unwrap() {
             panic!("the operator exited: {status}");
         }
     }
 
-    /// Seconds of processor time since its start.
+    /// CPU seconds since the start.
     pub(crate) fn cpu_seconds(&self) -> f64 {
         processor::cpu_seconds(self.child.0.id()).unwrap()
     }
 
-    /// Resident memory now, MiB.
+    /// Current resident memory, in MiB.
     pub(crate) fn resident(&self) -> f64 {
         self.memory("VmRSS:")
     }
 
-    /// Most memory it ever had resident, MiB.
+    /// Peak resident memory, in MiB.
     pub(crate) fn resident_most(&self) -> f64 {
         self.memory("VmHWM:")
     }
@@ -84,7 +85,7 @@ impl Operator {
         kibibytes / 1024.0
     }
 
-    /// What it tells Prometheus; empty if it does not answer.
+    /// Scrapes the operator's metrics. The result is empty if it does not respond.
     pub(crate) fn metrics(&self) -> Metrics {
         Metrics::scrape(self.port).unwrap_or_default()
     }

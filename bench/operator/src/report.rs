@@ -1,18 +1,18 @@
-//! The results as JSON and as a table beside what was measured of public operators.
+//! Formats the results as JSON, and as a table that includes measurements of two public operators.
 
 use serde_json::{Value, json};
 
 use crate::run::{Outcome, Stretch};
 
-/// The aims are for so many nodes.
+/// The node count at which the targets apply.
 const AIMED_NODES: usize = 5_000;
-/// The table's lines of the two public operators, at 500 custom resources on a machine of the same kind.
+/// Table rows of the two public operators, measured with 500 custom resources on the same type of machine.
 const PUBLIC: [[&str; 9]; 2] = [
     ["cosmos-operator", "500", "243.5", "11.5", "-", "175", "20.0", "0.0", "0.29"],
     ["cosmopilot", "500", "262.1", "43.8", "-", "233", "55.6", "129", "1.18"],
 ];
 
-/// All figures of a run.
+/// Returns all results of a run.
 pub(crate) fn json(outcome: &Outcome) -> Value {
     let Outcome {
         is_ours,
@@ -73,7 +73,7 @@ fn writes_per_node(outcome: &Outcome) -> f64 {
     outcome.ramp.writes() as f64 / outcome.nodes as f64
 }
 
-/// Which share of what the API server takes at most the operator wrote until all was ready.
+/// Returns the operator's write rate until all nodes were ready, as a share of the API server's maximum.
 fn share_of_ceiling(outcome: &Outcome) -> f64 {
     let (before, after) = outcome.ceiling;
     outcome.ramp.writes() as f64 / outcome.ready_seconds / before.midpoint(after)
@@ -178,7 +178,7 @@ fn details(outcome: &Outcome) {
     );
 }
 
-/// Holds a run of ours against the aims, and against the Go operator's run of its size if there is one.
+/// Compares a BIZRA run with the targets, and with the Go operator's run of the same size if there is one.
 fn verdicts(ours: &Outcome, peer: Option<&Outcome>) {
     let Outcome { nodes, ramp, rest, .. } = ours;
     println!("aims with {nodes} nodes:");

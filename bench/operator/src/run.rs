@@ -1,4 +1,5 @@
-//! One operator with one number of nodes, on a cluster of its own: ramp, rest, growing chains, restart.
+//! Measures one operator with one node count on a new cluster, in four phases: ramp-up, idle, growing chains and
+//! restart.
 
 use std::{
     path::{Path, PathBuf},
@@ -30,20 +31,20 @@ use crate::{
 };
 
 const PEER_TOKEN: &str = "peer";
-/// Time between the last node's readiness and the watch at rest, as when the peers were measured.
+/// Delay between the last node becoming ready and the idle measurement, the same as for the other operators.
 const SETTLE: Duration = Duration::from_secs(20);
-/// One of so many pods is deleted while no operator runs.
+/// One in this many pods is deleted while no operator is running.
 const DELETED_SHARE: usize = 100;
 
-/// Which operator.
+/// The operator to measure.
 pub(crate) enum Subject {
-    /// This project's.
+    /// The BIZRA operator.
     Operator(PathBuf),
-    /// The Go operator of the same shape.
+    /// A Go operator that manages equivalent resources.
     Peer(PathBuf),
 }
 
-/// How many nodes, and how long each part takes, in seconds.
+/// The node counts, and the duration of each phase in seconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Size {
     pub(crate) nodes: usize,
@@ -53,15 +54,15 @@ pub(crate) struct Size {
     pub(crate) ceiling: u64,
 }
 
-/// A stretch of time, and what the operator did in it.
+/// The operator's activity during one measurement interval.
 pub(crate) struct Stretch {
     pub(crate) seconds: f64,
     pub(crate) cpu_seconds: f64,
     pub(crate) requests: Requests,
     pub(crate) reconciles: f64,
-    /// Questions the nodes answered.
+    /// Status requests that the nodes served.
     pub(crate) answers: u64,
-    /// Resident at its end, MiB.
+    /// Resident memory at the end of the interval, in MiB.
     pub(crate) resident: f64,
 }
 
@@ -71,34 +72,34 @@ impl Stretch {
     }
 }
 
-/// What was measured.
+/// The results of a run.
 pub(crate) struct Outcome {
     pub(crate) is_ours: bool,
     pub(crate) nodes: usize,
-    /// Writes a second the API server took at most, before and after.
+    /// The API server's maximum writes per second, before and after the run.
     pub(crate) ceiling: (f64, f64),
-    /// Resident before there was anything to do, MiB.
+    /// Resident memory before any resource was created, in MiB.
     pub(crate) resident_idle: f64,
-    /// Most ever resident before the restart, MiB.
+    /// Peak resident memory before the restart, in MiB.
     pub(crate) resident_most: f64,
     /// Seconds until every node was ready.
     pub(crate) ready_seconds: f64,
-    /// Processor time of the API server until then, for the operator and the kubelets.
+    /// CPU seconds that the API server spent until then, on requests of both the operator and the kubelets.
     pub(crate) api_server_seconds: f64,
-    /// From the first object to the end of settling.
+    /// The interval from the first object to the end of the settling delay.
     pub(crate) ramp: Stretch,
-    /// 99 of 100 reconciliations of a node, and of a network, took at most this long, seconds.
+    /// P99 duration of a node reconcile and of a network reconcile, in seconds.
     pub(crate) node_p99: f64,
     pub(crate) network_p99: f64,
     pub(crate) rest: Stretch,
     pub(crate) moving: Option<Stretch>,
-    /// Seconds from the start of the next operator until it had looked at nodes as often as there are nodes, and until deleted pods
-    /// ran again.
+    /// Seconds from the start of the replacement operator until it had run as many node reconciles as there are nodes,
+    /// and until the deleted pods were running again.
     pub(crate) looked_seconds: f64,
     pub(crate) recovered_seconds: f64,
 }
 
-/// Measures; none if it was interrupted. What it starts is gone when it returns.
+/// Runs one measurement, or returns `None` if interrupted. All child processes have exited when it returns.
 pub(crate) fn measure(subject: &Subject, size: Size, log: &Path) -> Option<Outcome> {
     let additions = Additions { tokens: vec![(PEER_TOKEN, PEER_USER)], api_server: Some(audit::arguments) };
     let cluster = Cluster::start(&additions);
@@ -215,7 +216,7 @@ impl<'a> Bench<'a> {
         let resident_most = operator.resident_most();
 
         eprintln!("{word}, {nodes} nodes: a new operator");
-        // Killed, not asked to stop: its lease has to run out.
+        // Kill the operator instead of stopping it, so that its lease has to expire.
         drop(operator);
         let infix = if self.is_ours() { "-f" } else { "p" };
         let deleted = fleet::delete_pods(&self.admin, (nodes / DELETED_SHARE).max(1), infix).await;
@@ -251,8 +252,8 @@ impl<'a> Bench<'a> {
         }
     }
 
-    /// Starts the next operator; seconds until it had looked at nodes as often as there are nodes (its metrics do not tell at which),
-    /// and until the deleted pods ran again.
+    /// Starts the replacement operator. Returns the seconds until it had run as many node reconciles as there are nodes
+    /// (its metrics do not identify the nodes), and the seconds until the deleted pods were running again.
     async fn restart(&self, progress: &Progress, deleted: usize) -> (f64, f64) {
         let wanted = self.kubelet.have_run() + deleted;
         let mut operator = self.start();
@@ -274,7 +275,7 @@ impl<'a> Bench<'a> {
         (looked.unwrap_or_default(), recovered.unwrap_or_default())
     }
 
-    /// The beginning of a stretch.
+    /// Marks the start of an interval.
     fn mark(&mut self, operator: &Operator) -> Mark {
         self.audit.since();
         let (of_nodes, of_others) = reconciliations(&operator.metrics());
@@ -298,7 +299,7 @@ impl<'a> Bench<'a> {
         }
     }
 
-    /// Its kinds, and rights to do what it wants.
+    /// Installs the Go operator's CRDs and makes it a cluster administrator.
     async fn install_peer(&self) {
         let text = include_str!("../peer/crds.yaml");
         for document in text.split("---\n") {
@@ -315,7 +316,7 @@ impl<'a> Bench<'a> {
             subjects: Some(vec![Bound { kind: "User".to_owned(), name: PEER_USER.to_owned(), ..Bound::default() }]),
         };
         Api::all(self.admin.clone()).create(&PostParams::default(), &binding).await.unwrap();
-        // The kinds are served a moment later.
+        // The API server needs a moment to serve new CRDs.
         tokio::time::sleep(Duration::from_secs(3)).await;
     }
 }
@@ -327,7 +328,7 @@ struct Mark {
     answers: u64,
 }
 
-/// Reconciliations of nodes, and of their owners.
+/// Returns the reconcile counts of nodes and of their owners.
 fn reconciliations(metrics: &Metrics) -> (f64, f64) {
     let ours = |kind: &str| metrics.sum("bizra_operator_reconciliations_total", &[&format!("kind=\"{kind}\"")]);
     let peers = |name: &str| metrics.sum("controller_runtime_reconcile_total", &[&format!("controller=\"{name}\"")]);

@@ -1,4 +1,4 @@
-//! What is on volumes: keys that live as long as the claim's uid, and what the init container `key` reports of them.
+//! Simulates the contents of volumes: keys that are tied to the PVC's UID, and the report of the init container `key`.
 
 use std::{
     collections::HashMap,
@@ -16,7 +16,7 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    /// The consensus key, as a node tells it.
+    /// Returns the consensus public key in the form that a node reports.
     pub(crate) fn public_key(&self) -> String {
         hex::encode(<[u8; 32]>::from(VerificationKeyBytes::from(&self.key)))
     }
@@ -34,12 +34,12 @@ impl Volume {
     }
 }
 
-/// All volumes, by the uid of their claim.
+/// All volumes, by PVC UID.
 #[derive(Default)]
 pub(crate) struct Volumes(Mutex<HashMap<String, Arc<Volume>>>);
 
 impl Volumes {
-    /// The volume of this claim; made when it is first used.
+    /// Returns the volume of a PVC, creating it on first use.
     pub(crate) fn of(&self, claim_uid: &str) -> Arc<Volume> {
         let known = self.0.lock().unwrap().get(claim_uid).cloned();
         known.unwrap_or_else(|| {

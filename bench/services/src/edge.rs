@@ -1,6 +1,6 @@
-//! What each hop between a client and a validator costs: the same load straight at validators, at full nodes, and through gateways, in
-//! one run and in turn.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends")]
+//! Measures the cost of each hop between a client and a validator. One run alternately sends the same load to
+//! validators, to full nodes and through gateways.
+#![allow(clippy::unwrap_used, reason = "a benchmark that cannot continue panics")]
 
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
@@ -34,15 +34,15 @@ struct Arguments {
     out: PathBuf,
 }
 
-/// Streams of the load, each of another user.
+/// Number of load streams, each from a different user.
 const STREAMS: usize = 12;
 const GATEWAYS: usize = 2;
 const FULL_NODES: u16 = 3;
 const ISSUER: &str = "https://id.example";
-/// 99.9 % of what was offered are to be applied.
+/// Minimum share of the offered transactions that must be applied.
 const APPLIED_SHARE_MIN: f64 = 0.999;
 
-/// Processes by what they are.
+/// Returns the process IDs by role.
 fn groups(stack: &Stack) -> [(&'static str, Vec<u32>); 4] {
     let envoys = stack.envoys.iter().map(bizra_test_support::Process::pid).collect();
     let counters = [&stack.limits, &stack.redis].into_iter().flatten().map(bizra_test_support::Process::pid).collect();
@@ -77,7 +77,7 @@ fn main() -> ExitCode {
     let mut runs = Vec::new();
     for _ in 0..arguments.rounds {
         for (way, targets) in [("validators", &validators), ("full nodes", &full_nodes), ("gateways", &gateways)] {
-            // They are good for five minutes.
+            // Tokens are valid for five minutes.
             let users = (0..STREAMS).map(|user| key.sign(&claims(ISSUER, &format!("user-{user}"))));
             std::fs::write(tokens.path(), users.collect::<Vec<_>>().join("\n")).unwrap();
             let run = measure(&arguments, &stack, way, targets, tokens.path());
@@ -107,7 +107,7 @@ fn main() -> ExitCode {
     if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// One run of the load by one way.
+/// Runs the load once over one route.
 fn measure(arguments: &Arguments, stack: &Stack, way: &str, targets: &[String], tokens: &std::path::Path) -> Value {
     let groups = groups(stack);
     let used = || groups.clone().map(|(name, pids)| (name, pids.into_iter().filter_map(cpu_seconds).sum::<f64>()));

@@ -1,6 +1,6 @@
-//! How fast a chain gets into PostgreSQL and onto the topics of Kafka, beside the same rows and records written by nothing but `COPY` and a
-//! bare producer, in one run and in turn.
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a bench that cannot go on ends")]
+//! Measures how fast a chain is projected into PostgreSQL and Kafka. Each measurement alternates with a baseline that
+//! writes the same rows with `COPY` or the same records with a bare producer.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a benchmark that cannot continue panics")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ const TABLES: [&str; 3] = ["blocks", "transactions", "account_transactions"];
 /// The time limit for one page of the explorer.
 const PAGE_MILLISECONDS_MAX: f64 = 1_000.0;
 
-/// Lowest, middle and highest.
+/// Returns the minimum, median and maximum.
 fn spread(mut seconds: Vec<f64>) -> [f64; 3] {
     seconds.sort_by(f64::total_cmp);
     [seconds[0], seconds[seconds.len() / 2], seconds[seconds.len() - 1]]
@@ -53,12 +53,13 @@ fn metric(port: u16, name: &str) -> Option<f64> {
     Metrics::scrape(port)?.value(name)
 }
 
-/// The server without TLS, as `COPY` is measured.
+/// Returns the server's URL without TLS, because `COPY` is measured without TLS too.
 fn plain(server: &Postgres) -> String {
     format!("{}?sslmode=disable", server.url())
 }
 
-/// Looks until it is stopped, and never sees a part of the chain. How often it has looked is the answer.
+/// Queries the database until stopped, and asserts that the blocks always match the watermark. Returns the number of
+/// queries.
 async fn read(url: String, stopped: Arc<AtomicBool>) -> u64 {
     let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
     tokio::spawn(connection);
@@ -73,10 +74,11 @@ async fn read(url: String, stopped: Arc<AtomicBool>) -> u64 {
     looks
 }
 
-/// Fills PostgreSQL from the first block on, and then copies the same rows into empty tables with the same indexes; seconds of each.
+/// Rebuilds the PostgreSQL projection from the first block, then copies the same rows into empty tables with the same
+/// indexes. Returns the seconds that each step took.
 async fn postgres(chain: &Chain, server: &Postgres, client: &Client, round: usize) -> (f64, f64) {
     let stopped = Arc::new(AtomicBool::new(false));
-    // Before the first one there is nothing to be seen.
+    // There are no tables to read before the first rebuild.
     let reader = (round > 0).then(|| tokio::spawn(read(plain(server), Arc::clone(&stopped))));
     let begun = Instant::now();
     tokio::task::block_in_place(|| chain.run_projection(&["rebuild", "--database", &plain(server)]));
@@ -101,7 +103,7 @@ async fn postgres(chain: &Chain, server: &Postgres, client: &Client, round: usiz
     (projected, copied)
 }
 
-/// Fills the topics and waits until the whole chain is there; seconds.
+/// Projects the whole chain into the topics and returns the seconds that it took.
 fn fill(chain: &Chain, server: &Kafka, height: u64) -> f64 {
     let monitoring = bizra_test_support::free_port();
     let (properties, address) = (server.client(), format!("127.0.0.1:{monitoring}"));
@@ -113,8 +115,8 @@ fn fill(chain: &Chain, server: &Kafka, height: u64) -> f64 {
     begun.elapsed().as_secs_f64()
 }
 
-/// Fills the topics of a new Kafka, and then sends the same records to another topic as fast as they go. Before, both are done once: a broker
-/// is slow at first.
+/// Fills the topics of a new Kafka broker, then sends the same records to another topic as fast as possible. The topics
+/// are filled once beforehand, because a new broker is slow.
 async fn kafka(chain: &Chain, height: u64) -> (f64, f64) {
     let server = Kafka::start("devnet-opaque");
     tokio::task::block_in_place(|| fill(chain, &server, height));
@@ -132,7 +134,7 @@ async fn kafka(chain: &Chain, height: u64) -> (f64, f64) {
     let begun = Instant::now();
     for record in &records {
         let (key, payload) = (record.key().unwrap(), record.payload().unwrap());
-        // The client takes them away with every record: whoever sends some makes them one by one.
+        // The client consumes the headers with each record, so every producer has to allocate them per record.
         let headers = record.headers().unwrap().clone();
         let mut message = BaseRecord::to("plain").key(key).payload(payload).headers(headers);
         while let Err((error, back)) = producer.send(message) {
@@ -145,7 +147,7 @@ async fn kafka(chain: &Chain, height: u64) -> (f64, f64) {
     (projected, begun.elapsed().as_secs_f64())
 }
 
-/// The longest that the store is behind, seconds, while the chain is under load.
+/// Returns the projection's maximum lag, in seconds, while the chain is under load.
 async fn live(chain: &Chain, server: &Postgres, rate: u32) -> f64 {
     let monitoring = bizra_test_support::free_port();
     let address = format!("127.0.0.1:{monitoring}");
@@ -155,7 +157,7 @@ async fn live(chain: &Chain, server: &Postgres, rate: u32) -> f64 {
     let mut lag = 0.0_f64;
     while begun.elapsed() < Duration::from_secs(20) {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        // The first blocks are those that came before.
+        // Skip the initial catch-up with earlier blocks.
         if begun.elapsed() > Duration::from_secs(5) {
             lag = lag.max(metric(monitoring, "bizra_projection_lag_seconds").unwrap_or(f64::INFINITY));
         }
@@ -164,7 +166,7 @@ async fn live(chain: &Chain, server: &Postgres, rate: u32) -> f64 {
     lag
 }
 
-/// Milliseconds that the explorer's pages take at the node, by their paths.
+/// Returns the response times of the node's explorer pages, in milliseconds, by path.
 fn pages(chain: &Chain) -> Vec<(String, [f64; 3])> {
     let port = chain.rest_port(4);
     ["/explorer", "/explorer/blocks/2", "/explorer/validators", "/explorer/parameters"]

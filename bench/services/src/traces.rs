@@ -1,10 +1,12 @@
-//! What traces cost: two chains, of which one sends spans to a real Jaeger on the same processors, get more than they can take at once.
+//! Measures the overhead of tracing. Two chains are saturated with load, and one of them sends spans to a real Jaeger
+//! on the same CPUs.
 //!
-//! The load records its trace, so that every block has spans, not one in a hundred. From one second to the next a machine's speed changes by more
-//! than traces cost. So the chains take turns many times a second, each with all processors while the other one is stopped.
+//! The load's trace is sampled, so every block has spans instead of one in a hundred. A machine's speed varies from
+//! second to second by more than tracing costs. The chains therefore alternate many times per second: one has all CPUs
+//! while the other is suspended.
 //!
-//! With `CONTROL=1` neither sends spans: what differs then is the error of the method.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on stops and says where")]
+//! With `CONTROL=1`, neither chain sends spans, and the remaining difference is the error of the method.
+#![allow(clippy::unwrap_used, reason = "a benchmark that cannot continue panics")]
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStderr, Stdio};
@@ -15,11 +17,11 @@ use bizra_monitoring_tests::Jaeger;
 use bizra_projections::Chain;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Offered for a second; it has to be more than the machine finalises.
+/// Transactions per second, offered for one second. This must exceed what the machine can finalize.
 const RATE: u32 = 40_000;
-/// Pairs of runs on the same chains. Those of a process are alike by chance, too.
+/// Pairs of runs per start of the chains. Runs in the same processes are correlated, so the chains are restarted.
 const PAIRS_A_START: usize = 5;
-/// Far less than the timers of a view.
+/// Duration of a time slice. It is far shorter than the view timeouts.
 const TURN: Duration = Duration::from_millis(25);
 
 /// A chain with its load.
@@ -27,19 +29,19 @@ struct Run {
     load: Child,
     complaints: BufReader<ChildStderr>,
     nodes: Vec<u32>,
-    /// Of all its turns.
+    /// Total duration of its time slices.
     time: Duration,
 }
 
 impl Run {
-    /// Stops the load when it has signed everything.
+    /// Starts the load generator and suspends it once it has signed all transactions.
     fn prepare(chain: &Chain, rate: u32, trace: &str) -> Self {
         let mut load = chain.load_command(rate, 2_000, 1);
         load.args(["--drain", "120"]).env("TRACEPARENT", format!("00-{trace}-b7ad6b7169203331-01"));
         let mut load = load.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut complaints = BufReader::new(load.stderr.take().unwrap());
         let begins = (&mut complaints).lines().any(|line| line.unwrap().starts_with("submitting"));
-        // Until it has started its clock.
+        // Give it time to start its clock.
         std::thread::sleep(Duration::from_millis(10));
         send(load.id(), Signal::STOP);
         let run = Self { load, complaints, nodes: chain.processes(), time: Duration::ZERO };
@@ -53,7 +55,7 @@ impl Run {
         }
     }
 
-    /// Lets it work for a turn; false if all is final.
+    /// Runs the chain for one time slice. Returns `false` if all transactions are final.
     fn take_turn(&mut self) -> bool {
         if let Some(status) = self.load.try_wait().unwrap() {
             assert!(status.success(), "{}", std::io::read_to_string(&mut self.complaints).unwrap());
@@ -78,24 +80,24 @@ impl Drop for Run {
     }
 }
 
-/// Who has ended needs none.
+/// Sends a signal, ignoring a process that has exited.
 fn send(process: u32, signal: Signal) {
     let _ = kill_process(Pid::from_raw(process.cast_signed()).unwrap(), signal);
 }
 
-/// The number in a variable of the environment.
+/// Reads a number from an environment variable.
 fn setting(name: &str, default: u32) -> u32 {
     std::env::var(name).map_or(default, |number| number.parse().unwrap())
 }
 
-/// Transactions a second of each chain under this trace.
+/// Returns each chain's transactions per second under this trace ID.
 fn throughputs(chains: &[Chain; 2], trace: &str) -> [f64; 2] {
     let rate = setting("RATE", RATE);
     let mut runs = std::thread::scope(|scope| {
         let runs = chains.each_ref().map(|chain| scope.spawn(move || Run::prepare(chain, rate, trace)));
         runs.map(|run| run.join().unwrap())
     });
-    // Until all of both loads is due.
+    // Wait until all transactions of both loads are due.
     std::thread::sleep(Duration::from_millis(1_200));
     for run in &runs {
         run.signal(Signal::STOP);
@@ -109,7 +111,7 @@ fn main() {
     let collector = (setting("CONTROL", 0) == 0).then(|| jaeger.collector());
     let mut pairs = Vec::new();
     for start in 0..setting("STARTS", 10) as usize {
-        // Each is the first to start, and to have its turn, every other time.
+        // Alternate which chain starts first and gets the first time slice.
         let mut collectors = [None, collector.as_deref()];
         collectors.rotate_left(start % 2);
         let chains = collectors.map(Chain::start_traced);

@@ -1,4 +1,4 @@
-//! One namespace with a kubelet and an operator of its own, in which one plan is carried out.
+//! The test bed for one plan: a namespace with a dedicated operator and simulated kubelet.
 
 use std::{
     collections::BTreeMap,
@@ -42,16 +42,17 @@ use crate::{
     world::{self, Leaves, World},
 };
 
-/// Nothing was written for so long: it is at rest.
+/// The operator is idle after this long without a write.
 const QUIET: Duration = Duration::from_millis(700);
-/// The same where a reference ends: longer than the operator lets an object rest before a change brings it back.
+/// The idle period at the end of a reference run. It is longer than the operator's delay before it reconciles a changed
+/// object again.
 const REST: Duration = Duration::from_secs(3);
-/// Time between two looks at everything.
+/// Interval between reads of the namespace.
 const LOOK: Duration = Duration::from_millis(250);
-/// How long the operator has to reach an end without a fault.
+/// Timeout for the operator to reach a target state without a fault.
 const PATIENCE: Duration = Duration::from_mins(6);
 
-/// What is wanted of one run and what came of it.
+/// The trace and final state of one run without a fault.
 pub(crate) struct Passage {
     pub leaves: Leaves,
     pub created: BTreeMap<String, usize>,
@@ -60,13 +61,13 @@ pub(crate) struct Passage {
     pub events: Vec<String>,
 }
 
-/// What came of a plan.
+/// The result of a plan.
 pub(crate) enum Outcome {
-    /// The same end as without the fault; so long after it.
+    /// The run reached the reference state, this long after the fault.
     Converged(Duration),
-    /// The same end, but the place of the fault was not met.
+    /// The run reached the reference state, but never reached the injection point.
     Unmet,
-    /// Something else; what was written is beside it.
+    /// The run failed. Holds the problems found and the log of writes.
     Failed(Vec<String>, Vec<String>),
 }
 
@@ -81,7 +82,7 @@ struct Bed<'a> {
     operator: Stopper,
 }
 
-/// Carries out a workload without a fault.
+/// Runs a workload without a fault.
 pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
     let mut bed = Bed::new(workload, Mode::Calm, None).await?;
     let before = bed.begin().await?;
@@ -102,7 +103,7 @@ pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
     Ok(passage)
 }
 
-/// Carries out a plan.
+/// Runs a plan.
 pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Reference, patience: Duration) -> Outcome {
     let mut bed = match Bed::new(workload, plan.mode, plan.place.clone()).await {
         Ok(bed) => bed,
@@ -137,7 +138,7 @@ impl<'a> Bed<'a> {
         loop {
             match world::read(&self.run.admin, &self.run.namespace).await {
                 Ok(world) => return Ok(world),
-                // An API server that has just started, or has much to do.
+                // The API server has just started or is busy.
                 Err(_) if tries < 20 => tries += 1,
                 Err(error) => return Err(format!("cannot read the namespace: {error}")),
             }
@@ -145,7 +146,7 @@ impl<'a> Bed<'a> {
         }
     }
 
-    /// Brings about the beginning and makes the change; returns what there was before.
+    /// Sets up the initial state and applies the change. Returns the state before the change.
     async fn begin(&self) -> Result<World, String> {
         let (run, kubelet) = (&self.run, &self.kubelet);
         let failed = |error: kube::Error| format!("the user's change failed: {error}");
@@ -160,7 +161,7 @@ impl<'a> Bed<'a> {
         Ok(before)
     }
 
-    /// Waits until it is so and nothing is written any more.
+    /// Waits until the predicate holds and the operator has stopped writing.
     async fn settle(&self, what: &str, quiet: Duration, is_so: impl Fn(&World) -> bool) -> Result<(), String> {
         let started = Instant::now();
         let mut so_since = None;
@@ -191,7 +192,7 @@ impl<'a> Bed<'a> {
         self.run.seen().last_write.is_none_or(|at| at.elapsed() >= quiet)
     }
 
-    /// No rule was broken, and nobody else has given up.
+    /// Checks that no invariant was violated and no background task has exited.
     fn check(&self) -> Result<(), String> {
         for (name, task) in
             [("kubelet", &self.kubelet_task), ("watchdog", &self.watchdog), ("operator", &self.operator)]
@@ -203,7 +204,7 @@ impl<'a> Bed<'a> {
         self.run.seen().violations.first().map_or(Ok(()), |violation| Err(violation.clone()))
     }
 
-    /// What the successor of an operator that has died is shown at first, if not the world as it is.
+    /// Returns the stale view, if any, that the successor of a crashed operator sees at first.
     fn former(&self) -> Option<Former> {
         let seen = self.run.seen();
         let version = match self.run.mode() {
@@ -214,13 +215,14 @@ impl<'a> Bed<'a> {
         Some(Former { version, until: Instant::now() + DELAY })
     }
 
-    /// A new operator; the one before is gone.
+    /// Replaces the operator with a new one.
     fn restart(&mut self, former: Option<Former>) {
         self.run.seen().ignores_events = true;
         (self.proxy, self.operator) = start(&self.run, former);
     }
 
-    /// Until everything is as in the reference, at rest. None if the fault was not met.
+    /// Waits until the state matches the reference and the operator is idle. Returns `None` if the fault was never
+    /// injected.
     async fn converge(&mut self, reference: &Reference, patience: Duration) -> Result<Option<Duration>, Vec<String>> {
         let before = self.begin().await.map_err(|why| vec![why])?;
         let mut is_ended = !self.workload.ends_with_start;
@@ -271,13 +273,13 @@ impl<'a> Bed<'a> {
                 return Err(wrong);
             }
             if tokio::time::timeout(LOOK, self.proxy.died.notified()).await.is_ok() {
-                // Told once more, to be met above.
+                // Restore the notification, which the top of the loop handles.
                 self.proxy.died.notify_one();
             }
         }
     }
 
-    /// True unless the fault still goes on.
+    /// Whether no fault is in effect.
     fn is_over(&self) -> bool {
         let seen = self.run.seen();
         let Some(hit_at) = seen.hit_at else { return true };
@@ -288,12 +290,12 @@ impl<'a> Bed<'a> {
         }
     }
 
-    /// Leaves nothing running; what is in the namespace goes in its own time.
+    /// Stops all tasks. The namespace is deleted in the background.
     async fn end(self) {
         let Self { run, operator, kubelet_task, watchdog, .. } = self;
         drop((operator, kubelet_task, watchdog));
         let namespaces: Api<Namespace> = Api::all(run.admin.clone());
-        // A cluster that ends with this process is not worth a failure.
+        // The cluster ends with this process, so a failed deletion does not matter.
         let _ = namespaces.delete(&run.namespace, &DeleteParams::background()).await;
     }
 }
@@ -301,7 +303,7 @@ impl<'a> Bed<'a> {
 fn uneven(what: &str, expected: &BTreeMap<String, Option<usize>>, found: &BTreeMap<String, usize>) -> Vec<String> {
     let kinds = expected.keys().chain(found.keys()).collect::<std::collections::BTreeSet<_>>();
     let uneven = kinds.into_iter().filter_map(|kind| {
-        // None is a number that differs without a fault, too.
+        // `None` marks a count that also varies without a fault.
         let wanted = expected.get(kind).copied().unwrap_or(Some(0))?;
         let found = found.get(kind).copied().unwrap_or(0);
         (wanted != found).then(|| format!("{what} {found} {kind} instead of {wanted}"))
@@ -312,10 +314,10 @@ fn uneven(what: &str, expected: &BTreeMap<String, Option<usize>>, found: &BTreeM
 fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
     let proxy = Proxy::new(run, cluster().operator(), former);
     let settings = Settings {
-        // A namespace of its own, so that no other plan's operator sweeps what is in it.
+        // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
         operator_namespace: run.namespace.clone(),
         default_image: parse_image("localhost/bizra:dev"),
-        // Nothing may depend on the periodic look.
+        // No behavior may depend on the periodic reconcile.
         status_interval: Duration::from_mins(30),
         namespaces: vec![run.namespace.clone()],
         concurrency: 4,
@@ -333,7 +335,8 @@ fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
     (proxy, Stopper(operator))
 }
 
-/// A namespace in which the operator may do what it may in its own, too, and whose volumes can grow.
+/// Creates a namespace in which the operator has the same permissions as in its own, and in which volumes can be
+/// expanded.
 async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
     let namespace = Namespace {
         metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
@@ -351,7 +354,7 @@ async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
         ..StorageClass::default()
     };
     match Api::<StorageClass>::all(admin.clone()).create(&PostParams::default(), &class).await {
-        // Another plan was first.
+        // Another plan has already created it.
         Err(kube::Error::Api(status)) if status.code == 409 => {}
         other => drop(other?),
     }
@@ -359,7 +362,7 @@ async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
     copy::<RoleBinding>(admin, name).await
 }
 
-/// Copies what the operator has in its own namespace.
+/// Copies all objects of kind `K` from the operator's namespace.
 async fn copy<K>(admin: &Client, namespace: &str) -> Result<(), kube::Error>
 where
     K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>

@@ -1,4 +1,4 @@
-//! Carries out plans, several at a time, and keeps what came of them, so that a campaign that was stopped goes on.
+//! Runs plans concurrently and stores their results, so that an interrupted campaign can resume.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -21,40 +21,40 @@ use crate::{
     workload::{self, Workload},
 };
 
-/// How long a plan may take from its last fault to the end that the reference has.
+/// Timeout for a plan to reach the reference state after its last fault.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// What is carried out.
+/// Selects the plans to run.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// About so many plans; all without.
+    /// Approximate number of plans to run, or `None` for all.
     pub limit: Option<usize>,
     /// Only plans whose names match.
     pub only: Option<Regex>,
-    /// Only these workloads; all if it is empty.
+    /// The workloads to run. An empty list selects all.
     pub workloads: Vec<String>,
-    /// Plans at a time.
+    /// Number of concurrent plans.
     pub jobs: usize,
-    /// Where results are kept and gone on from; without, nothing is kept.
+    /// Directory in which results are stored and from which a campaign resumes. With `None`, nothing is stored.
     pub folder: Option<PathBuf>,
 }
 
-/// What came of a campaign.
+/// The results of a campaign.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// By mode: plans that converged, whose place was not met, and that failed.
+    /// Counts by mode of plans that converged, never reached their injection point, and failed.
     pub modes: BTreeMap<&'static str, [usize; 3]>,
     /// The same by workload.
     pub workloads: BTreeMap<&'static str, [usize; 3]>,
-    /// Names of what failed, and how.
+    /// Names of the failed plans, with the problems found.
     pub failures: Vec<(String, Vec<String>)>,
-    /// From the last fault to the end, of those that converged.
+    /// Time from the last fault to the final state, for each plan that converged.
     pub recoveries: Vec<Duration>,
-    /// Plans that an earlier campaign had carried out.
+    /// Number of plans whose results come from an earlier campaign.
     pub kept: usize,
     /// Plans that failed in an earlier campaign of the same build and converged in a later one.
     pub unsteady: BTreeSet<String>,
-    /// What it took.
+    /// Duration of the campaign.
     pub elapsed: Duration,
 }
 
@@ -76,12 +76,12 @@ const UNMET: &str = "unmet";
 const FAILED: &str = "failed";
 
 impl Summary {
-    /// True if nothing failed and something was carried out.
+    /// Whether no plan failed and at least one converged.
     pub fn is_clean(&self) -> bool {
         self.failures.is_empty() && self.count(0) > 0
     }
 
-    /// How many of all plans converged (0), were not met (1) or failed (2).
+    /// Returns the number of plans that converged (0), never reached their injection point (1) or failed (2).
     pub fn count(&self, outcome: usize) -> usize {
         self.modes.values().map(|counts| counts[outcome]).sum()
     }
@@ -136,7 +136,7 @@ impl fmt::Display for Summary {
     }
 }
 
-/// The workloads that are meant; they are there as long as the process.
+/// Returns the selected workloads, which live until the process exits.
 pub(crate) fn workloads(names: &[String]) -> &'static [Workload] {
     let mut all = workload::all();
     all.retain(|workload| names.is_empty() || names.iter().any(|name| name == workload.name));
@@ -175,7 +175,7 @@ pub(crate) fn plans_of(workloads: &'static [Workload], references: &HashMap<Stri
         .collect()
 }
 
-/// Carries out a plan; a panic is a failure of the plan.
+/// Runs a plan. A panic counts as a failure of the plan.
 pub(crate) async fn carry_out(
     plan: Plan,
     workload: &'static Workload,
@@ -188,7 +188,7 @@ pub(crate) async fn carry_out(
     (name, outcome)
 }
 
-/// Carries out a campaign.
+/// Runs a campaign.
 pub async fn conduct(settings: &Settings) -> Summary {
     let started = Instant::now();
     let workloads = workloads(&settings.workloads);
@@ -219,7 +219,7 @@ pub async fn conduct(settings: &Settings) -> Summary {
         summary.kept += 1;
         false
     });
-    // Workloads and modes mixed: what is alike would wait for the same at the same time.
+    // Shuffle workloads and modes, because similar plans would all wait for the same thing at the same time.
     let total = plans.len();
     let order = |index: usize| (index * 7919) % total.max(1);
     let mut plans: Vec<(usize, Plan)> =
@@ -273,7 +273,7 @@ impl Line {
     }
 }
 
-/// Results in a folder. They are those of one build: of another one nothing is taken over.
+/// The stored results of one build. Results of another build are discarded.
 struct Store {
     folder: PathBuf,
 }
@@ -304,18 +304,18 @@ impl Store {
 
     fn lines(&self) -> Vec<Line> {
         let Ok(file) = File::open(self.folder.join("results.jsonl")) else { return Vec::new() };
-        // The last line may be half of one.
+        // The last line may be incomplete.
         let lines = BufReader::new(file).lines().map_while(Result::ok);
         lines.filter_map(|line| serde_json::from_str::<Line>(&line).ok()).collect()
     }
 
-    /// What has converged. Everything else is tried again.
+    /// Returns the plans that converged. All others are run again.
     fn done(&self) -> HashMap<String, Line> {
         let lines = self.lines().into_iter();
         lines.filter(|line| line.outcome == CONVERGED).map(|line| (line.plan.clone(), line)).collect()
     }
 
-    /// What has failed, and converged when it was tried again: a fault that comes now and then.
+    /// Returns the flaky plans: those that failed and then converged on a retry.
     fn unsteady(&self) -> BTreeSet<String> {
         let done = self.done();
         let failed = self.lines().into_iter().filter(|line| line.outcome == FAILED).map(|line| line.plan);
@@ -328,7 +328,7 @@ impl Store {
     }
 }
 
-/// Tells one build of this program, operator included, from another.
+/// Returns an ID for this build of the binary, which includes the operator.
 fn build() -> String {
     let mut hasher = std::hash::DefaultHasher::new();
     hasher.write(&std::fs::read("/proc/self/exe").expect("the executable is readable"));

@@ -1,4 +1,4 @@
-//! Plants one bug after the other into the operator, and carries out the plans that should find it.
+//! Injects bugs into the operator one at a time, and runs the plans that should detect each.
 
 use std::{
     collections::BTreeSet,
@@ -14,10 +14,10 @@ use crate::{
     plan::Plan,
 };
 
-/// How long a plan may take; a bug shows as an end that is never reached.
+/// Timeout of a plan. A bug shows up as a final state that is never reached.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Which plans should find a bug: what their names begin with.
+/// Returns the name prefixes of the plans that should detect a bug.
 fn plans_for(bug: Bug) -> &'static [&'static str] {
     match bug {
         Bug::DeletionUnbound => &["pool-scale-down/calm"],
@@ -40,7 +40,7 @@ fn plans_for(bug: Bug) -> &'static [&'static str] {
     }
 }
 
-/// What found a bug.
+/// The plan that detected a bug, and the problem that it reported.
 struct Finding {
     plan: Plan,
     how: String,
@@ -50,8 +50,8 @@ fn is_for(plan: &Plan, bug: Bug) -> bool {
     plans_for(bug).iter().any(|begin| plan.name().starts_with(begin))
 }
 
-/// Plants these bugs (all, if none is named), so many plans at a time; true if each was found, and no plan that found one fails
-/// without it.
+/// Injects the named bugs, or all bugs if `names` is empty, and runs `jobs` plans concurrently. Returns `true` if every
+/// bug was detected and the detecting plans pass without the bug.
 pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let bugs: Vec<Bug> = Bug::ALL
         .iter()

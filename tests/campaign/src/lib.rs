@@ -1,18 +1,20 @@
-//! A campaign against the operator: every write and every event of its work is, in a run of its own, the place of a fault.
+//! A fault-injection campaign against the operator. Every write and every watch event is the injection point of a
+//! separate run.
 //!
-//! 1. *Reference.* Each workload is run twice without a fault: writes and told events are its trace, and what it ends
-//!    in is what every plan has to end in.
-//! 2. *Plans.* `plan` derives from the trace, for each write, crashes before and after it, lost answers, refused
-//!    connections and watches that hang or show a former world, and for each event, that a watch does not tell it.
-//! 3. *Oracles.* The masked end (`world`) and the numbers of objects made and ended per kind are those of the reference; and
-//!    at all times what is deleted, evicted or overwritten is bound to what was observed, no volume goes that nobody asked for,
-//!    no two pods share a volume, no pod comes before what it rests on, and one validator is down at most.
+//! 1. *Reference.* Each workload runs twice without a fault. Its writes and watch events form its trace, and every plan
+//!    must reach its final state.
+//! 2. *Plans.* `plan` derives faults from the trace. For each write, these are crashes before and after it, lost
+//!    responses, refused connections, and watches that stall or show stale state. For each event, a watch drops it.
+//! 3. *Oracles.* The masked final state (`world`) and the counts of created and deleted objects per kind must match the
+//!    reference. These invariants must hold at all times: deletions, evictions and updates have a precondition on the
+//!    observed object; no volume is deleted unless the user requested it; no two pods share a volume; no pod is created
+//!    before its dependencies; and at most one validator is down.
 //!
-//! What is real: etcd, kube-apiserver, garbage collector, disruption controller, and the operator with its own rights, all of it but
-//! the election. Kubelet and nodes are the ones of the operator's tests. Each plan has a namespace with an operator of
-//! its own, so many of them wait at the same time.
+//! These parts are real: etcd, kube-apiserver, the garbage collector, the disruption controller, and the operator with
+//! its RBAC permissions but without leader election. The kubelet and the nodes are the simulations from the operator's
+//! tests. Each plan has a dedicated namespace and operator, so many plans can run concurrently.
 
-// A test that cannot go on stops and says where.
+// A test that cannot continue panics, which shows the location.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod bed;

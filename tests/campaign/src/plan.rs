@@ -1,30 +1,30 @@
-//! Plans: one fault at one place of what an undisturbed run has done. All of them are derived from the trace of such runs, and
-//! are named by what they hit, so that a plan is the same in the next campaign.
+//! Derives plans from the traces of runs without a fault. A plan is one fault at one injection point. It is named after
+//! that point, so its name is stable across campaigns.
 
 use std::collections::BTreeMap;
 
-/// What goes wrong.
+/// The type of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
-    /// Nothing: a false alarm would show here.
+    /// No fault. This mode detects false alarms.
     Calm,
-    /// A write is done and answered; then the operator dies.
+    /// The write succeeds, the operator receives the response, and then it crashes.
     Seen,
-    /// A write is done; the operator dies before the answer.
+    /// The write succeeds, but the operator crashes before the response.
     Lost,
-    /// The operator dies on the way to a write, which is not done.
+    /// The operator crashes before the write is sent.
     Unsent,
-    /// A write is done, the connection breaks before the answer, and the operator lives.
+    /// The write succeeds, but the connection breaks before the response. The operator keeps running.
     Cut,
-    /// A write is not done, the connection breaks, and the operator lives.
+    /// The connection breaks before the write is applied. The operator keeps running.
     Refused,
-    /// From a write on, the watch of what was written tells nothing for a while.
+    /// From the write on, the watch of the written kind stalls for a while.
     Held,
-    /// The operator dies after a write; for a while its successor's watches tell of the world as it was right before.
+    /// The operator crashes after the write. For a while, its successor's watches show the state just before the write.
     Rewound,
-    /// The same, but as it was before the user's change.
+    /// Like `Rewound`, but the watches show the state before the user's change.
     RewoundFar,
-    /// A watch does not tell of a change, nor of later ones of the same object, until it has to list anew.
+    /// A watch drops an event, and later events of the same object, until it has to relist.
     Missed,
 }
 
@@ -43,7 +43,7 @@ impl Mode {
         Self::Missed,
     ];
 
-    /// In the name of a plan.
+    /// Returns the mode's part of a plan name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Calm => "calm",
@@ -59,23 +59,23 @@ impl Mode {
         }
     }
 
-    /// True if the operator dies of it.
+    /// Whether this fault crashes the operator.
     pub(crate) fn kills(self) -> bool {
         matches!(self, Self::Seen | Self::Lost | Self::Unsent | Self::Rewound | Self::RewoundFar)
     }
 }
 
-/// One fault at one place.
+/// One fault at one injection point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub workload: &'static str,
     pub mode: Mode,
-    /// The write or the event that is hit, such as `create pods/demo-v0`, and the how manyth of its sort since the change.
+    /// The targeted write or event, such as `create pods/demo-v0`, and its occurrence number since the change.
     pub place: Option<(String, usize)>,
 }
 
 impl Plan {
-    /// The same in every campaign.
+    /// Returns a name that is stable across campaigns.
     pub(crate) fn name(&self) -> String {
         let start = format!("{}/{}", self.workload, self.mode.name());
         match &self.place {
@@ -85,12 +85,12 @@ impl Plan {
     }
 }
 
-/// Every plan that a trace has in it.
+/// Derives all plans from a trace.
 pub(crate) fn derive(workload: &'static str, writes: &[String], events: &[String]) -> Vec<Plan> {
     let mut plans = vec![Plan { workload, mode: Mode::Calm, place: None }];
     for place in numbered(writes) {
         let modes = [Mode::Seen, Mode::Lost, Mode::Unsent, Mode::Cut, Mode::Refused, Mode::Held];
-        // A status is nobody's cause to destroy something: other causes are written beside it.
+        // A stale status alone never makes the operator destroy anything, so status writes need no rewind plans.
         let is_status = place.0.ends_with("/status");
         let of_former_worlds = [Mode::Rewound, Mode::RewoundFar].into_iter().filter(|_| !is_status);
         let hit = |mode| Plan { workload, mode, place: Some(place.clone()) };
@@ -100,7 +100,7 @@ pub(crate) fn derive(workload: &'static str, writes: &[String], events: &[String
     plans
 }
 
-/// Each key with the how manyth of its sort it is.
+/// Pairs each key with its occurrence number.
 fn numbered(keys: &[String]) -> Vec<(String, usize)> {
     let mut seen: BTreeMap<&String, usize> = BTreeMap::new();
     keys.iter()
@@ -112,25 +112,25 @@ fn numbered(keys: &[String]) -> Vec<(String, usize)> {
         .collect()
 }
 
-/// What two traces have in common, in the order of the first: the rest is chance.
+/// Returns the entries common to two traces, in the order of the first. The other entries are nondeterministic.
 pub(crate) fn common(one: &[String], other: &[String]) -> Vec<String> {
     let other = numbered(other);
     numbered(one).into_iter().filter(|place| other.contains(place)).map(|(key, _)| key).collect()
 }
 
-/// About so many plans, spread evenly over workloads and modes.
+/// Selects approximately `limit` plans, spread evenly over workloads and modes.
 pub(crate) fn spread(plans: Vec<Plan>, limit: usize) -> Vec<Plan> {
     let mut groups: BTreeMap<(&str, Mode), Vec<Plan>> = BTreeMap::new();
     for plan in plans {
         groups.entry((plan.workload, plan.mode)).or_default().push(plan);
     }
     let mut groups: Vec<Vec<Plan>> = groups.into_values().collect();
-    // What small groups leave is for the large ones.
+    // The share that small groups cannot use goes to the large ones.
     groups.sort_by_key(Vec::len);
     let (mut left, mut number) = (limit, groups.len());
     let mut chosen = Vec::new();
     for (turn, group) in groups.into_iter().enumerate() {
-        // With fewer plans than groups some have none; not always those of the same mode.
+        // With fewer plans than groups, some groups get none. Vary the modes that are skipped.
         let share = if left >= number {
             left / number
         } else {
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_one_run_has_done_is_no_place() {
+    fn a_write_of_only_one_run_is_not_an_injection_point() {
         assert_eq!(common(&keys(&["a", "b", "a"]), &keys(&["c", "a", "b"])), ["a", "b"]);
     }
 

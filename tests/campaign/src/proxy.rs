@@ -1,4 +1,4 @@
-//! The operator's only way to the API server. Notes what goes through, and does to it what the plan says.
+//! A proxy for all of the operator's requests to the API server. It records them and injects the plan's fault.
 
 use std::{
     sync::{
@@ -27,14 +27,14 @@ use crate::{
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The world as it was.
+/// A past resource version that lists return until a deadline.
 #[derive(Clone)]
 pub(crate) struct Former {
     pub version: String,
     pub until: Instant,
 }
 
-/// The way of one operator.
+/// The proxy of one operator instance.
 pub(crate) struct Proxy {
     run: Arc<Run>,
     server: Client,
@@ -51,12 +51,12 @@ impl Proxy {
         Arc::new(Self { run, server, former, is_dead, died, acknowledged })
     }
 
-    /// What the operator is given.
+    /// Returns the client for the operator.
     pub(crate) fn client(self: &Arc<Self>) -> Client {
         Client::new(Way(Arc::clone(self)), "default")
     }
 
-    /// From now on nothing gets through.
+    /// Simulates a crash: no further request passes.
     fn die(&self) {
         self.is_dead.store(true, Ordering::SeqCst);
         self.died.notify_one();
@@ -95,7 +95,7 @@ impl Proxy {
             _ => {}
         }
         self.run.judge(&write).await;
-        // What is on its way arrives, also if the operator dies meanwhile.
+        // A request in flight completes even if the operator crashes in the meantime.
         let this = Arc::clone(&self);
         let sent = tokio::spawn(async move {
             let answer = this.server.send(request).await?;
@@ -121,7 +121,7 @@ impl Proxy {
         let query = request.uri().query().unwrap_or_default().to_owned();
         let has = |parameter: &str| query.split('&').any(|pair| pair.starts_with(parameter));
         let is_watch = has("watch=");
-        // Only what fills caches can be behind: a read without a version is answered from what is agreed.
+        // Only the requests that fill caches can be stale. A read without a resource version is a quorum read.
         if let Some(former) = self.former.as_ref().filter(|former| Instant::now() < former.until) {
             if has("sendInitialEvents=") {
                 return Ok(refusal());
@@ -147,7 +147,7 @@ fn broken() -> BoxError {
     std::io::Error::from(std::io::ErrorKind::ConnectionReset).into()
 }
 
-/// An API server that cannot stream lists.
+/// Returns the response of an API server that does not support streaming lists.
 fn refusal() -> Response<Answer> {
     let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "Invalid", "code": 422});
     let answer = Response::builder().status(422).header("content-type", "application/json");
@@ -190,7 +190,7 @@ struct Metadata {
     name: String,
 }
 
-/// A watch on its way to the operator.
+/// A watch response that is being forwarded to the operator.
 struct Watch {
     run: Arc<Run>,
     plural: String,

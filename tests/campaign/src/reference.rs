@@ -1,4 +1,4 @@
-//! What a workload comes to without a fault, by two runs of it.
+//! Records the reference result of a workload from two runs without a fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +11,13 @@ use crate::{
     world::{Leaves, noise},
 };
 
-/// What every plan of a workload has to come to, and where it can be hit.
+/// The state that every plan of a workload must reach, and the workload's injection points.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Reference {
     pub leaves: Leaves,
     /// Paths that differ between runs without a fault.
     pub noise: BTreeSet<String>,
-    /// Objects made and ended, by kind; none if that differs without a fault, too.
+    /// Counts of created and deleted objects, by kind. `None` marks a count that also varies without a fault.
     pub created: BTreeMap<String, Option<usize>>,
     pub deleted: BTreeMap<String, Option<usize>>,
     pub writes: Vec<String>,

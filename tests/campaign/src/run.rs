@@ -1,5 +1,5 @@
-//! What one plan does to an operator and what the operator does meanwhile: shared by the connections of an operator and of its
-//! successors. Also the rules that hold for every write at any time.
+//! The state of one run, shared by the connections of an operator and its successors: the injected fault and the
+//! operator's activity. This module also checks the invariants that apply to every write.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,13 +17,13 @@ use crate::{
     world::{api, text},
 };
 
-/// How long watches are held back or show a former world, and how long it takes until one that has missed something lists anew.
+/// How long watches stall or show stale state, and how long a watch that dropped an event takes to relist.
 pub(crate) const DELAY: Duration = Duration::from_secs(2);
 
-/// A write on its way to the API server.
+/// A write request to the API server.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
-    /// Verb and place, such as `create pods/demo-v0`.
+    /// The verb and the object, such as `create pods/demo-v0`.
     pub key: String,
     verb: &'static str,
     resource: String,
@@ -32,7 +32,7 @@ pub(crate) struct Write {
 }
 
 impl Write {
-    /// None for an Event: those are best-effort.
+    /// Parses a request. Returns `None` for an Event, because Events are best-effort.
     pub(crate) fn of(method: &Method, path: &str, headers: &HeaderMap, body: &[u8]) -> Option<Self> {
         let body: Value = serde_json::from_slice(body).unwrap_or_default();
         let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
@@ -59,45 +59,45 @@ impl Write {
     }
 }
 
-/// A name without what is another one in each run.
+/// Removes the hashes, which differ in each run, from a name.
 fn without_hashes(name: &str) -> String {
     let is_hash = |part: &&str| part.len() >= 12 && part.bytes().all(|digit| digit.is_ascii_hexdigit());
     name.split('-').filter(|part| !is_hash(part)).collect::<Vec<_>>().join("-")
 }
 
-/// How a write ended.
+/// What the proxy does with a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// As ever.
+    /// Forward it unchanged.
     Go,
-    /// The fault is here.
+    /// Inject the fault.
     Hit(Mode),
 }
 
-/// What has been seen so far.
+/// The observations of a run so far.
 #[derive(Default)]
 pub(crate) struct Seen {
     is_armed: bool,
-    /// Writes since the change, and events told by watches.
+    /// Writes and watch events since the change.
     pub writes: Vec<String>,
     pub events: Vec<String>,
     pub ignores_events: bool,
-    /// The same with their answers, to read when something went wrong.
+    /// The writes with their response codes, for diagnosing a failure.
     pub log: Vec<String>,
     counts: BTreeMap<String, usize>,
-    /// How many objects of a kind were made and ended, by the API server's answers.
+    /// Counts of created and deleted objects by kind, according to the API server's responses.
     pub created: BTreeMap<String, usize>,
     pub deleted: BTreeMap<String, usize>,
     pub violations: BTreeSet<String>,
-    /// When the latest write was asked for.
+    /// When the latest write was requested.
     pub last_write: Option<Instant>,
     pub hit_at: Option<Instant>,
-    /// The kind whose watch is held back, and until when.
+    /// The kind whose watch is stalled, and until when.
     held: Option<(String, Instant)>,
-    /// Version of the world before the user's change, and before the write that was hit.
+    /// The resource versions before the user's change and before the targeted write.
     pub version_at_change: String,
     pub version_at_hit: String,
-    /// The object a watch is silent about.
+    /// The object whose watch events are dropped.
     missed: Option<String>,
     pub has_relisted: bool,
 }
@@ -130,7 +130,7 @@ impl Run {
         self.mode
     }
 
-    /// From now on writes and events count.
+    /// Starts counting writes and events.
     pub(crate) async fn arm(&self) -> Result<(), kube::Error> {
         let version = self.version().await?;
         let mut seen = self.seen();
@@ -139,7 +139,7 @@ impl Run {
         Ok(())
     }
 
-    /// The API server's version of everything.
+    /// Returns the API server's current resource version.
     pub(crate) async fn version(&self) -> Result<String, kube::Error> {
         let maps: Api<ConfigMap> = Api::namespaced(self.admin.clone(), &self.namespace);
         Ok(maps.list(&ListParams::default().limit(1)).await?.metadata.resource_version.unwrap_or_default())
@@ -149,7 +149,7 @@ impl Run {
         self.seen().violations.insert(what);
     }
 
-    /// A write is about to be sent.
+    /// Records a write that is about to be sent, and decides whether to inject the fault.
     pub(crate) fn begin(&self, write: &Write) -> Verdict {
         let mut seen = self.seen();
         seen.last_write = Some(Instant::now());
@@ -178,7 +178,7 @@ impl Run {
         is_first
     }
 
-    /// The API server has answered a write.
+    /// Records the API server's response to a write.
     pub(crate) fn settle(&self, write: &Write, status: StatusCode) {
         let mut seen = self.seen();
         seen.log.push(format!("{} {}", write.key, status.as_u16()));
@@ -193,7 +193,7 @@ impl Run {
         *counted.entry(write.resource.clone()).or_default() += 1;
     }
 
-    /// What a watch tells; false if it is not to be told.
+    /// Records a watch event. Returns `false` if the event must be dropped.
     pub(crate) fn tell(&self, key: &str, place: &str) -> bool {
         let mut seen = self.seen();
         if !seen.is_armed || seen.ignores_events {
@@ -206,21 +206,21 @@ impl Run {
         seen.missed.as_deref() != Some(place)
     }
 
-    /// A watch that has missed something lists anew and is told everything from then on.
+    /// Records that the watch that dropped events is relisting. It receives all events from then on.
     pub(crate) fn relisted(&self) {
         let mut seen = self.seen();
         seen.missed = None;
         seen.has_relisted = true;
     }
 
-    /// Until when the watch of this kind is held back.
+    /// Returns the time until which the watch of this kind is stalled.
     pub(crate) fn held_until(&self, plural: &str) -> Option<Instant> {
         let seen = self.seen();
         let (_, until) = seen.held.as_ref().filter(|(held, until)| held == plural && *until > Instant::now())?;
         Some(*until)
     }
 
-    /// What must never be written, whatever has happened before.
+    /// Checks a write against the invariants that hold regardless of earlier faults.
     pub(crate) async fn judge(&self, write: &Write) {
         let Write { key, verb, resource, body, .. } = write;
         let bound = match *verb {
@@ -252,12 +252,12 @@ impl Run {
     }
 }
 
-/// What one operator has been told that it has made, and not ended since.
+/// The objects whose creation was acknowledged to one operator instance and that it has not deleted since.
 #[derive(Default)]
 pub(crate) struct Acknowledged(Mutex<BTreeSet<String>>);
 
 impl Acknowledged {
-    /// The operator gets this answer.
+    /// Records a response that the operator receives.
     pub(crate) fn note(&self, run: &Run, write: &Write, status: StatusCode, answer: &[u8]) {
         let mut made = self.0.lock().unwrap();
         match write.verb {
@@ -281,7 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_have_a_place_and_events_have_none() {
+    fn writes_have_a_key_and_events_are_ignored() {
         let of = |method: Method, path: &str, body: Value| {
             let write = Write::of(&method, path, &HeaderMap::new(), body.to_string().as_bytes());
             write.map(|write| write.key)

@@ -1,5 +1,5 @@
-//! Looks on as the API server tells of pods, whatever the operator knows: two pods of one claim at a time, or more validators
-//! down than the network survives, are told at once.
+//! Watches pods independently of the operator. It immediately reports two pods that use the same PVC, and more
+//! validators down than the network tolerates.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +20,7 @@ use kube::{
 
 use crate::run::Run;
 
-/// The validators of every workload, and how many of them may be away.
+/// The validators of every workload, and how many of them may be down.
 const VALIDATORS: [&str; 4] = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"];
 const AWAY_MAX: usize = 1;
 

@@ -1,4 +1,5 @@
-//! What users do to networks, nodes and pools: each workload is brought to rest, then changed once.
+//! The workloads: changes that users make to networks, nodes and pools. Each reaches a stable state and then applies
+//! one change.
 
 use bizra_test_support::kubelet::Kubelet;
 use kube::{
@@ -9,39 +10,40 @@ use serde_json::{Value, json};
 
 use crate::world::{World, api, condition, is_settled, of, text};
 
-/// What a user does.
+/// A user's action.
 pub(crate) enum Change {
-    /// Makes this.
+    /// Creates this object.
     Create(Value),
-    /// Changes the object of this plural and name.
+    /// Patches the object with this plural and name.
     Patch(&'static str, &'static str, Value),
-    /// Deletes it.
+    /// Deletes the object with this plural and name.
     Delete(&'static str, &'static str),
-    /// Deletes it, and makes this at once.
+    /// Deletes the object and immediately creates this one.
     Replace(&'static str, &'static str, Value),
-    /// Writes to the nodes until this much of their volumes, in percent, is in use.
+    /// Fills the volumes of these nodes to this percentage.
     Fill(u64, &'static [&'static str]),
 }
 
-/// A change and what comes of it.
+/// A change and its expected result.
 pub(crate) struct Workload {
     pub name: &'static str,
-    /// How the beginning is reached, each step until it is settled.
+    /// Steps that set up the initial state. Each one settles before the next.
     pub initial: Vec<Change>,
     /// The change.
     pub change: Change,
-    /// Whether the end is reached; the world before the change comes first.
+    /// Whether the final state is reached. The arguments are the state before the change and the current state.
     pub is_end: fn(&World, &World) -> bool,
-    /// All validators but one are in sync all the time.
+    /// Whether all validators but one must stay in sync throughout.
     pub voters_stay: bool,
-    /// Somebody has asked for volumes to be deleted.
+    /// Whether the user has requested the deletion of volumes.
     pub may_delete_volumes: bool,
-    /// What a deletion leaves in the operator's own namespace goes when an operator starts: one does at the end.
+    /// Whether to restart the operator at the end. An operator removes at startup what a deletion left in its own
+    /// namespace.
     pub ends_with_start: bool,
 }
 
 impl Change {
-    /// Does it.
+    /// Applies the change.
     pub(crate) async fn carry_out(
         &self,
         admin: &Client,
@@ -105,18 +107,18 @@ fn next_image() -> Value {
     json!({"image": {"repository": "localhost/bizra", "tag": "next"}})
 }
 
-/// Pods whose names begin so run the next image, and there are so many.
+/// Whether exactly `count` pods with this name prefix run the next image.
 fn run_next(world: &World, prefix: &str, count: usize) -> bool {
     let pods = of(world, "pods").filter(|pod| text(pod, "/metadata/name").starts_with(prefix));
     pods.filter(|pod| text(pod, "/spec/containers/0/image") == "localhost/bizra:next").count() == count
 }
 
-/// Names of a plural that begin so.
+/// Counts the objects of a kind with this name prefix.
 fn count(world: &World, plural: &str, prefix: &str) -> usize {
     of(world, plural).filter(|object| text(object, "/metadata/name").starts_with(prefix)).count()
 }
 
-/// Claims whose names begin so and that ask for this size, which they have got.
+/// Counts the PVCs with this name prefix that both request and have this size.
 fn have_size(world: &World, prefix: &str, size: &str) -> usize {
     let claims = of(world, "persistentvolumeclaims");
     let fits = |claim: &&Value| {
@@ -127,13 +129,13 @@ fn have_size(world: &World, prefix: &str, size: &str) -> usize {
     claims.filter(fits).count()
 }
 
-/// Nothing is left but what outlives a network.
+/// Whether only the resources that outlive a network remain.
 fn is_gone(world: &World) -> bool {
     let outlives = ["persistentvolumeclaims/", "configmaps/demo-genesis", "secrets/"];
     world.keys().all(|key| outlives.iter().any(|kept| key.starts_with(kept)))
 }
 
-/// Every pod is controlled by a node that is there, and every one of those by what is there.
+/// Whether every pod, node and other dependent object has an owner that exists.
 fn is_all_owned(world: &World) -> bool {
     let uids: Vec<&str> = world.values().map(|object| text(object, "/metadata/uid")).collect();
     let kinds = ["pods", "bizranodes", "services", "poddisruptionbudgets", "networkpolicies"];
@@ -188,7 +190,7 @@ pub(crate) fn all() -> Vec<Workload> {
             patch("networks", "demo", &json!({"certificates": {"rotation": 1}})),
             |_, now| {
                 let generation = |one| text(one, "/metadata/annotations/bizra.io~1authority-generation");
-                // The seed of the owners is a Secret, too, and has none.
+                // The owners' seed is a Secret too, but has no generation.
                 of(now, "secrets").map(generation).filter(|generation| !generation.is_empty()).eq(["2"])
                     && is_settled(now)
             },
@@ -196,7 +198,7 @@ pub(crate) fn all() -> Vec<Workload> {
         base("network-growth", vec![network(&json!({}))], patch("networks", "demo", &grown()), |_, now| {
             have_size(now, "demo-v", "20Gi") == 4 && is_settled(now)
         }),
-        // How full a volume is wakes nobody; that it may grow does.
+        // Volume usage does not trigger a reconcile, but enabling automatic growth does.
         base(
             "network-fill",
             vec![network(&json!({})), Change::Fill(85, &["demo-v0", "demo-v1"])],

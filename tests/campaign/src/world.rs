@@ -1,8 +1,8 @@
-//! Everything of a namespace, as a test sees it: to ask whether an end is reached, and to compare two ends.
+//! Reads the state of a namespace, to check whether a final state is reached and to compare two final states.
 //!
-//! Two runs never end in the same bytes. What differs by nature is masked: uids become the names of what they stand for (so
-//! that a reference to the wrong object still shows), versions, times, addresses, keys and hashes go. What else differs
-//! between two runs without a fault is noise, and found by comparing them.
+//! Two runs never end in identical objects, so inherently variable values are masked. UIDs become the names of their
+//! objects, so that a reference to the wrong object still shows. Versions, times, addresses, keys and hashes are
+//! removed. Any other difference between two runs without a fault is noise, which comparing those runs identifies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub(crate) type World = BTreeMap<String, Value>;
 /// Values by path, such as `pods/demo-v0/status/phase`.
 pub(crate) type Leaves = BTreeMap<String, String>;
 
-/// Every kind the operator makes or is told by.
+/// Returns every kind that the operator creates or watches.
 pub(crate) fn kinds() -> [ApiResource; 10] {
     [
         ApiResource::erase::<Network>(&()),
@@ -40,13 +40,13 @@ pub(crate) fn kinds() -> [ApiResource; 10] {
     ]
 }
 
-/// The objects of a kind, by its plural.
+/// Returns the API for a kind, given its plural.
 pub(crate) fn api(client: &Client, namespace: &str, plural: &str) -> Api<DynamicObject> {
     let kind = kinds().into_iter().find(|kind| kind.plural == plural).expect("workloads use only listed kinds");
     Api::namespaced_with(client.clone(), namespace, &kind)
 }
 
-/// Reads everything.
+/// Reads all objects in the namespace.
 pub(crate) async fn read(client: &Client, namespace: &str) -> Result<World, kube::Error> {
     let mut world = World::new();
     for kind in kinds() {
@@ -65,7 +65,7 @@ pub(crate) fn of<'a>(world: &'a World, plural: &str) -> impl Iterator<Item = &'a
     world.iter().filter(move |(key, _)| key.starts_with(&prefix)).map(|(_, object)| object)
 }
 
-/// The text at this path.
+/// Returns the string at this JSON pointer, or an empty string.
 pub(crate) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
     object.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
@@ -77,7 +77,7 @@ pub(crate) fn condition<'a>(object: &'a Value, type_: &str) -> (&'a str, &'a str
     found.map_or(("", ""), |found| (text(found, "/status"), text(found, "/reason")))
 }
 
-/// True if every Network, node and pool says of its present spec that nothing is left to do.
+/// Whether every Network, node and pool reports that its current spec is fully reconciled.
 pub(crate) fn is_settled(world: &World) -> bool {
     let is = |object: &Value, type_: &str, status: &str| ["", status].contains(&condition(object, type_).0);
     ["networks", "bizranodes", "nodepools"].iter().flat_map(|plural| of(world, plural)).all(|object| {
@@ -90,7 +90,7 @@ pub(crate) fn is_settled(world: &World) -> bool {
     })
 }
 
-/// What cannot be compared anywhere.
+/// Field names that are never compared.
 const NEVER: &[&str] = &[
     "clusterIP",
     "clusterIPs",
@@ -104,11 +104,11 @@ const NEVER: &[&str] = &[
     "podIP",
     "podIPs",
     "resourceVersion",
-    // Of the Network's status, written with its height.
+    // Part of the Network's status, written together with its height.
     "validatorSet",
 ];
 
-/// Everything of a world that two ends can be compared by.
+/// Returns the comparable values of a state.
 pub(crate) fn masked(world: &World, namespace: &str) -> Leaves {
     let uids = world.iter().map(|(key, object)| (text(object, "/metadata/uid").to_owned(), key.clone())).collect();
     let mask = Mask { namespace, uids };
@@ -116,7 +116,7 @@ pub(crate) fn masked(world: &World, namespace: &str) -> Leaves {
     for (key, object) in world {
         let mut object = object.clone();
         if key.starts_with("poddisruptionbudgets/") {
-            // Its controller is in its own time.
+            // The disruption controller updates the status asynchronously.
             object["status"] = Value::Null;
         }
         if let Some(generation) = object.pointer("/status/observedGeneration").cloned() {
@@ -137,7 +137,7 @@ pub(crate) fn masked(world: &World, namespace: &str) -> Leaves {
 
 struct Mask<'a> {
     namespace: &'a str,
-    /// What uids stand for.
+    /// Object keys by UID.
     uids: BTreeMap<String, String>,
 }
 
@@ -200,13 +200,13 @@ fn is_time(text: &str) -> bool {
     text.len() >= 20 && text.ends_with('Z') && text.parse::<k8s_openapi::jiff::Timestamp>().is_ok()
 }
 
-/// Paths at which two ends differ.
+/// Returns the paths at which two final states differ.
 pub(crate) fn noise(one: &Leaves, other: &Leaves) -> BTreeSet<String> {
     let paths: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
     paths.into_iter().filter(|path| one.get(*path) != other.get(*path)).cloned().collect()
 }
 
-/// What is otherwise than expected, noise aside.
+/// Describes the differences from the expected state, ignoring noise.
 pub(crate) fn differences(expected: &Leaves, found: &Leaves, noise_paths: &BTreeSet<String>) -> Vec<String> {
     let value = |leaves: &Leaves, path: &String| leaves.get(path).cloned().unwrap_or_else(|| "(nothing)".to_owned());
     noise(expected, found)
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_by_nature_is_masked_and_a_reference_to_another_object_is_not() {
+    fn variable_values_are_masked_but_a_wrong_reference_is_not() {
         let (one, two) = ("0a77b7c6-0000-4000-8000-0123456789ab", "1a77b7c6-0000-4000-8000-0123456789cd");
         assert_eq!(end(one, one, "Running"), end(two, two, "Running"));
         let nothing = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! What all parts of a run share: options, chance, what was found, and the wish to stop.
+//! The state shared by all parts of a run: options, the random generator, findings and the interrupt flag.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use bizra_test_support::random::Random;
 use crate::FaultError;
 use crate::leftovers::Leftovers;
 
-/// Findings kept in full; the rest is counted.
+/// Maximum number of findings that are stored. Further findings are only counted.
 const FINDINGS_MAX: usize = 100;
 
-/// What a run is made of.
+/// The options of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) node: PathBuf,
@@ -22,7 +22,7 @@ pub(crate) struct Options {
     pub(crate) rate: u32,
 }
 
-/// A run under way.
+/// A run in progress.
 pub(crate) struct Campaign {
     pub(crate) options: Options,
     pub(crate) random: Random,
@@ -37,7 +37,7 @@ impl Campaign {
         Self { options, random: Random::new(seed), leftovers, interrupted, findings: Vec::new(), count: 0 }
     }
 
-    /// Something that must not be.
+    /// Records a violation.
     pub(crate) fn found(&mut self, what: String) {
         self.count += 1;
         if self.findings.len() < FINDINGS_MAX {
@@ -50,7 +50,7 @@ impl Campaign {
         (&self.findings, self.count)
     }
 
-    /// Sleeps, but not when somebody wants the run to end.
+    /// Sleeps, or returns an error as soon as the run is interrupted.
     pub(crate) fn pause(&self, time: Duration) -> Result<(), FaultError> {
         let until = Instant::now() + time;
         loop {

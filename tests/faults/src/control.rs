@@ -1,9 +1,9 @@
-//! The arms of the experiment: two ways to keep a signing record, run by processes of their own on the volumes that lose
-//! power. One is the product's; the other is the common one, a new file renamed over the old one without a sync, and must
-//! lose something, or the cuts prove nothing.
+//! The control experiment for power cuts. Separate processes keep a signing record in two ways (the arms) on the
+//! volumes that lose power. One arm is the product's method. The other is the common method of renaming a new file over
+//! the old one without a sync. That arm must lose data, or the cuts prove nothing.
 //!
-//! Each process records one number after another and says each on its standard output when it is recorded; the last one
-//! said is what it acknowledged.
+//! Each process records consecutive numbers and prints each one to standard output after recording it. The last number
+//! printed is the last one acknowledged.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use crate::FaultError;
 use crate::leftovers::Leftovers;
 use crate::record::Remembered;
 
-/// Time between two numbers: a busy validator's.
+/// Interval between two numbers, similar to the vote interval of a busy validator.
 const PACE: Duration = Duration::from_millis(10);
 
 /// A way to keep a signing record.
@@ -46,7 +46,7 @@ impl Arm {
         }
     }
 
-    /// The last number on the disk; none if there is no record any more.
+    /// Returns the last number on disk, or `None` if the record is lost.
     fn recorded(self, file: &Path) -> Option<u64> {
         match self {
             Self::Slots => Some(Remembered::read(file).ok()?.votes.last().map_or(0, |vote| vote.1)),
@@ -114,12 +114,12 @@ pub(crate) struct Recorder {
     acknowledged: Arc<AtomicU64>,
 }
 
-/// What a cut did to a record.
+/// The effect of a power cut on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
     pub(crate) arm: Arm,
     pub(crate) acknowledged: u64,
-    /// None if no record was left.
+    /// `None` if the record was lost.
     pub(crate) recorded: Option<u64>,
 }
 
@@ -159,7 +159,7 @@ impl Recorder {
 
     fn signal(&self, signal: Signal) {
         if let Some(process) = Pid::from_raw(self.child.id().cast_signed()) {
-            // Not waited for yet: the id is its own. An error means that it has ended.
+            // The child has not been reaped, so its PID is still valid. An error means that it has exited.
             let _ = kill_process(process, signal);
         }
     }
@@ -168,17 +168,17 @@ impl Recorder {
         self.signal(Signal::STOP);
     }
 
-    /// Ends the process; what it said until then is known afterwards.
+    /// Kills the process and reads the rest of its output.
     pub(crate) fn end(&mut self) {
         self.signal(Signal::KILL);
         let _ = self.child.wait();
         if let Some(reader) = self.reader.take() {
-            // It ends with the pipe.
+            // The reader exits when the pipe closes.
             let _ = reader.join();
         }
     }
 
-    /// Compares what was said with what the disk holds, after the power is back.
+    /// Compares the acknowledged number with the one on disk, after power is restored.
     pub(crate) fn judge(&self) -> Judgement {
         let acknowledged = self.acknowledged.load(Ordering::Relaxed);
         Judgement { arm: self.arm, acknowledged, recorded: self.arm.recorded(&self.file) }

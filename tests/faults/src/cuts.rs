@@ -1,5 +1,5 @@
-//! Power cuts: each validator's data on a volume of its own; at random instants, under load, some of the volumes lose
-//! everything that was not on them, and the validators go on from what is left.
+//! Power cuts. Each validator's data is on a separate volume. At random times under load, some volumes lose unflushed
+//! writes, and their validators restart from the remaining data.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -14,14 +14,14 @@ use crate::scene::Scene;
 use crate::volume::{FileSystem, Volume};
 use crate::{FaultError, VALIDATORS};
 
-/// What the part found.
+/// The results of the power cuts on one file system.
 #[derive(Clone, Debug)]
 pub(crate) struct Cuts {
     pub(crate) file_system: FileSystem,
     pub(crate) count: u64,
-    /// Instants at which all validators lost power.
+    /// Number of times that all validators lost power together.
     pub(crate) total: u64,
-    /// Written and not flushed when the power went, and not there afterwards.
+    /// Sectors that were written but not flushed at a cut, and were lost.
     pub(crate) sectors_lost: u64,
     pub(crate) recovery: Recovery,
     pub(crate) checked: Checked,
@@ -30,7 +30,8 @@ pub(crate) struct Cuts {
 }
 
 impl Cuts {
-    /// Of the cuts of an arm: how many, how many lost something, how many left no record, and the most numbers lost.
+    /// Returns, for one arm: the number of cuts, the cuts that lost data, the cuts that left no record, and the largest
+    /// loss.
     pub(crate) fn arm(&self, arm: Arm) -> (usize, usize, usize, u64) {
         let all: Vec<&Judgement> = self.judgements.iter().filter(|judgement| judgement.arm == arm).collect();
         let lost = all.iter().filter(|judgement| judgement.lost() > 0).count();
@@ -39,7 +40,7 @@ impl Cuts {
     }
 }
 
-/// Cuts the power of volumes until `count` have lost it.
+/// Cuts the power of random volumes until `count` cuts are done.
 pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) -> Result<Cuts, FaultError> {
     let root = campaign.options.work.join(format!("cuts-{}", file_system.name()));
     create_folder(&root)?;
@@ -75,7 +76,7 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
         let mut died = Vec::new();
         for &victim in &victims {
             cuts.sectors_lost += volumes[victim].cut(&mut campaign.random)?;
-            // What was said until now was flushed before.
+            // Everything acknowledged up to this instant was flushed before the cut.
             died.push(Instant::now());
             scene.nodes[victim].freeze();
             recorders[victim].iter().for_each(Recorder::freeze);
@@ -133,7 +134,8 @@ fn start_recorders(volume: &Volume, campaign: &mut Campaign) -> Result<Vec<Recor
     Arm::ALL.into_iter().map(|arm| Recorder::start(arm, volume.path(), &mut campaign.leftovers)).collect()
 }
 
-/// The product's way must lose nothing, and the other something: otherwise the cuts do not cut.
+/// Checks that the product's method lost nothing and that the control lost something. Otherwise the cuts are
+/// ineffective.
 fn judge(cuts: &Cuts, campaign: &mut Campaign) {
     let name = cuts.file_system.name();
     let (_, lost, _, most) = cuts.arm(Arm::Slots);

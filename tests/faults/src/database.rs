@@ -1,10 +1,14 @@
-//! A validator's database as it lies on disk, read without the node's own code: raw keys and values, and only those that
-//! say which blocks, receipts and votes are there.
+//! Reads a validator's database from disk without using the node's code. It decodes only the keys and values that show
+//! which blocks, receipts and votes are stored.
 //!
-//! Families and keys: `blocks` has `b` + height → format, view, block; `h` + block hash → format, height; `f` + height →
-//! format, certificate; `z` → format, last height. `transactions` has id → height, and more; `recent` has the same of the last blocks,
-//! one behind the other. `ledger` has `state` → format, chain, the height up to which effects are written, and more. The keys of
-//! `segments` are a file's number, an offset and a length, and more: where a body is.
+//! The column families are:
+//!
+//! - `blocks`: `b` + height → format, view, block; `h` + block hash → format, height; `f` + height → format,
+//!   certificate; `z` → format, last height.
+//! - `transactions`: ID → height and further fields.
+//! - `recent`: the same entries for the latest blocks, concatenated.
+//! - `ledger`: `state` → format, chain, the height up to which effects are written, and further fields.
+//! - `segments`: each key locates a body, and starts with a file number, an offset and a length.
 
 use std::collections::HashMap;
 use std::os::unix::fs::FileExt as _;
@@ -19,7 +23,7 @@ use crate::record::PlainVote;
 /// Bytes of the epoch, view, kind and digest at the front of a certificate.
 const VOTE: usize = 49;
 
-/// Bytes of an id and what is stored of its transaction.
+/// Bytes of an entry in `recent`: a transaction ID and its stored fields.
 const RECENT: usize = 32 + 37;
 
 /// Blocks from one checkpoint to the next.
@@ -29,11 +33,11 @@ const CHECKPOINT_BLOCKS: u64 = 16;
 pub(crate) struct RawDatabase {
     db: DB,
     families: Vec<String>,
-    /// Heights of transactions that are not sorted yet.
+    /// Heights of the transactions that are still in `recent`.
     recent: HashMap<[u8; 32], u64>,
 }
 
-/// Why a database cannot be read, in RocksDB's words.
+/// A failure to read a database, usually with RocksDB's message.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unreadable(String);
@@ -50,17 +54,17 @@ impl From<Unreadable> for FaultError {
     }
 }
 
-/// What a database holds, whole.
+/// A summary of the entire contents of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// Over every family, key and value.
+    /// Hash of every column family, key and value.
     pub(crate) hash: [u8; 32],
     pub(crate) entries: u64,
     pub(crate) last_height: u64,
 }
 
 impl RawDatabase {
-    /// Opens it read-only, with the recovery a node uses.
+    /// Opens a database read-only, with the WAL recovery mode that a node uses.
     pub(crate) fn open(path: &Path) -> Result<Self, Unreadable> {
         let mut options = Options::default();
         options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
@@ -81,12 +85,13 @@ impl RawDatabase {
         self.db.cf_handle(name).ok_or_else(|| Unreadable(format!("column family {name} is missing")))
     }
 
-    /// Height of the last finalised block; 0 of an empty database.
+    /// Returns the height of the last finalized block, or 0 for an empty database.
     pub(crate) fn last_height(&self) -> Result<u64, Unreadable> {
         Ok(self.db.get_cf(self.family("blocks")?, b"z")?.map_or(0, |value| number(value.get(1..9))))
     }
 
-    /// True if the block of this height is here, its effects are not, and no checkpoint lies between them and it: the next start executes it.
+    /// Whether the next start will execute the block at this height: the block is stored, its effects are not, and no
+    /// checkpoint lies between the executed height and the block.
     pub(crate) fn awaits_execution(&self, height: u64) -> Result<bool, Unreadable> {
         let executed = self.db.get_cf(self.family("ledger")?, b"state")?.map_or(0, |value| number(value.get(33..41)));
         Ok(executed < height
@@ -94,13 +99,13 @@ impl RawDatabase {
             && self.block(height)?.is_some())
     }
 
-    /// Height of a finalised block.
+    /// Height of a finalized block.
     pub(crate) fn height_of(&self, hash: &[u8; 32]) -> Result<Option<u64>, Unreadable> {
         let value = self.db.get_cf(self.family("blocks")?, [&b"h"[..], hash].concat())?;
         Ok(value.map(|value| number(value.get(1..9))))
     }
 
-    /// A finalised block's bytes, without the view of its certificate, which may differ between nodes.
+    /// A finalized block's bytes, without the view of its certificate, which may differ between nodes.
     pub(crate) fn block(&self, height: u64) -> Result<Option<Vec<u8>>, Unreadable> {
         let value = self.db.get_cf(self.family("blocks")?, numbered(b'b', height))?;
         Ok(value.map(|value| value.get(9..).unwrap_or_default().to_vec()))
@@ -114,7 +119,7 @@ impl RawDatabase {
         Ok(self.db.get_cf(self.family("transactions")?, id)?.map(|value| number(value.get(..8))))
     }
 
-    /// Who finalised the block of a height, if its certificate is there: signers, what they signed, and signatures.
+    /// Returns the signers, votes and signatures of the finalization certificate at a height, if it is stored.
     pub(crate) fn finalization(&self, height: u64) -> Result<Vec<(usize, PlainVote, [u8; 64])>, Unreadable> {
         let Some(value) = self.db.get_cf(self.family("blocks")?, numbered(b'f', height))? else {
             return Ok(Vec::new());
@@ -132,7 +137,7 @@ impl RawDatabase {
             .collect()
     }
 
-    /// The bytes at a place in a segment.
+    /// Reads a body from its location in a segment.
     fn body(&self, place: &[u8]) -> Result<Vec<u8>, Unreadable> {
         let path = self.db.path().join(format!("{:06}.bodies", number(place.get(..8))));
         let mut body = vec![0; number(place.get(16..24)) as usize];

@@ -1,10 +1,12 @@
-//! A disk with a write cache that forgets, as drives have one: a write is answered at once, and is certain only once a later flush
-//! was answered. When its power is cut, each sector written since the last flush is the new or the old one, by chance and on its own.
-//! It is cut in the middle of writes: that is when there is something to lose. A flush under way is then never answered, until whoever
-//! waits for it can say nothing any more.
+//! A simulated disk with a volatile write cache, like that of a real drive. A write is acknowledged at once, but is
+//! durable only after a later flush is acknowledged. At a power cut, each sector written since the last flush randomly
+//! and independently keeps its new or its old contents.
 //!
-//! It is the only file of a file system in user space (FUSE), below a loop device, which turns the flushes that it gets into
-//! `fsync`. Nothing here knows what is stored.
+//! Power is cut during writes, when there is data to lose. A flush in progress is then not acknowledged until the
+//! process that waits for it can no longer send anything.
+//!
+//! The disk is the only file of a FUSE file system. It backs a loop device, which turns flushes into `fsync` calls.
+//! This module does not interpret the stored data.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -25,57 +27,57 @@ use fuser::{
 use crate::FaultError;
 use crate::leftovers::Leftovers;
 
-/// What a drive writes whole or not at all.
+/// The unit that a drive writes atomically.
 const SECTOR_BYTES: usize = 512;
 
-/// How long the kernel may believe what it was told of the file: its size never changes.
+/// How long the kernel may cache the file's attributes. Its size never changes.
 const BELIEVED: Duration = Duration::from_hours(1);
 
-/// The file's name and number.
+/// The file's name and inode number.
 const NAME: &str = "disk";
 const FILE: INodeNo = INodeNo(2);
 
 type Sector = [u8; SECTOR_BYTES];
 
-/// Up to 2 to this power of sectors are written and not flushed when the disk's power goes.
+/// The power is cut when up to 2 to the power of this many sectors are unflushed.
 const UNFLUSHED_BITS_MAX: u64 = 12;
 
-/// How long so many are waited for.
+/// Maximum wait for that many unflushed sectors.
 const PATIENCE: Duration = Duration::from_millis(200);
 
 /// A running disk.
 pub(crate) struct Disk {
     path: PathBuf,
     medium: Arc<Mutex<Medium>>,
-    /// None once it has ended.
+    /// `None` after the disk is shut down.
     session: Option<BackgroundSession>,
 }
 
-/// The disk's contents with all that was written to it.
+/// The disk's contents, including unflushed writes.
 struct Medium {
     image: File,
     bytes: u64,
-    /// What stood where something was written since the last flush.
+    /// Previous contents of the sectors written since the last flush.
     unflushed: HashMap<u64, Sector>,
     power: Power,
-    /// Flushes that the cut came before.
+    /// Flushes that arrived after the cut.
     unanswered: Vec<ReplyEmpty>,
 }
 
-/// What a disk does with what it is told.
+/// The power state, which determines how the disk handles requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Power {
     On,
-    /// On until so many sectors wait for a flush.
+    /// On until this many sectors are unflushed.
     Failing(usize),
-    /// Nothing arrives, and no flush is answered.
+    /// Writes are discarded, and flushes are not acknowledged.
     Cut,
-    /// Nothing arrives, and nobody who would notice is left.
+    /// Writes are discarded and flushes are acknowledged, because no process that could act on them is running.
     Off,
 }
 
 impl Disk {
-    /// Serves `image`, whose size stays, in a new folder.
+    /// Serves the fixed-size file `image` in a new directory.
     pub(crate) fn make(image: &Path, folder: &Path, leftovers: &mut Leftovers) -> Result<Self, FaultError> {
         let failed = |error| FaultError::Io(format!("a disk in {}", folder.display()), error);
         std::fs::create_dir_all(folder).map_err(failed)?;
@@ -87,13 +89,13 @@ impl Disk {
         Ok(Self { path: folder.join(NAME), medium, session: Some(session) })
     }
 
-    /// For a loop device.
+    /// Returns the path of the backing file for a loop device.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Cuts the power soon, in the middle of something if there is anything: forgets some of what was not flushed, and all that is
-    /// written from then on. Returns how many sectors were lost.
+    /// Cuts the power shortly, during a write if there is one. Discards some unflushed sectors and all later writes.
+    /// Returns the number of sectors lost.
     pub(crate) fn cut(&self, random: &mut Random) -> Result<u64, FaultError> {
         let unflushed = 1 << random.below(UNFLUSHED_BITS_MAX + 1);
         lock(&self.medium).power = Power::Failing(unflushed);
@@ -104,27 +106,27 @@ impl Disk {
         lock(&self.medium).cut(random).map_err(|error| FaultError::Io(self.path.display().to_string(), error))
     }
 
-    /// To be called when whoever wrote can say nothing any more: lets them end.
+    /// Releases the pending flushes so that the writers can exit. Call this only when they can no longer send anything.
     pub(crate) fn power_off(&self) {
         let mut medium = lock(&self.medium);
         medium.power = Power::Off;
         medium.unanswered.drain(..).for_each(ReplyEmpty::ok);
     }
 
-    /// Gives it power again. Nobody may use it since before.
+    /// Restores power. All earlier users of the disk must be gone.
     pub(crate) fn power_on(&self) {
         lock(&self.medium).power = Power::On;
     }
 
-    /// Ends it. Nobody may use it any more.
+    /// Shuts the disk down. It must no longer be in use.
     pub(crate) fn end(mut self) {
         self.session.take();
     }
 }
 
 impl Drop for Disk {
-    /// After a failed run a loop device is still on it, and the session would wait for that for ever. It goes on serving instead, until
-    /// [`Leftovers`] has taken away what is on it, and then itself.
+    /// After a failed run, a loop device is still attached, and dropping the session would block forever. The session
+    /// keeps serving instead, until [`Leftovers`] has removed the loop device and then the FUSE mount.
     fn drop(&mut self) {
         self.power_off();
         std::mem::forget(self.session.take());
@@ -173,7 +175,7 @@ impl Medium {
         Ok(data)
     }
 
-    /// True if it can be answered.
+    /// Flushes the cache. Returns whether the flush may be acknowledged.
     fn flush(&mut self) -> bool {
         if matches!(self.power, Power::On | Power::Failing(_)) {
             self.unflushed.clear();
@@ -183,10 +185,10 @@ impl Medium {
 
     fn cut(&mut self, random: &mut Random) -> io::Result<u64> {
         self.power = Power::Cut;
-        // Sometimes nearly everything got there, sometimes nearly nothing.
+        // Vary the loss from almost nothing to almost everything.
         let chance = random.below(101);
         let mut lost: Vec<(u64, Sector)> = self.unflushed.drain().collect();
-        // In one order, so that a seed repeats the choice.
+        // Sort, so that a seed reproduces the choice.
         lost.sort_unstable_by_key(|(sector, _)| *sector);
         lost.retain(|_| random.percent(chance));
         for (sector, old) in &lost {
@@ -196,7 +198,7 @@ impl Medium {
     }
 }
 
-/// What the kernel asks.
+/// The FUSE file system that exposes the disk to the kernel.
 struct Served(Arc<Mutex<Medium>>);
 
 impl Served {
@@ -239,7 +241,7 @@ impl Filesystem for Served {
     }
 
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        // The kernel would remember what the disk forgets.
+        // Bypass the page cache, which would retain data that the disk has lost.
         reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
     }
 
@@ -288,7 +290,7 @@ impl Filesystem for Served {
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // Of a closed file, not of the disk.
+        // FUSE calls this when a file is closed. It is not a disk flush.
         reply.ok();
     }
 }
@@ -302,7 +304,7 @@ mod tests {
     const SECTORS: usize = 200;
 
     #[test]
-    fn a_cut_takes_some_of_what_was_not_flushed_and_nothing_else() {
+    fn a_cut_loses_only_unflushed_sectors() {
         let path = std::env::temp_dir().join(format!("bizra-disk-{}", std::process::id()));
         let (mut some, mut random) = (0, Random::new(1));
         for _ in 0..20 {
@@ -310,7 +312,7 @@ mod tests {
             let mut medium = Medium::open(&path).unwrap();
             medium.write(0, &vec![2; SECTORS / 2 * SECTOR_BYTES]).unwrap();
             assert!(medium.flush());
-            // Twice: what is lost is what was there at the flush.
+            // Write twice: a lost sector must revert to its contents at the flush.
             medium.write(0, &vec![3; SECTORS * SECTOR_BYTES]).unwrap();
             medium.write(0, &vec![4; SECTORS * SECTOR_BYTES]).unwrap();
             let lost = medium.cut(&mut random).unwrap();

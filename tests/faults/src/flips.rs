@@ -1,9 +1,9 @@
-//! Flipped bytes in every kind of file of a stopped validator. Whatever the byte, `bizra-node verify` or the node itself
-//! refuses, or everything reads as before.
+//! Flips bytes in every kind of file of a stopped validator. For each flip, either `bizra-node verify` or the node must
+//! reject the data, or all data must read as before.
 //!
-//! One more outcome is told apart: a flip near the end of a log cannot be told from a write that was torn by a crash, so
-//! the end is dropped and the database is a whole, consistent, earlier one. Peers bring the rest; votes are in the signing
-//! record, not there.
+//! One more outcome is allowed. A flip near the end of a log is indistinguishable from a write torn by a crash, so the
+//! tail is dropped and the database returns to a consistent earlier state. Peers supply the missing blocks. Votes are
+//! not affected, because they are in the signing record.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -26,19 +26,19 @@ use crate::{FaultError, VALIDATORS};
 /// Restarts before the flips: each turns the log into table and blob files.
 const RESTARTS: usize = 3;
 
-/// Load between two restarts.
+/// Duration of the load between two restarts.
 const LOAD: Duration = Duration::from_millis(1_500);
 
-/// A node alone has refused, or serves, by then, and a check is done.
+/// Timeout for an isolated node to start or reject its data, and for `verify` to finish.
 const ANSWER: Duration = Duration::from_mins(2);
 
-/// Of a hundred flips in logs, so many hit the last bytes, where damage looks like a torn write, and so many the header of
-/// a record, which says how the rest is to be read.
+/// Percentages of the flips in logs that target the last bytes, where corruption looks like a torn write, and a record
+/// header, which determines how the rest is parsed.
 const TAIL_PERCENT: u64 = 35;
 const TAIL_BYTES: u64 = 4_096;
 const HEADER_PERCENT: u64 = 35;
 
-/// A log is blocks of this size, in which each record has a header of so many bytes: CRC, length, type.
+/// A log consists of blocks of this size. Each record in them has a header with a CRC, a length and a type.
 const LOG_BLOCK_BYTES: usize = 32 * 1024;
 const LOG_HEADER_BYTES: usize = 7;
 
@@ -95,7 +95,7 @@ impl Kind {
         }
     }
 
-    /// The kind of a file of a data folder; none for logs of words and the like.
+    /// Classifies a file in a data directory. Returns `None` for text logs and similar files.
     fn of(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
         let folder = path.parent()?.file_name()?.to_str()?;
@@ -124,12 +124,12 @@ impl Kind {
     }
 }
 
-/// What became of the flips in one kind of file.
+/// The outcomes of the flips in one kind of file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Count {
     pub(crate) refused: u64,
     pub(crate) same: u64,
-    /// Neither check nor start met it; whoever reads that block is refused.
+    /// Flips that neither `verify` nor startup detected, but that fail a read of the affected block.
     pub(crate) late: u64,
     pub(crate) rolled_back: u64,
     pub(crate) silent: u64,
@@ -141,20 +141,20 @@ impl Count {
     }
 }
 
-/// What the part found.
+/// The results of all flips.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flips {
     pub(crate) kinds: BTreeMap<Kind, Count>,
 }
 
-/// What a program did with the files.
+/// How `verify` or the node reacted to the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Answer {
-    /// It verified them, or serves.
+    /// It verified the files or started serving.
     Accepts,
-    /// It says that something is wrong, and what.
+    /// It reported this error.
     Refuses(String),
-    /// Neither, for a long time.
+    /// It did neither before the timeout.
     Hangs,
     /// It crashes.
     Dies,
@@ -168,18 +168,18 @@ enum Outcome {
     Silent(String),
 }
 
-/// A stopped validator and what it held before anything was flipped.
+/// A stopped validator and its contents before any flip.
 struct Subject {
     layout: Layout,
     /// The validator whose files are flipped.
     files: NodeFiles,
-    /// The same validator with a copy of its folder.
+    /// The same validator with a copy of its directory.
     copy: NodeFiles,
     content: Content,
     remembered: Remembered,
 }
 
-/// Flips so many bytes, spread over all kinds of files.
+/// Flips `count` bytes, spread over all kinds of files.
 pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultError> {
     let root = campaign.options.work.join("flips");
     create_folder(&root)?;
@@ -204,7 +204,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
         let flip = Flip::draw(path, kind, campaign)?;
         flip.apply()?;
         let outcome = judge(&subject, kind, path, campaign);
-        // Undone first, whatever came out.
+        // Undo the flip before handling an error.
         flip.apply()?;
         let outcomes = flips.kinds.entry(kind).or_default();
         match outcome? {
@@ -224,7 +224,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
     Ok(flips)
 }
 
-/// Runs a network until every kind of file is there, and stops it.
+/// Runs a network until every kind of file exists, then stops it.
 fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> {
     let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| root.join(format!("v{index}"))).collect();
     for folder in &data {
@@ -245,7 +245,7 @@ fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> 
         }
     }
     campaign.pause(LOAD)?;
-    // Not killed: the end of a log that was torn is not for `verify` to call sound.
+    // Stop cleanly, because `verify` need not accept a log with a torn tail.
     for node in &mut scene.nodes {
         if !node.stop() {
             return Err(FaultError::Setup(format!("{} did not stop", node.name())));
@@ -263,7 +263,7 @@ fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> 
     let content = RawDatabase::open(&files.database()).and_then(|database| database.content())?;
     let remembered = Remembered::read(&files.record())?;
     let subject = Subject { layout, files, copy, content, remembered };
-    // A check that refuses a sound folder would refuse every flip too.
+    // A check that rejected an intact directory would reject every flip too.
     for answer in [verify(&subject, campaign)?, start(&subject, campaign)?] {
         if answer != Answer::Accepts {
             return Err(FaultError::Setup(format!("before anything was flipped: {answer:?}")));
@@ -284,14 +284,14 @@ fn files(data: &Path) -> Result<BTreeMap<Kind, Vec<PathBuf>>, FaultError> {
             }
         }
     }
-    // The order of a folder is no seed's.
+    // Sort, because the order of directory entries does not depend on the seed.
     for paths in files.values_mut() {
         paths.sort();
     }
     Ok(files)
 }
 
-/// One flip; applied twice it is undone.
+/// One flip. Applying it twice restores the byte.
 struct Flip {
     path: PathBuf,
     offset: u64,
@@ -316,7 +316,7 @@ impl Flip {
             }
             _ => random.below(bytes),
         };
-        // One bit as often as any other change.
+        // Half of the flips change a single bit.
         let mask = if random.percent(50) { 1 << random.below(8) } else { 1 + random.below(255) as u8 };
         Ok(Self { path: path.to_owned(), offset, mask })
     }
@@ -330,7 +330,7 @@ impl Flip {
     }
 }
 
-/// Where the records of a sound log begin.
+/// Returns the offsets of the records in an intact log.
 fn headers(log: &[u8]) -> Vec<usize> {
     let (mut headers, mut offset) = (Vec::new(), 0);
     while let Some(header) = log.get(offset..offset + LOG_HEADER_BYTES) {
@@ -396,13 +396,13 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
             .and_then(|signer| signer.pinned_genesis())
             .is_ok_and(|pinned| pinned == Some(subject.layout.genesis_hash)),
         Kind::Volume => std::fs::read_to_string(path).is_ok_and(|id| id == subject.files.configuration.volume_id),
-        // Its certificate was accepted with it: the key is the one it was made for.
+        // The node accepted its certificate with this key, so the key is unchanged.
         _ => true,
     };
     if same { Ok(Outcome::Same) } else { silent("the node started although the file's contents changed") }
 }
 
-/// A signal, or the exit code of a panic.
+/// Whether the process was killed by a signal or exited with the code of a panic.
 fn has_crashed(status: ExitStatus) -> bool {
     status.code().is_none_or(|code| code == 101)
 }
@@ -433,7 +433,7 @@ fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> 
     }
 }
 
-/// Starts the node on a copy of the folder, alone.
+/// Starts the node without peers, on a copy of the data directory.
 fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultError> {
     let copy = &subject.copy.configuration.data_dir;
     let failed = |error| FaultError::Io(copy.display().to_string(), error);
@@ -449,7 +449,8 @@ fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultErro
     node.start(&mut campaign.leftovers)?;
     let deadline = Instant::now() + ANSWER;
     while node.is_running() {
-        // Not before its consensus takes turns: it opens the signing record while others answer already.
+        // Wait for the first driver iteration, because the node serves requests before it has opened the signing
+        // record.
         if node.metric("bizra_consensus_turns_total").is_some_and(|turns| turns > 0.0) {
             return Ok(Answer::Accepts);
         }

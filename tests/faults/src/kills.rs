@@ -1,4 +1,4 @@
-//! `kill -9` at random instants under load: one validator, several, all; again while they recover.
+//! Sends `kill -9` to one, several or all validators at random times under load, including during their recovery.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,18 +12,18 @@ use crate::report::Recovery;
 use crate::scene::Scene;
 use crate::{FaultError, VALIDATORS};
 
-/// A validator that does not vote by then has failed.
+/// Timeout for a restarted validator to vote.
 pub(crate) const VOTING: Duration = Duration::from_mins(3);
 
-/// Of a hundred strikes, so many come while the validators still recover from the last.
+/// Percentage of strikes (rounds of kills) that are followed by another while the validators are still recovering.
 const STRIKE_AGAIN_PERCENT: u64 = 20;
 
-/// What the part found.
+/// The results of the kills.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Kills {
     pub(crate) count: u64,
     pub(crate) strikes: u64,
-    /// Strikes that took all validators.
+    /// Strikes that killed all validators.
     pub(crate) total: u64,
     pub(crate) recovery: Recovery,
     pub(crate) checked: Checked,
@@ -31,7 +31,7 @@ pub(crate) struct Kills {
     pub(crate) resubmitted: u64,
 }
 
-/// Kills validators until `count` have died.
+/// Kills random validators until `count` kills are done.
 pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultError> {
     let root = campaign.options.work.join("kills");
     create_folder(&root)?;
@@ -77,7 +77,8 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultErr
     Ok(kills)
 }
 
-/// Kills these validators, checks what they left, and starts them again; notes when, and what had been seen by then.
+/// Kills these validators, checks their files and restarts them. Records the restart time and the highest view seen by
+/// then.
 fn strike(
     scene: &mut Scene,
     victims: &[usize],

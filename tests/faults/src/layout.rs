@@ -1,5 +1,6 @@
-//! The files of a network under test: keys, genesis, certificates, configurations. As `bizra-node devnet` makes them, with
-//! data folders where the faults want them, and one peer more: the watcher, which every validator sends its votes to.
+//! Creates the files of a network under test: keys, genesis, certificates and configurations. They match those of
+//! `bizra-node devnet`, except that the caller chooses the data directories and there is one more peer: the watcher, to
+//! which every validator sends its votes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ pub(crate) const CHAIN_ID: &str = "faults";
 
 const WATCHER: &str = "watcher";
 
-/// Blocks of an epoch: a few seconds, so that faults meet boundaries.
+/// Blocks per epoch. An epoch lasts a few seconds, so that faults coincide with epoch boundaries.
 const EPOCH_BLOCKS: u64 = 256;
 
 const PORTS_PER_NODE: u16 = 10;
@@ -45,7 +46,7 @@ pub(crate) struct NodeFiles {
 }
 
 impl Layout {
-    /// Makes everything in `root`; the data folders exist already.
+    /// Creates all files in `root`. The data directories must exist.
     pub(crate) fn make(
         root: &Path,
         data: &[PathBuf],
@@ -99,7 +100,7 @@ impl Layout {
             write(&certificates.join(format!("{name}.crt")), signed.map_err(|error| setup(&error))?.as_bytes())?;
         }
 
-        // By way of JSON: what a later version adds has its defaults.
+        // Build it from JSON, so that fields added in later versions get their defaults.
         let configuration = |index: usize| -> Result<Configuration, FaultError> {
             let certificate = |name: &str| certificates.join(format!("{name}.crt"));
             let [peer, grpc, http, admin, monitoring] = listen(base_port, index);
@@ -154,7 +155,7 @@ impl NodeFiles {
     }
 }
 
-/// For peers, gRPC, REST, the operator and monitoring.
+/// Returns the peer, gRPC, REST, admin and monitoring addresses of a node.
 fn listen(base_port: u16, index: usize) -> [SocketAddr; 5] {
     let first = base_port + index as u16 * PORTS_PER_NODE;
     [0, 1, 2, 3, 4].map(|offset| SocketAddr::from((Ipv4Addr::LOCALHOST, first + offset)))

@@ -1,7 +1,7 @@
-//! What a run has made outside of its own memory: processes, mounts, loop devices, folders. Everything is written down
-//! before it is used, so that a run that was killed is cleaned up by the next one; in reverse order of making.
+//! Tracks the external resources of a run: processes, mounts, loop devices and directories. Each is recorded in a file
+//! before it is used, so that the next run can clean up after a killed one. Cleanup runs in reverse order of creation.
 //!
-//! Processes are named by id and start time: an id that was given to another process meanwhile is left alone.
+//! A process is identified by its PID and start time, so a process that reuses the PID is not killed.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::FaultError;
 use crate::sudo::system_command;
 
-/// The list of one work folder; cleans up when dropped.
+/// The resource list of one working directory. Dropping it cleans up.
 pub(crate) struct Leftovers {
     path: PathBuf,
     list: File,
@@ -57,7 +57,7 @@ impl Drop for Leftovers {
     }
 }
 
-/// Undoes everything on a list, the youngest first, then removes the list.
+/// Releases all listed resources, newest first, and removes the list.
 fn clean(path: &Path) {
     let Ok(text) = std::fs::read_to_string(path) else { return };
     for line in text.lines().rev() {
@@ -69,7 +69,7 @@ fn clean(path: &Path) {
                     && start_time(process as u32) == Some(started)
                     && let Some(process) = Pid::from_raw(process as i32)
                 {
-                    // An error means that it has just ended.
+                    // An error means that the process has just exited.
                     let _ = kill_process(process, Signal::KILL);
                 }
             }
@@ -86,7 +86,7 @@ fn clean(path: &Path) {
                     quietly("losetup", &["--detach", device]);
                 }
             }
-            // A folder that is a mount point still is not empty; what is left shows in `du`.
+            // Removal fails if the directory is still a mount point. `du` shows what remains.
             "folder" => drop(std::fs::remove_dir_all(rest)),
             _ => {}
         }
@@ -111,10 +111,10 @@ fn backing_file(device: &str) -> Option<String> {
     std::fs::read_to_string(format!("/sys/block/{name}/loop/backing_file")).ok().map(|text| text.trim().to_owned())
 }
 
-/// Start of a process in ticks since boot: together with the id it names one process for good.
+/// Returns the start time of a process in ticks since boot. With the PID, it identifies the process uniquely.
 fn start_time(process: u32) -> Option<u64> {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The name, in parentheses, may hold anything; the start is the 20th field after it.
+    // The name in parentheses can contain any character. The start time is the 20th field after it.
     text.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()
 }
 
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_killed_run_left_is_cleaned_up_by_the_next() {
+    fn the_next_run_cleans_up_after_a_killed_run() {
         let work = std::env::temp_dir().join(format!("bizra-leftovers-{}", std::process::id()));
         let inner = work.join("inner");
         std::fs::create_dir_all(&inner).unwrap();
@@ -136,7 +136,7 @@ mod tests {
         let mut leftovers = Leftovers::begin(&list).unwrap();
         leftovers.folder(&inner).unwrap();
         leftovers.process(child.id()).unwrap();
-        // As if killed: no clean-up of its own.
+        // Simulate a kill by skipping the cleanup.
         std::mem::forget(leftovers);
         drop(Leftovers::begin(&list).unwrap());
         assert!(!child.wait().unwrap().success());
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_was_given_an_old_id_is_left_alone() {
+    fn a_process_that_reuses_a_pid_is_not_killed() {
         let list = std::env::temp_dir().join(format!("bizra-leftovers-id-{}", std::process::id()));
         let mut child = Command::new("sleep").arg("60").spawn().unwrap();
         std::fs::write(&list, format!("process {} 1\n", child.id())).unwrap();

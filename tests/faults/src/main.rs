@@ -1,10 +1,11 @@
-//! Faults against the real thing: the shipped binary, real RocksDB, real file systems.
+//! Fault injection against the shipped binary, with real RocksDB and real file systems.
 //!
-//! `run` has four validators on loopback under load and hurts them: `kill -9`, power cuts on ext4 and XFS, flipped bytes.
-//! Afterwards, and at the end, nothing that anybody was told may be missing. `soak` lets a devnet run and looks at memory,
-//! disk and heights. `upgrade` replaces a released version. What looks on is independent of what it looks at: votes are
-//! taken from the wire by a peer that only listens, receipts from the clients that got them, and disks are read with code of
-//! its own.
+//! `run` puts four validators on loopback under load and injects `kill -9`, power cuts on ext4 and XFS, and flipped
+//! bytes. After each fault and at the end, no acknowledged data may be missing. `flood` runs hostile clients and peers.
+//! `soak` runs a devnet and monitors memory, disk and heights. `upgrade` replaces a released version.
+//!
+//! The oracles are independent of the code under test. A passive peer takes votes from the wire, receipts come from the
+//! clients that received them, and separate code reads the disks.
 
 mod campaign;
 mod control;
@@ -45,19 +46,19 @@ use soak::SoakArgs;
 use upgrade::UpgradeArgs;
 use volume::FileSystem;
 
-/// Validators of a network: the fewest that survive one fault.
+/// Number of validators: the smallest number that tolerates one fault.
 pub(crate) const VALIDATORS: usize = 4;
 
-/// Why a run ended early. What a run finds is no error, but reported.
+/// An error that ends a run early. Findings are reported separately and are not errors.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FaultError {
     /// A file or process could not be used.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
-    /// Something that the run needs could not be made.
+    /// The run could not be set up.
     #[error("{0}")]
     Setup(String),
-    /// Somebody wants it to end.
+    /// The run received SIGINT or SIGTERM.
     #[error("interrupted")]
     Interrupted,
 }
@@ -142,7 +143,7 @@ fn end(result: Result<bool, FaultError>) -> ExitCode {
     }
 }
 
-/// Set by Ctrl-C and SIGTERM, so that what was made is taken away again.
+/// Returns a flag that Ctrl-C and SIGTERM set, so that the run can clean up before it exits.
 fn stop_signal() -> Arc<AtomicBool> {
     let interrupted = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&interrupted);
@@ -163,7 +164,7 @@ fn stop_signal() -> Arc<AtomicBool> {
     interrupted
 }
 
-/// True if nothing was found.
+/// Runs the `run` command. Returns `true` if there were no findings.
 fn run(arguments: &RunArgs) -> Result<bool, FaultError> {
     let started = Instant::now();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);

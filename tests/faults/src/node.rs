@@ -1,4 +1,4 @@
-//! One validator as a process: started, killed, stopped in its tracks, asked.
+//! Controls one validator process: starts, kills, suspends and queries it.
 
 use std::fs::OpenOptions;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use crate::leftovers::Leftovers;
 /// How long a clean stop may take.
 const STOP: Duration = Duration::from_mins(1);
 
-/// How long a stopped process may need to leave its processors.
+/// Maximum wait for a suspended process to leave the CPUs.
 const FREEZE: Duration = Duration::from_millis(20);
 
 /// A validator, running or not.
@@ -34,10 +34,10 @@ impl Node {
     pub(crate) fn start(&mut self, leftovers: &mut Leftovers) -> Result<(), FaultError> {
         let failed = |error| FaultError::Io(self.binary.display().to_string(), error);
         let log = OpenOptions::new().append(true).create(true).open(&self.files.log_file).map_err(failed)?;
-        // Whether an earlier start left one does not matter; a new one must be this start's.
+        // Remove the file of an earlier start, if any, so that a termination message always belongs to this start.
         let _ = std::fs::remove_file(&self.files.termination_file);
         let child = Command::new(&self.binary)
-            // The end of this process, however it comes, is the end of the node.
+            // The node stops when this process exits for any reason.
             .args(["run", "--stop-on-stdin-close", "--config"])
             .arg(&self.files.configuration_file)
             .env("BIZRA_TERMINATION_LOG", &self.files.termination_file)
@@ -58,21 +58,21 @@ impl Node {
     fn signal(&self, signal: Signal) {
         let process = self.child.as_ref().and_then(|child| Pid::from_raw(child.id().cast_signed()));
         if let Some(process) = process {
-            // The child has not been waited for: its id is its own. An error means that it has ended.
+            // The child has not been reaped, so its PID is still valid. An error means that it has exited.
             let _ = kill_process(process, signal);
         }
     }
 
-    /// `kill -9`, and waits for the end.
+    /// Sends `kill -9` and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
         self.signal(Signal::KILL);
         if let Some(mut child) = self.child.take() {
-            // Only fails for a process that was waited for.
+            // This fails only if the process was already reaped.
             let _ = child.wait();
         }
     }
 
-    /// Stops every thread where it is, and waits until none is on a processor. A thread within a system call ends it.
+    /// Suspends all threads and waits until none is running. A thread that is in a system call completes it.
     pub(crate) fn freeze(&self) {
         self.signal(Signal::STOP);
         let Some(child) = &self.child else { return };
@@ -82,7 +82,7 @@ impl Node {
         }
     }
 
-    /// Asks the node to stop and waits; false if it had to be killed.
+    /// Sends SIGTERM and waits. Returns `false` if the node failed or had to be killed.
     pub(crate) fn stop(&mut self) -> bool {
         self.signal(Signal::TERM);
         let deadline = Instant::now() + STOP;
@@ -96,12 +96,12 @@ impl Node {
         self.child.take().is_none_or(|mut child| child.wait().is_ok_and(|status| status.success()))
     }
 
-    /// Of a process that has ended by itself.
+    /// Returns the exit code if the process has exited.
     pub(crate) fn exit_code(&mut self) -> Option<i32> {
         self.child.as_mut()?.try_wait().ok()??.code()
     }
 
-    /// Why it stopped, in its own words.
+    /// Returns the node's termination message.
     pub(crate) fn termination(&self) -> Option<Termination> {
         serde_json::from_slice(&std::fs::read(&self.files.termination_file).ok()?).ok()
     }
@@ -115,27 +115,27 @@ impl Node {
         Metrics::scrape(self.files.configuration.listen.monitoring.port())?.value(name)
     }
 
-    /// A file about its process in `/proc`.
+    /// Returns the path of one of the process's files in `/proc`.
     fn about(&self, file: &str) -> Option<PathBuf> {
         self.child.as_ref().map(|child| PathBuf::from(format!("/proc/{}/{file}", child.id())))
     }
 
-    /// Sockets that it holds.
+    /// Returns the number of open sockets.
     pub(crate) fn sockets(&self) -> usize {
         let files = self.about("fd").and_then(|folder| std::fs::read_dir(folder).ok()).into_iter().flatten().flatten();
         let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
         targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
     }
 
-    /// Begins to look for a new peak of its memory.
+    /// Resets the peak of resident memory.
     pub(crate) fn forget_resident_peak(&self) {
         if let Some(file) = self.about("clear_refs") {
-            // proc(5). A kernel that does not know it keeps the old peak, which is no less strict.
+            // See proc(5). A kernel without this feature keeps the old peak, which only makes the check stricter.
             let _ = std::fs::write(file, "5");
         }
     }
 
-    /// The most memory that it has held since; without a bound if it does not run.
+    /// Returns the peak resident memory since the last reset, or infinity if the node is not running.
     pub(crate) fn resident_peak_bytes(&self) -> f64 {
         let status = self.about("status").and_then(|file| std::fs::read_to_string(file).ok()).unwrap_or_default();
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -154,7 +154,7 @@ impl Drop for Node {
     }
 }
 
-/// True if a thread of the process is on a processor or wants to be.
+/// Whether any thread of the process is running or runnable.
 fn runs(process: u32) -> bool {
     let Ok(threads) = std::fs::read_dir(format!("/proc/{process}/task")) else { return false };
     threads.flatten().any(|thread| {

@@ -1,4 +1,5 @@
-//! What must hold after every fault, and at the end. Reads files of stopped validators with code of its own.
+//! Checks the invariants after every fault and at the end of a run. It reads the files of stopped validators without
+//! using the node's code.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -13,35 +14,37 @@ use crate::record::{PlainVote, Remembered};
 use crate::scene::Scene;
 use crate::{FaultError, VALIDATORS};
 
-/// How long accounts may wait for their last receipt, and validators for each other.
+/// Timeout for accounts to get their last receipts, and for validators to catch up with each other.
 const SETTLE: Duration = Duration::from_mins(5);
 
-/// What was checked of stopped validators, and how far their own databases were behind what they had said.
+/// Counts of the items checked on stopped validators, and of acknowledged items that their own databases lacked.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Checked {
     pub(crate) votes: u64,
     pub(crate) receipts: u64,
     pub(crate) blocks: u64,
-    /// Receipts of blocks that were on the disk and waited for their checkpoint. At the end they must be there, with the same height.
+    /// Receipts whose blocks were on disk and waiting for a checkpoint. They must exist at the end, with the same
+    /// height.
     pub(crate) receipts_deferred: u64,
-    /// Receipts that a validator had given and its own disk did not hold after a power cut. The network must bring each
-    /// of them back, with the same height.
+    /// Receipts that a validator had issued but that its disk lacked after a power cut. The network must restore each
+    /// of them with the same height.
     pub(crate) receipts_behind: u64,
-    /// Power cuts after which a validator's last announced block was not on its own disk. As above.
+    /// Power cuts after which a validator's last announced block was not on its disk. The network must restore these
+    /// too.
     pub(crate) blocks_behind: u64,
 }
 
 /// How a validator died.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// Its process: everything written is still there.
+    /// The process was killed, and all written data remains.
     Kill,
-    /// Its machine: what was not synced is gone.
+    /// The machine lost power, and unsynced data is lost.
     PowerCut,
 }
 
-/// Checks one validator that is down: every vote that was seen up to `died` is in its signing record or below the
-/// record's floor, and so for what it said is final since `receipts_from`.
+/// Checks a validator that is down. Every vote seen up to `died` must be in its signing record or below the record's
+/// floor. Its last announced block and its receipts from index `receipts_from` on are checked against its database.
 pub(crate) fn check_dead(
     scene: &Scene,
     node: usize,
@@ -100,7 +103,7 @@ fn say((epoch, view, kind, digest): &PlainVote) -> String {
     format!("kind {kind}, epoch {epoch}, view {view}, {}", hex::encode(digest))
 }
 
-/// What the end of a part showed.
+/// Counts from the final check of a part of the run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Settled {
     pub(crate) height: u64,
@@ -109,8 +112,8 @@ pub(crate) struct Settled {
     pub(crate) votes: u64,
 }
 
-/// Ends the load, waits until all validators are equally far, stops them, and compares everything that anybody was told
-/// with every disk.
+/// Stops the load, waits for all validators to catch up, stops them, and compares all acknowledged data with every
+/// disk.
 pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
     if !scene.traffic.finish(SETTLE) {
         campaign.found(format!("accounts still wait for a receipt {} s after the last fault", SETTLE.as_secs()));
@@ -151,7 +154,7 @@ pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settl
     Ok(settled)
 }
 
-/// Has `bizra-node verify` check the database of a stopped validator.
+/// Runs `bizra-node verify` on the database of a stopped validator.
 pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), FaultError> {
     let verify = Command::new(&campaign.options.node)
         .args(["verify", "--data-dir"])
@@ -167,7 +170,7 @@ pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), F
     Ok(())
 }
 
-/// Compares the databases of stopped validators with each other and with what anybody was told.
+/// Compares the databases of stopped validators with each other and with all acknowledged data.
 fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
     let databases: Vec<RawDatabase> =
         scene.layout.nodes.iter().map(|files| RawDatabase::open(&files.database())).collect::<Result<_, _>>()?;

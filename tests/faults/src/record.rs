@@ -1,7 +1,8 @@
-//! The signing record as it lies on disk, read without the node's own code: an oracle must not share its mistakes.
+//! Reads the signing record from disk without using the node's code, so that the oracle does not share its bugs.
 //!
-//! 4 KiB blocks: two copies of a header, then 256 slots twice. A block is length (2 bytes), CRC-32 (4), body, zeros; a
-//! slot's body is sequence (8), floor (epoch 8, view 8), count (1), votes of 49 bytes: epoch, view, kind, digest.
+//! The file consists of 4 KiB blocks: two copies of a header, then two copies of 256 slots. A block holds a length (2
+//! bytes), a CRC-32 (4), the body and zero padding. A slot's body holds a sequence number (8), the floor (epoch 8, view
+//! 8), a count (1) and votes. Each vote has 49 bytes: epoch, view, kind and digest.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,16 +19,16 @@ pub(crate) type Moment = (u64, u64);
 /// A vote without its signature: epoch, view, kind, digest.
 pub(crate) type PlainVote = (u64, u64, u8, [u8; 32]);
 
-/// What one signing record remembers.
+/// The contents of a signing record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Remembered {
     pub(crate) votes: BTreeSet<PlainVote>,
-    /// At and before this nothing new is signed.
+    /// The node signs no new vote at or below this epoch and view.
     pub(crate) floor: Moment,
 }
 
 impl Remembered {
-    /// Reads both copies of every slot; damaged copies are passed over, as a node may.
+    /// Reads both copies of every slot. Corrupt copies are skipped, as a node may do.
     pub(crate) fn read(path: &Path) -> Result<Self, FaultError> {
         let bytes = std::fs::read(path).map_err(|error| FaultError::Io(path.display().to_string(), error))?;
         Ok(Self::parse(&bytes))
@@ -51,7 +52,7 @@ impl Remembered {
         remembered
     }
 
-    /// True if this vote is remembered, or so old that its view is closed.
+    /// Whether the vote is recorded, or so old that its view is closed.
     pub(crate) fn covers(&self, vote: &PlainVote) -> bool {
         self.votes.contains(vote) || (vote.0, vote.1) <= self.floor
     }

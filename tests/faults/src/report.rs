@@ -1,4 +1,4 @@
-//! Figures: a table for people, JSON for machines.
+//! Formats the results as a table and as JSON.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ impl Recovery {
         self.0.push(time);
     }
 
-    /// The time within which so many of a hundred were back, milliseconds.
+    /// Returns a percentile of the recovery times, in milliseconds.
     pub(crate) fn percentile(&self, percent: usize) -> u128 {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();

@@ -1,4 +1,4 @@
-//! A network under test: validators, load, watcher, and somebody who asks each validator how far it is.
+//! A network under test: validators, load, the watcher, and threads that poll each validator's height.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,16 +17,17 @@ use crate::traffic::{self, Traffic};
 use crate::watcher::Watcher;
 use crate::{FaultError, VALIDATORS};
 
-/// How often every validator is asked for its height.
+/// Interval between height queries to each validator.
 const ASK: Duration = Duration::from_millis(50);
 
-/// A network that is not up by then never will be.
+/// Timeout for the network to start voting.
 const START: Duration = Duration::from_mins(3);
 
-/// Senders of the load, at least. Each waits for one transfer before it sends the next, once a second if there are many.
+/// Minimum number of sending accounts. Each waits for a transfer's receipt before it sends the next. With many
+/// accounts, each sends once per second.
 const ACCOUNTS_MIN: u32 = 64;
 
-/// A block that a validator said is final.
+/// A block that a validator reported as final.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SeenBlock {
     pub(crate) height: u64,
@@ -35,7 +36,7 @@ pub(crate) struct SeenBlock {
     pub(crate) at: Instant,
 }
 
-/// What validators said of their heights.
+/// The finalized blocks that validators have reported.
 #[derive(Default)]
 pub(crate) struct Observed {
     blocks: Vec<SeenBlock>,
@@ -43,7 +44,7 @@ pub(crate) struct Observed {
     contradictions: Vec<String>,
 }
 
-/// Everything that runs.
+/// The running network with its load and observers.
 pub(crate) struct Scene {
     pub(crate) layout: Layout,
     pub(crate) nodes: Vec<Node>,
@@ -51,12 +52,13 @@ pub(crate) struct Scene {
     pub(crate) traffic: Traffic,
     observed: Arc<Mutex<Observed>>,
     stopping: Arc<AtomicBool>,
-    // Last: what runs on it ends before it does.
+    // Declared last, so that the runtime is dropped after the fields that use it.
     _runtime: Runtime,
 }
 
 impl Scene {
-    /// Makes a network in `root` with these data folders, starts it under load, and waits until everybody votes.
+    /// Creates a network in `root` with these data directories, starts it under load, and waits until every validator
+    /// votes.
     pub(crate) fn start(root: &Path, data: &[PathBuf], rate: u32, campaign: &mut Campaign) -> Result<Self, FaultError> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let runtime = runtime.map_err(|error| FaultError::Io("a runtime".to_owned(), error))?;
@@ -93,15 +95,15 @@ impl Scene {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The highest block a validator had said is final up to an instant.
+    /// Returns the highest block that a validator had reported as final by `until`.
     pub(crate) fn last_said(&self, node: usize, until: Instant) -> Option<SeenBlock> {
         let observed = self.observed();
         let said = observed.blocks.iter().rev().filter(|block| block.node == node && block.at <= until);
-        // Newest first; a validator never goes back while it runs, and the last run is what counts.
+        // Take the newest. A validator's height never decreases while it runs, and only its last run matters.
         said.take(1).copied().next()
     }
 
-    /// Every block that anybody said is final, by height.
+    /// Returns every block that any validator reported as final, by height.
     pub(crate) fn said(&self) -> BTreeMap<u64, [u8; 32]> {
         self.observed().by_height.clone()
     }
@@ -110,7 +112,8 @@ impl Scene {
         self.observed().contradictions.clone()
     }
 
-    /// Waits until a validator votes above what had been seen when it was restarted; the time it took.
+    /// Waits until a validator votes above `fence`, the highest view seen at its restart. Returns the time since the
+    /// restart.
     pub(crate) fn wait_until_voting(
         &mut self,
         node: usize,

@@ -1,14 +1,18 @@
-//! A devnet under steady load for a long time. It must cost the same in the last minute as in the tenth, answer as fast, and let a
-//! node without a database in afterwards.
+//! Runs a devnet under steady load for a long time. Its cost and latency must be the same in the last minute as in the
+//! tenth, and a node without a database must be able to join afterward.
 //!
-//! The load is that of `bizra-node load`: its schedule does not wait for the network. Unless a rate is asked for, it follows the machine,
-//! which may slow down under lasting load: the load stays the same part of what its processors can verify.
+//! The load is that of `bizra-node load`, whose schedule does not wait for the network. Unless a rate is given, the
+//! rate follows the speed of the machine, which may drop under sustained load. The load remains a constant share of the
+//! signatures that the CPUs can verify.
 //!
-//! Warm-up is the first third. Memory, processor time and written bytes a transaction: the line of least squares through each may rise by [`RISE_PERCENT`] of its mean at most. Processor
-//! time counts against that of a signature check in the same minute, since neighbours on the machine make both dearer; write
-//! buffers and logs fill and empty every few minutes, so that none is judged in a run shorter than [`JUDGED_SECONDS_MIN`]. With
-//! pruning on, receipts stay for 100,000 blocks and the rest goes: the disk may grow by [`DISK_BYTES_PER_TRANSACTION_MAX`] a
-//! transaction, which is less than half of what one takes if its body stays.
+//! The first third of the run is warm-up. After that, the least-squares lines through memory, CPU time per transaction
+//! and written bytes per transaction may each rise by at most [`RISE_PERCENT`] of their mean. CPU time is normalized by
+//! the cost of a signature check in the same minute, because other processes on the machine raise both. Write buffers
+//! and logs fill and empty every few minutes, so these trends are evaluated only over at least [`JUDGED_SECONDS_MIN`].
+//!
+//! With pruning enabled, receipts are kept for 100,000 blocks and the rest is deleted. The disk may then grow by
+//! [`DISK_BYTES_PER_TRANSACTION_MAX`] per transaction, which is less than half of the size of a transaction with its
+//! body.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -24,42 +28,42 @@ use serde_json::{Value, json};
 
 use crate::{FaultError, VALIDATORS, write_json};
 
-/// Short enough that pruning, which keeps two epochs, has something to do soon.
+/// Short enough that pruning, which keeps at least three epochs, starts early.
 const EPOCH_BLOCKS: &str = "256";
 
-/// A devnet that is not ready by then never will be.
+/// Timeout for the devnet to become ready.
 const START: Duration = Duration::from_mins(1);
 
 const ACCOUNTS: u32 = 2_000;
 
-/// Most that a figure may rise after warm-up, of its mean.
+/// Maximum rise of a measurement after warm-up, as a percentage of its mean.
 const RISE_PERCENT: f64 = 10.0;
 
-/// What 99 of 100 transactions of each minute must stay below.
+/// Limit for the P99 latency of every minute.
 const LATENCY_P99_MAX_MILLISECONDS: f64 = 500.0;
 
-/// A node without a database must be in sync by then.
+/// Timeout for a node without a database to get in sync.
 const JOIN_MAX: Duration = Duration::from_mins(1);
 
-/// Most that the disk of a validator may grow after warm-up.
+/// Maximum disk growth of a validator after warm-up.
 const DISK_BYTES_PER_TRANSACTION_MAX: f64 = 150.0;
 
-/// Shortest time after warm-up in which memory and disk are judged: several rounds of filling and emptying.
+/// Minimum time after warm-up for evaluating memory and disk. It covers several cycles of filling and emptying buffers.
 const JUDGED_SECONDS_MIN: f64 = 600.0;
 
 /// Longest time between two heights.
 const GAP_MAX: Duration = Duration::from_secs(1);
 
-/// Time between two looks at heights; what a gap may be longer than it looks.
+/// Interval between height queries. A gap can be this much longer than measured.
 const LOOK: Duration = Duration::from_millis(50);
 
 const SAMPLE: Duration = Duration::from_secs(1);
 
-/// Thousandths of all processors that the validators' bare signature checks take, unless a rate is given: 10,000 transfers a second where a
-/// check takes 8.6 µs of two of them.
+/// Share of all CPUs, in thousandths, that the validators' bare signature checks use at the default rate. This gives
+/// 10,000 transfers per second on two CPUs if a check takes 8.6 µs.
 const CHECKS_PER_MILLE: u128 = 172;
 
-/// Samples of which the median says how fast the machine is.
+/// Number of samples whose median estimates the machine's speed.
 const PACE_SAMPLES: usize = 30;
 
 /// Run a devnet under sustained load, and monitor memory, disk and heights.
@@ -88,22 +92,22 @@ pub(crate) struct SoakArgs {
     out: PathBuf,
 }
 
-/// One look at all validators.
+/// One sample of all validators.
 #[derive(Clone, Debug)]
 struct Sample {
     seconds: f64,
     resident_bytes: Vec<f64>,
     disk_bytes: Vec<f64>,
     heights: Vec<u64>,
-    /// Transactions of the chain.
+    /// Number of transactions on the chain.
     finalised: u64,
-    /// Of all validators, since their start.
+    /// CPU time of all validators since their start.
     processor_seconds: f64,
     /// Written by all validators, since their start.
     written_bytes: f64,
-    /// Processor time that a signature check took at this moment.
+    /// CPU time of one signature check at the time of the sample.
     check_microseconds: f64,
-    /// Transfers a second that the load was told to send.
+    /// The load generator's target rate, in transfers per second.
     rate: u32,
 }
 
@@ -114,7 +118,7 @@ struct Load {
     run: load::RunArgs,
 }
 
-/// What comes of it.
+/// The load generator's thread, which returns its summary.
 type Loading = std::thread::JoinHandle<Result<Value, String>>;
 
 /// The running devnet; stopped when dropped.
@@ -129,7 +133,7 @@ impl Devnet {
             .args(arguments.keep_blocks.map(|blocks| format!("--keep-blocks={blocks}")))
             .args(["--stop-on-stdin-close", "--base-port", &arguments.base_port.to_string(), "--dir"])
             .arg(&arguments.work)
-            // Closes with this process, however it ends.
+            // The pipe closes when this process exits for any reason, which stops the devnet.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -149,12 +153,12 @@ impl Devnet {
         Ok(network)
     }
 
-    /// Ids of the validators' processes, which are the devnet's children.
+    /// PIDs of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
         bizra_test_support::processor::children(self.0.id()).unwrap_or_default()
     }
 
-    /// Waiting closes its standard input, which stops it.
+    /// Stops the devnet. `wait` closes its standard input, which makes it exit.
     fn stop(&mut self) {
         let _ = self.0.wait();
     }
@@ -167,13 +171,13 @@ impl Drop for Devnet {
 }
 
 impl SoakArgs {
-    /// One port of each validator, by its place among the validator's.
+    /// Returns the port at this offset for each validator.
     fn ports(&self, place: u16) -> impl Iterator<Item = u16> {
         let base = self.base_port + place;
         (0..VALIDATORS as u16).map(move |index| base + index * 10)
     }
 
-    /// True if every verdict is good.
+    /// Runs the soak. Returns `true` if no check failed.
     pub(crate) fn run(&self, interrupted: &Arc<AtomicBool>) -> Result<bool, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
         let rate = self.rate.map_or_else(usual_rate, Ok)?;
@@ -190,7 +194,7 @@ impl SoakArgs {
         let begun = Instant::now();
         let wanted = Arc::new(AtomicU32::new(rate));
         let load = self.load(&ports, rate, &wanted)?;
-        // A network without work has a height a second: gaps are those under load.
+        // An idle network produces one block per second, so measure gaps only once the load has started.
         let deadline = Instant::now() + START;
         while transactions(&ports) < u64::from(rate) && Instant::now() < deadline {
             std::thread::sleep(LOOK);
@@ -202,7 +206,7 @@ impl SoakArgs {
         let (mut samples, pace) = (Vec::new(), Pace::default());
         println!("{:>7} {:>9} {:>11} {:>26} {:>26}", "minute", "height", "finalised/s", "resident MiB", "disk MiB");
         let mut shown = 0;
-        // Without load there is a height a second.
+        // Stop when the load ends, because an idle network produces only one block per second.
         while begun.elapsed() < length && !interrupted.load(Ordering::Relaxed) {
             std::thread::sleep(SAMPLE);
             let rate_now = wanted.load(Ordering::Relaxed);
@@ -224,7 +228,7 @@ impl SoakArgs {
         let load = load.join().map_err(|_| setup(&"the load panicked"))?.map_err(|error| setup(&error))?;
         network.stop();
         let joined = self.join(&ports)?;
-        // Its size was measured; the figures stay.
+        // The size has been measured, and the results are stored elsewhere.
         let _ = std::fs::remove_dir_all(&self.work);
 
         let mut verdicts = verdicts(&samples, &pauses, self.keep_blocks.is_some());
@@ -254,7 +258,7 @@ impl SoakArgs {
         Duration::from_secs_f64(self.minutes * 60.0)
     }
 
-    /// Starts the load, which sends as many as `wanted` says.
+    /// Starts the load generator, which follows the rate in `wanted`.
     fn load(&self, ports: &[u16], rate: u32, wanted: &Arc<AtomicU32>) -> Result<Loading, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
         let targets: Vec<String> = ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
@@ -270,8 +274,8 @@ impl SoakArgs {
         }))
     }
 
-    /// The last validator loses its database, and all start again: how long until it is as far as the others, if that is soon
-    /// enough.
+    /// Resets the last validator's database and restarts the devnet. Returns the time until that validator has caught
+    /// up, or `None` on timeout.
     fn join(&self, ports: &[u16]) -> Result<Option<Duration>, FaultError> {
         let folder = self.work.join(format!("v{}", VALIDATORS - 1));
         let reset = Command::new(&self.node).arg("reset-database").arg("--data-dir").arg(&folder).output();
@@ -283,7 +287,7 @@ impl SoakArgs {
         let _network = Devnet::start(self)?;
         let heights = || ports.iter().map(|port| chain(port + 1, "finalizedHeight")).collect::<Option<Vec<u64>>>();
         while started.elapsed() < JOIN_MAX {
-            // An idle network has a height a second.
+            // An idle network produces one block per second.
             if heights().is_some_and(|heights| heights.last().is_some_and(|last| last + 2 >= heights[0])) {
                 return Ok(Some(started.elapsed()));
             }
@@ -301,7 +305,7 @@ impl SoakArgs {
         pace: &Pace,
         rate: u32,
     ) -> Result<Sample, FaultError> {
-        // Which process is which validator does not matter: the most is what counts.
+        // Only the maximum matters, so processes need not be matched to validators.
         let resident = processes.iter().map(|process| resident_bytes(*process)).collect::<Option<Vec<f64>>>();
         let stopped = || FaultError::Setup("a validator exited unexpectedly; see its log".to_owned());
         let alive = self.ports(4).all(|port| http::get_within(port, "/livez", Duration::from_secs(5)).is_some());
@@ -342,7 +346,7 @@ impl SoakArgs {
     }
 }
 
-/// What [`CHECKS_PER_MILLE`] comes to here, in hundreds.
+/// Returns the rate that [`CHECKS_PER_MILLE`] gives on this machine, rounded down to a multiple of 100.
 fn usual_rate() -> Result<u32, FaultError> {
     let microseconds = bizra_signature_cost::measure().map_err(FaultError::Setup)?.node;
     let check = Duration::from_secs_f64(microseconds / 1e6).as_nanos();
@@ -351,7 +355,7 @@ fn usual_rate() -> Result<u32, FaultError> {
     Ok((checks / VALIDATORS as u128 / 100 * 100).max(100) as u32)
 }
 
-/// The first rate, less by as much as signature checks take longer now than at first.
+/// Returns the initial rate, reduced by the factor by which signature checks have slowed since the start.
 fn rate_at_pace(first: u32, samples: &[Sample]) -> u32 {
     let median = |samples: &[Sample]| {
         let mut checks: Vec<f64> = samples.iter().map(|sample| sample.check_microseconds).collect();
@@ -360,7 +364,7 @@ fn rate_at_pace(first: u32, samples: &[Sample]) -> u32 {
     };
     let last = samples.len().saturating_sub(PACE_SAMPLES);
     let slower = median(&samples[last..]) / median(&samples[..samples.len().min(PACE_SAMPLES)]);
-    // A time, since those are divided without a sign to lose.
+    // Divide as a `Duration` to avoid a float cast that could lose the sign.
     Duration::from_secs(first.into()).div_f64(slower.max(1.0)).as_secs() as u32
 }
 
@@ -379,7 +383,7 @@ fn print(samples: &[Sample]) {
     );
 }
 
-/// A number that a node's REST port tells of the chain.
+/// Reads a numeric field of `/v1/chain` from a node's REST port.
 fn chain(port: u16, field: &str) -> Option<u64> {
     let (_, body) = http::get(port, "/v1/chain")?;
     serde_json::from_str::<Value>(&body).ok()?[field].as_u64()
@@ -396,13 +400,13 @@ struct Gap {
     thread: std::thread::JoinHandle<Pause>,
 }
 
-/// A time without a new height.
+/// An interval without a new block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Pause {
     length: Duration,
-    /// Its end, since the start.
+    /// The end of the interval, relative to the start of the run.
     at: Duration,
-    /// How late this process woke at most: what stood still for everybody, the chain cannot help.
+    /// The longest oversleep of this process. A stall of the whole machine is not the chain's fault.
     late: Duration,
 }
 
@@ -429,13 +433,13 @@ impl Gap {
     }
 
     fn longest(self) -> Pause {
-        // A thread that died saw nothing: no pause is longer.
+        // If the thread panicked, report the longest possible pause.
         self.thread.join().unwrap_or(Pause { length: Duration::MAX, ..Pause::default() })
     }
 }
 
 struct Verdict {
-    /// None if the run was too short to say.
+    /// `None` if the run was too short to evaluate.
     good: Option<bool>,
     text: String,
 }
@@ -501,7 +505,7 @@ fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> 
     verdicts
 }
 
-/// What the load says of itself.
+/// Evaluates the load generator's summary.
 fn load_verdicts(load: &Value) -> [Verdict; 2] {
     let count = |name: &str| load[name].as_u64().unwrap_or_default();
     let (offered, applied) = (count("offered"), count("applied"));
@@ -526,7 +530,7 @@ fn load_verdicts(load: &Value) -> [Verdict; 2] {
     ]
 }
 
-/// Slope and mean of what each transaction costs, from minute to minute.
+/// Returns the slope and mean of the cost per transaction, computed per minute.
 fn per_transaction(samples: &[Sample], of: impl Fn(&Sample) -> f64, pace: impl Fn(&[Sample]) -> f64) -> (f64, f64) {
     let minutes = samples.chunks(60).filter_map(|minute| Some((minute.first()?, minute.last()?, pace(minute))));
     let costs = minutes.filter(|(first, last, _)| last.finalised > first.finalised).map(|(first, last, pace)| {
@@ -537,7 +541,7 @@ fn per_transaction(samples: &[Sample], of: impl Fn(&Sample) -> f64, pace: impl F
     line(&times, &costs)
 }
 
-/// Slope and mean of the line of least squares.
+/// Returns the slope and mean of the least-squares line.
 fn line(times: &[f64], values: &[f64]) -> (f64, f64) {
     let count = times.len().max(1) as f64;
     let (time, mean) = (times.iter().sum::<f64>() / count, values.iter().sum::<f64>() / count);
@@ -552,7 +556,8 @@ fn resident_bytes(process: u32) -> Option<f64> {
     Some(kibibytes.trim().parse::<f64>().ok()? * 1024.0)
 }
 
-/// Processor time of a process so far. Its name, in parentheses, may have any characters; the rest is numbers.
+/// Returns the CPU time of a process. Its name, in parentheses, can contain any character; the other fields are
+/// numbers.
 fn processor_seconds(process: u32) -> Option<f64> {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     let mut ticks = text.rsplit_once(')')?.1.split_whitespace().skip(11);
@@ -560,13 +565,13 @@ fn processor_seconds(process: u32) -> Option<f64> {
     Some((next()? + next()?) / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// What a process has had written to disks so far.
+/// Returns the bytes that a process has written to disk.
 fn written_bytes(process: u32) -> Option<f64> {
     let text = std::fs::read_to_string(format!("/proc/{process}/io")).ok()?;
     text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }
 
-/// Bytes of all files in a folder; a file that goes away meanwhile counts nothing.
+/// Returns the total size of the files in a directory, ignoring files that are deleted during the scan.
 fn disk_bytes(folder: &Path) -> f64 {
     let Ok(entries) = std::fs::read_dir(folder) else { return 0.0 };
     entries.flatten().filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len() as f64).sum()
@@ -605,24 +610,24 @@ mod tests {
     }
 
     #[test]
-    fn a_leak_rising_costs_a_filling_disk_and_a_pause_are_each_seen() {
+    fn a_leak_rising_costs_disk_growth_and_a_pause_are_detected() {
         let (flat, steady, short) = (|_| 1e8, |second| second, Duration::from_millis(300));
         assert_eq!(good(&samples(flat, flat, steady), short), [Some(true); 5]);
         assert_eq!(good(&samples(|second| 1e8 + 1e5 * second, flat, steady), short)[0], Some(false));
-        // Rising only while it warms up is no leak.
+        // Growth during warm-up is not a leak.
         assert_eq!(good(&samples(|second| 1e8 + 1e6 * second.min(300.0), flat, steady), short)[0], Some(true));
         // Each transaction costs more than the one before.
         let mut dearer = samples(flat, flat, |second| second * second);
         assert_eq!(good(&dearer, short)[1], Some(false));
-        // So does everything else on this machine.
+        // The same rise passes if the whole machine slows down.
         for sample in &mut dearer {
             sample.check_microseconds = sample.seconds;
         }
         assert_eq!(good(&dearer, short)[1], Some(true));
         assert_eq!(good(&samples(flat, flat, steady), Duration::from_millis(1_001))[3], Some(false));
-        // Bodies that stay: 3,000 a second of 300 bytes.
+        // Bodies that are not pruned: 3,000 per second, of 300 bytes each.
         assert_eq!(good(&samples(flat, |second| 9e5 * second, steady), short)[4], Some(false));
-        // A minute says nothing of memory and disk.
+        // One minute is too short to evaluate memory and disk.
         let minute = samples(|second| 1e6 * second, flat, steady);
         assert_eq!(good(&minute[..60], short)[0], None);
     }
@@ -639,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_transaction_and_one_slow_minute_are_seen() {
+    fn a_lost_transaction_and_one_slow_minute_are_detected() {
         let load = |applied: u64, slowest: f64| {
             let minutes = [20.0, slowest].map(|p99| json!({ "latencyMilliseconds": { "p99": p99 } }));
             json!({ "offered": 10, "applied": applied, "latencyMilliseconds": { "p99": 20.0 }, "minutes": minutes })

@@ -1,8 +1,8 @@
-//! Signed transfers from many accounts, each of which waits for its receipt before it sends the next, and the receipts
-//! that came: what was acknowledged as finalised must never be lost.
+//! Sends signed transfers from many accounts and collects their receipts. A transaction that was acknowledged as
+//! finalized must never be lost. Each account waits for its receipt before it sends the next transfer.
 //!
-//! An account whose transaction got lost on the way (its node died) submits the same bytes elsewhere until a receipt
-//! comes, so that every transaction ends in one.
+//! If a transaction is lost because its node died, the account submits the same bytes to other nodes until it gets a
+//! receipt. Every transaction therefore ends with a receipt.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,34 +25,35 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::FaultError;
 
-/// As `bizra-node load` has them: a devnet's genesis gives these accounts money.
+/// The same seed and domain as in `bizra-node load`, whose accounts a devnet's genesis funds.
 const SEED: &str = "bizra";
 const KEY_DOMAIN: &[u8] = b"bizra/v1/load-account\0";
 
-/// Of each account; enough for a transfer a millisecond for years.
+/// Initial balance of each account, enough for one transfer per millisecond for years.
 const BALANCE: u64 = 1_000_000_000_000;
 
-/// The longest there is: at some hundred transfers a second a node then keeps bodies now in its log and now in segments.
+/// The longest allowed memo. At a few hundred transfers per second, a node then stores some bodies in its log and some
+/// in segments.
 const MEMO: [u8; MEMO_MAX_BYTES] = [b'.'; MEMO_MAX_BYTES];
 
 /// Blocks until a transfer expires: longer than a campaign.
 const EXPIRY_BLOCKS: u64 = 90_000;
 
-/// How long a receipt may take before the transaction counts as lost on the way.
+/// Timeout for a receipt, after which the transaction counts as lost in transit.
 const RECEIPT: Duration = Duration::from_secs(3);
 
-/// Pause before the next try when nobody answers.
+/// Base delay before a retry when no node responds.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Messages that wait for a stream at most.
+/// Maximum number of messages queued for a stream.
 const QUEUE_MAX: usize = 1_024;
 
-/// A transaction that a node said is final.
+/// A transaction that a node reported as final.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Acknowledged {
     pub(crate) id: [u8; 32],
     pub(crate) height: u64,
-    /// The node that said so.
+    /// The node that reported it.
     pub(crate) node: usize,
     pub(crate) at: Instant,
 }
@@ -81,12 +82,12 @@ struct Submission {
 }
 
 enum Answer {
-    /// What the receipt says.
+    /// The contents of the receipt.
     Final(Final),
     Rejected,
 }
 
-/// The load; goes on until [`Traffic::finish`].
+/// The load generator, which runs until [`Traffic::finish`].
 pub(crate) struct Traffic {
     shared: Arc<Shared>,
 }
@@ -103,8 +104,8 @@ fn key(index: usize) -> SigningKey {
 }
 
 impl Traffic {
-    /// Starts `accounts` accounts that together send about `rate` transfers a second to the nodes' gRPC ports. With
-    /// `remember`, receipts are kept; they are counted in any case.
+    /// Starts `accounts` accounts that together send about `rate` transfers per second to the nodes' gRPC ports.
+    /// Receipts are stored if `remember` is set.
     pub(crate) fn start(
         chain_id: &str,
         ports: &[u16],
@@ -148,7 +149,7 @@ impl Traffic {
         Ok(Self { shared })
     }
 
-    /// Everything acknowledged since the given count.
+    /// Returns the acknowledged transactions from index `since` on.
     pub(crate) fn acknowledged(&self, since: usize) -> Vec<Acknowledged> {
         lock(&self.shared.acknowledged).get(since..).unwrap_or_default().to_vec()
     }
@@ -165,7 +166,7 @@ impl Traffic {
         self.shared.resubmitted.load(Ordering::Relaxed)
     }
 
-    /// Lets every account end its transaction; true if all did in time.
+    /// Stops the load and waits for every account's last receipt. Returns `false` on timeout.
     pub(crate) fn finish(&self, limit: Duration) -> bool {
         self.shared.stopping.store(true, Ordering::Relaxed);
         let deadline = Instant::now() + limit;
@@ -183,7 +184,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// One account's life: a transfer, its receipt, a pause.
+/// Runs one account: sends a transfer, waits for its receipt, pauses, and repeats.
 async fn send(shared: &Shared, account: usize) {
     let Some(key) = shared.keys.get(account) else { return };
     let recipient = shared
@@ -192,7 +193,7 @@ async fn send(shared: &Shared, account: usize) {
         .map_or([0; 32], |key| VerificationKeyBytes::from(key).into());
     let mut node = account % shared.streams.len();
     let (mut nonce, mut last_height) = (0, 0);
-    // Not all at once.
+    // Stagger the accounts.
     tokio::time::sleep(shared.pause * (account as u32) / (shared.keys.len() as u32).max(1)).await;
     let mut due = tokio::time::Instant::now();
     while !shared.stopping.load(Ordering::Relaxed) {
@@ -213,7 +214,7 @@ async fn send(shared: &Shared, account: usize) {
                 break found;
             }
             node = (node + 1) % shared.streams.len();
-            // Perhaps it is final and only the notice was lost.
+            // The transaction may be final, with only the receipt lost.
             if let Some(found) = look_up(shared, node, id).await {
                 break found;
             }
@@ -223,7 +224,8 @@ async fn send(shared: &Shared, account: usize) {
         };
         let at = Instant::now();
         if !failure.is_empty() {
-            // Every account can pay and counts its nonces: its own view of the chain is wrong, or the chain's.
+            // Every account has enough funds and tracks its nonce, so a failure means that its state or the chain's is
+            // wrong.
             lock(&shared.contradictions).push(format!("a transfer failed at height {height}: {failure}"));
         }
         if shared.remember {
@@ -241,7 +243,7 @@ async fn send(shared: &Shared, account: usize) {
     }
 }
 
-/// Its receipt, or none if it did not come.
+/// Submits a transaction. Returns its receipt, or `None` if none arrived.
 async fn submit(shared: &Shared, node: usize, transaction: Bytes) -> Option<Final> {
     let (answer, answered) = oneshot::channel();
     let submission = Submission { transaction, answer };
@@ -270,16 +272,16 @@ async fn look_up_again(shared: &Shared, tries: u32, node: usize, id: [u8; 32]) -
     look_up(shared, (node + 1) % shared.streams.len(), id).await.map(|Final(height, _)| height)
 }
 
-/// Keeps one stream to one node, for ever; what waits on it when it breaks learns so at once.
+/// Maintains a stream to one node, reconnecting as needed. If the stream breaks, pending submissions fail immediately.
 async fn stream(channel: Channel, mut queue: mpsc::Receiver<Submission>) {
     let mut client = LedgerClient::new(channel);
     while let Some(first) = queue.recv().await {
         let (sender, outgoing) = mpsc::channel(QUEUE_MAX);
         let mut waiting: HashMap<[u8; 32], oneshot::Sender<Answer>> = HashMap::new();
-        // There is room: the channel is new.
+        // The channel is new, so it has capacity.
         let _ = sender.try_send(wait_for(first, &mut waiting));
         let opened = tokio::time::timeout(RECEIPT, client.submit_stream(ReceiverStream::new(outgoing)));
-        // Dropping the submission tells its account.
+        // Dropping the submission notifies its account.
         let Ok(Ok(events)) = opened.await else { continue };
         let mut events = events.into_inner();
         loop {
@@ -314,7 +316,7 @@ fn take(event: Event, waiting: &mut HashMap<[u8; 32], oneshot::Sender<Answer>>) 
         Event::Receipt(receipt) => (receipt.transaction_id, Answer::Final(Final(receipt.height, receipt.failure))),
     };
     if let Some(waiter) = <[u8; 32]>::try_from(id).ok().and_then(|id| waiting.remove(&id)) {
-        // The account may have given up.
+        // The account may have timed out.
         let _ = waiter.send(answer);
     }
 }

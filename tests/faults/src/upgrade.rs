@@ -1,9 +1,9 @@
-//! A rolling upgrade from a released version: four validators that the old binary started are replaced one by one by the
-//! new one, in the same folders and under load.
+//! A rolling upgrade from a released version. The old binary starts four validators, and the new binary replaces them
+//! one at a time, in the same directories and under load.
 //!
-//! If the new binary knows a later version of the protocol, the last validator keeps the old one until the others have
-//! activated that version: it must stop with `UpgradeRequired`, and go on once it is upgraded. In the end every transfer
-//! is applied, all validators tell of the same blocks and receipts, and their databases verify.
+//! If the new binary supports a later protocol version, the last validator keeps the old binary until the others have
+//! activated that version. It must then exit with `UpgradeRequired`, and resume once it is upgraded. At the end, every
+//! transfer must be applied, all validators must report the same blocks and receipts, and their databases must verify.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -25,29 +25,29 @@ use crate::oracle;
 use crate::traffic::{Acknowledged, Traffic};
 use crate::{FaultError, VALIDATORS, absolute, write_json};
 
-/// The chain id of every devnet.
+/// The chain ID of every devnet.
 const CHAIN_ID: &str = "devnet";
 
-/// Senders of the load.
+/// Number of sending accounts.
 const ACCOUNTS: usize = 64;
 
 /// Short, so that a version is activated soon.
 const EPOCH_BLOCKS: u64 = 64;
 
-/// Longest time without a transfer that becomes final, whatever is replaced.
+/// Maximum time without a finalized transfer at any point of the upgrade.
 const GAP_MAX: Duration = Duration::from_secs(3);
 
 /// Longest time that a validator may take to stop, start and be ready to vote.
 const AWAY_MAX: Duration = Duration::from_secs(10);
 
-/// Between two looks at the validators.
+/// Interval between queries to the validators.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// The metrics of the version that holds, and of the latest one that the binary knows.
+/// Metrics of the active protocol version and of the latest version that the binary supports.
 const ACTIVE: &str = "bizra_consensus_protocol_version";
 const SUPPORTED: &str = "bizra_consensus_supported_protocol_version";
 
-/// What takes longer will not happen.
+/// Timeout of each wait.
 const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Replace the validators of a released version one by one under load.
@@ -76,14 +76,14 @@ pub(crate) struct UpgradeArgs {
     out: PathBuf,
 }
 
-/// The validators, and what a run keeps.
+/// The validators and the state of the run.
 struct Upgrade {
     nodes: Vec<Node>,
     campaign: Campaign,
 }
 
 impl UpgradeArgs {
-    /// True if nothing was found. The work folder stays if something was.
+    /// Runs the upgrade. Returns `true` if there were no findings; otherwise the working directory is kept.
     pub(crate) fn run(&self, interrupted: Arc<AtomicBool>) -> Result<bool, FaultError> {
         let (old, new) = (absolute(&self.old)?, absolute(&self.node)?);
         crate::layout::create_folder(&self.work)?;
@@ -98,13 +98,13 @@ impl UpgradeArgs {
         write_json(&self.out, &document)?;
         let good = document["findingsCount"] == 0;
         if good {
-            // What it would show is in the figures.
+            // The results file has everything of interest.
             let _ = std::fs::remove_dir_all(&work);
         }
         Ok(good)
     }
 
-    /// A devnet as the old binary makes it.
+    /// Creates a devnet with the old binary.
     fn make_devnet(&self, old: &Path, folder: &Path) -> Result<Vec<NodeFiles>, FaultError> {
         let mut command = Command::new(old);
         command
@@ -125,7 +125,7 @@ impl UpgradeArgs {
     }
 }
 
-/// The old binary's own configuration, which the new one must understand.
+/// Loads the configuration that the old binary wrote, which the new binary must accept.
 fn node_files(folder: &Path) -> Result<NodeFiles, FaultError> {
     let configuration_file = folder.join("node.toml");
     let configuration =
@@ -202,7 +202,7 @@ impl Upgrade {
         }))
     }
 
-    /// Waits until something holds; an error says which validators have ended meanwhile, and why.
+    /// Waits for a condition. The timeout error includes the termination messages of validators that have exited.
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut [Node]) -> bool) -> Result<(), FaultError> {
         let deadline = Instant::now() + PATIENCE;
         while !holds(&mut self.nodes) {
@@ -218,7 +218,7 @@ impl Upgrade {
         Ok(())
     }
 
-    /// Waits for the ends of this many epochs.
+    /// Waits until this many epochs have ended.
     fn wait_epochs(&mut self, count: u64) -> Result<(), FaultError> {
         let height = |nodes: &[Node]| nodes.iter().filter_map(height).max().unwrap_or_default();
         let end = (height(&self.nodes) / EPOCH_BLOCKS + count) * EPOCH_BLOCKS;
@@ -240,11 +240,11 @@ impl Upgrade {
         if away > AWAY_MAX {
             self.campaign.found(format!("v{index} was ready only after {:.1} s", away.as_secs_f64()));
         }
-        // It votes, and takes its turns, before the next one stops.
+        // Let it vote and lead views before the next validator stops.
         self.wait_epochs(1)
     }
 
-    /// The others activate a version that this one does not know.
+    /// Checks that this validator exits when the others activate a version that it does not support.
     fn leave_behind(&mut self, index: usize, version: u64) -> Result<(), FaultError> {
         self.wait(&format!("v{index} is left behind"), |nodes| !nodes[index].is_running())?;
         let node = &mut self.nodes[index];
@@ -256,8 +256,8 @@ impl Upgrade {
         self.wait_epochs(1)
     }
 
-    /// What the validators tell of all blocks up to the last one must be the same, and have every transfer whose receipt
-    /// came. Returns the height.
+    /// Checks that all validators report the same events up to the latest block, and that these include every
+    /// acknowledged transfer. Returns the height of that block.
     fn compare(&mut self, applied: &[Acknowledged]) -> Result<u64, FaultError> {
         let end = self.nodes.iter().filter_map(height).max().unwrap_or_default();
         self.wait(&format!("all validators have block {end}"), |nodes| {
@@ -289,13 +289,13 @@ fn height(node: &Node) -> Option<u64> {
     node.get("/v1/chain")?["finalizedHeight"].as_u64()
 }
 
-/// A version of the protocol, by the name of its metric; 0 if the node does not answer.
+/// Reads a protocol version from a metric. Returns 0 if the node does not respond.
 #[expect(clippy::cast_sign_loss, reason = "versions are positive")]
 fn version(node: &Node, metric: &str) -> u64 {
     node.metric(metric).unwrap_or_default() as u64
 }
 
-/// What a validator tells of blocks and receipts up to a height.
+/// Returns a validator's block and receipt events up to a height.
 fn events(node: &Node, end: u64) -> Vec<Value> {
     let path = "/v1/events?from=1:0&follow=false&types=TransactionApplied,TransactionFailed,BlockFinalized";
     let (_, stream) = http::get(node.files.configuration.listen.http.port(), path).unwrap_or_default();
@@ -303,7 +303,7 @@ fn events(node: &Node, end: u64) -> Vec<Value> {
     events.filter(|event: &Value| event["height"].as_u64() <= Some(end)).collect()
 }
 
-/// Longest time between two receipts, whoever gave them.
+/// Returns the longest interval between two consecutive receipts from any node.
 fn longest_gap(receipts: &[Acknowledged]) -> Duration {
     let mut times: Vec<Instant> = receipts.iter().map(|receipt| receipt.at).collect();
     times.sort_unstable();
@@ -315,7 +315,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_without_receipts_is_seen_in_whatever_order_they_are_known() {
+    fn the_longest_gap_does_not_depend_on_the_order_of_receipts() {
         let start = Instant::now();
         let receipt =
             |second| Acknowledged { id: [0; 32], height: 1, node: 0, at: start + Duration::from_secs(second) };

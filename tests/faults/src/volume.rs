@@ -1,7 +1,7 @@
 //! Volumes that can lose power: a file system on a loop device on a [`Disk`].
 //!
-//! After a cut nothing that processes or the kernel still write arrives. Then the volume is mounted anew, as a machine finds its disk
-//! after the power is back.
+//! After a cut, all writes from processes and the kernel are discarded. The volume is then mounted again, as it would
+//! be when a machine boots after a power failure.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::disk::Disk;
 use crate::leftovers::Leftovers;
 use crate::sudo::system_command;
 
-/// Room of one volume; sparse.
+/// Capacity of a volume. Its image file is sparse.
 const VOLUME_BYTES: u64 = 4 << 30;
 
 /// The file system of a volume.
@@ -38,7 +38,7 @@ impl FileSystem {
 
     fn make(self, device: &Path) -> Result<(), FaultError> {
         match self {
-            // The volume is new: nothing to ask about.
+            // The volume is new, so skip the confirmation prompt.
             Self::Ext4 => command("mkfs.ext4", &["-q".as_ref(), "-F".as_ref(), device.as_ref()]).map(drop),
             Self::Xfs => command("mkfs.xfs", &["-q".as_ref(), "-f".as_ref(), device.as_ref()]).map(drop),
         }
@@ -54,7 +54,7 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    /// Makes a volume in `work` and mounts it at `path`.
+    /// Creates a volume in `work` and mounts it at `path`.
     pub(crate) fn make(
         work: &Path,
         name: &str,
@@ -75,8 +75,8 @@ impl Volume {
         &self.mounted
     }
 
-    /// Cuts the power soon. Whoever writes to the volume must stand still before [`Self::power_off`], and have ended before
-    /// [`Self::power_on`]. Returns how many sectors were lost.
+    /// Cuts the power shortly and returns the number of sectors lost. Writers must be suspended before
+    /// [`Self::power_off`] and must have exited before [`Self::power_on`].
     pub(crate) fn cut(&self, random: &mut Random) -> Result<u64, FaultError> {
         self.disk.cut(random)
     }
@@ -86,7 +86,7 @@ impl Volume {
         self.disk.power_off();
     }
 
-    /// Mounts what the cut left.
+    /// Restores power and mounts the volume again.
     pub(crate) fn power_on(&mut self, leftovers: &mut Leftovers) -> Result<(), FaultError> {
         self.detach()?;
         self.disk.power_on();
@@ -124,7 +124,7 @@ fn mount(device: &str, path: &Path, leftovers: &mut Leftovers) -> Result<(), Fau
     command("mount", &[device.as_ref(), path.as_ref()]).map(drop)
 }
 
-/// Runs a program and returns what it said.
+/// Runs a command and returns its standard output.
 fn command(program: &str, arguments: &[&std::ffi::OsStr]) -> Result<String, FaultError> {
     let output = system_command(program)
         .args(arguments)

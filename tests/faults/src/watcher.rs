@@ -1,5 +1,5 @@
-//! A peer that never speaks: it takes in what every validator sends, keeps each vote with the time it was first seen, and
-//! looks for votes of one key that contradict each other. Every signature is checked here, by itself.
+//! A passive peer that receives what every validator sends. It stores each vote with the time it was first seen, and
+//! detects equivocation. It verifies every signature individually.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,28 +18,28 @@ use crate::FaultError;
 use crate::layout::Layout;
 use crate::record::{Moment, PlainVote};
 
-/// Frames that wait here at most.
+/// Maximum number of queued frames.
 const FRAMES_WAITING_MAX: usize = 4_096;
 
 /// Kinds of votes, as numbered on the wire.
 const NULLIFY: u8 = VoteKind::Nullify as u8;
 const FINALIZE: u8 = VoteKind::Finalize as u8;
 
-/// What was seen so far.
+/// The observations so far.
 #[derive(Default)]
 struct Seen {
-    /// By validator, moment and kind: the digest, and when it was first seen.
+    /// The digest and the time first seen, by validator, epoch and view, and vote kind.
     votes: HashMap<(usize, Moment, u8), ([u8; 32], Instant)>,
-    /// How each validator went ahead: its highest moments and when they were first seen.
+    /// Each validator's progress: its successive highest views, and when each was first seen.
     progress: HashMap<usize, Vec<(Moment, Instant)>>,
     highest: Moment,
     conflicts: Vec<String>,
     forged: u64,
-    /// Pairs of contradicting votes that validators themselves told of.
+    /// Number of equivocation proofs that validators have sent.
     evidence: u64,
 }
 
-/// The watcher; runs until its runtime ends.
+/// The watcher, which runs until its runtime shuts down.
 #[derive(Clone)]
 pub(crate) struct Watcher {
     seen: Arc<Mutex<Seen>>,
@@ -55,7 +55,7 @@ impl Watcher {
         let watcher = Self { seen: Arc::default(), keys: Arc::new(keys), genesis_hash: layout.genesis_hash };
         let own = watcher.clone();
         runtime.spawn(async move {
-            // Ends when the runtime does.
+            // Keep the network alive until the runtime shuts down.
             let _network = network;
             while let Some(event) = events.recv().await {
                 if let NetworkEvent::Frame(inbound) = event
@@ -90,12 +90,13 @@ impl Watcher {
         self.note(votes);
     }
 
-    /// Checks signatures and keeps what is new; also for votes found elsewhere, such as in a database.
+    /// Verifies signatures and stores new votes. It also accepts votes from other sources, such as a database.
     pub(crate) fn note(&self, votes: impl IntoIterator<Item = SignedVote>) {
         let now = Instant::now();
         for vote in votes {
             let plain = plain(&vote);
-            // Indices are those of an epoch; with one set for ever they are the genesis' own, but the key decides.
+            // Signer indices are per epoch. With a constant validator set they match the genesis, but the key is
+            // authoritative.
             let claimed = usize::from(vote.signer.0);
             let known = self.seen().votes.get(&(claimed, (plain.0, plain.1), plain.2)).copied();
             if known.is_some_and(|(digest, _)| digest == plain.3) {
@@ -112,7 +113,7 @@ impl Watcher {
         }
     }
 
-    /// The votes of a validator that were seen up to an instant, of this moment and later.
+    /// Returns the votes of a validator that were seen by `until`, from the view `from` on.
     pub(crate) fn votes_of(&self, validator: usize, until: Instant, from: Moment) -> Vec<PlainVote> {
         let seen = self.seen();
         let all = seen
@@ -122,12 +123,12 @@ impl Watcher {
         all.map(|((_, moment, kind), (digest, _))| (moment.0, moment.1, *kind, *digest)).collect()
     }
 
-    /// The highest moment anybody voted in.
+    /// Returns the highest epoch and view in which any validator voted.
     pub(crate) fn highest(&self) -> Moment {
         self.seen().highest
     }
 
-    /// When a validator first voted above a moment.
+    /// Returns when a validator first voted above `fence`.
     pub(crate) fn voted_above(&self, validator: usize, fence: Moment) -> Option<Instant> {
         let seen = self.seen();
         let steps = seen.progress.get(&validator)?;
@@ -139,7 +140,7 @@ impl Watcher {
         self.seen().votes.len()
     }
 
-    /// Contradictions found so far, and those that validators told of.
+    /// Describes the equivocations detected or reported by validators, and any invalid signatures.
     pub(crate) fn conflicts(&self) -> Vec<String> {
         let seen = self.seen();
         let mut all = seen.conflicts.clone();
@@ -188,7 +189,7 @@ fn setup(error: &dyn std::fmt::Display) -> FaultError {
     FaultError::Setup(format!("the watcher cannot start: {error}"))
 }
 
-/// The network as the watcher has it, and what it brings.
+/// Starts the watcher's peer network and returns it with its event receiver.
 pub(crate) fn listen(layout: &Layout, runtime: &Handle) -> Result<(Network, mpsc::Receiver<NetworkEvent>), FaultError> {
     let configuration = &layout.watcher;
     let signer = SignerFolder::open(&configuration.data_dir, &configuration.volume_id);
@@ -225,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contradictions_are_seen_and_repetitions_are_not() {
+    fn equivocations_are_detected_and_duplicates_are_ignored() {
         let mut seen = Seen::default();
         let notarize = VoteKind::Notarize as u8;
         let mut note = |signer, vote| {

@@ -1,5 +1,5 @@
-//! Fuzz targets: for each decoder that bytes from outside reach, what must hold whatever the bytes are. A target panics
-//! if it does not hold. `tests/corpus.rs` runs all of them on the kept corpora; `make fuzz` looks for new inputs.
+//! Fuzz targets. Each one checks the invariants of a decoder of untrusted input, and panics if they do not hold.
+//! `tests/it/corpus.rs` runs all targets on the stored corpora, and `make fuzz` searches for new inputs.
 
 mod rest;
 
@@ -29,7 +29,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use rustls::pki_types::CertificateDer;
 
-/// A name and what must hold.
+/// A target's name and its check.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
@@ -52,27 +52,27 @@ pub const TARGETS: &[Target] = &[
     ("snapshot_chunk", snapshot_chunk),
 ];
 
-/// The target of a name.
+/// Returns the target with this name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().find(|(known, _)| *known == name).copied()
 }
 
-/// The first frame of a stream, from whoever holds a certificate: what decodes is canonical.
+/// The first frame of a stream, which any certificate holder can send. Its encoding must be canonical.
 fn hello(data: &[u8]) {
     if let Some(again) = read_hello(data) {
         assert_eq!(again, data, "two encodings of one hello frame");
     }
 }
 
-/// Frames between nodes: what decodes is canonical.
+/// Frames between nodes. Their encoding must be canonical.
 fn peer_message(data: &[u8]) {
     if let Ok(message) = PeerMessage::decode(Bytes::copy_from_slice(data)) {
         assert_eq!(message.encode(), data, "two encodings of one message");
     }
 }
 
-/// The consensus core under any sequence of messages, all of whose signatures are valid: it answers every one, and never
-/// signs what contradicts an earlier vote (its own assertion).
+/// The consensus core under any sequence of messages, with all signatures treated as valid. It must handle every
+/// message and never equivocate, which the core itself asserts.
 fn consensus(data: &[u8]) {
     let Ok(validators) = ValidatorSet::new(vec![Power(1); 4]) else { return };
     let config = Config {
@@ -105,7 +105,7 @@ fn consensus(data: &[u8]) {
                 }
             }
         }
-        // One input: milliseconds that pass, length, frame.
+        // Each input consists of the elapsed time, a length and a frame.
         let [milliseconds, high, low, tail @ ..] = rest else { return };
         now += 8 * u64::from(*milliseconds);
         let length = usize::from(u16::from_be_bytes([*high, *low])).min(tail.len());
@@ -120,7 +120,7 @@ fn consensus(data: &[u8]) {
     }
 }
 
-/// A signing record whose blocks anything may have happened to.
+/// A signing record with arbitrarily corrupted blocks.
 fn signing_record(data: &[u8]) {
     let binding = Binding { genesis_hash: Digest([1; 32]), volume: Digest([2; 32]), public_key: [3; 32] };
     let written = || {
@@ -134,7 +134,7 @@ fn signing_record(data: &[u8]) {
         }
         Ok::<_, RecordError>(blocks)
     };
-    // Two megabytes: made once, patched, and mended afterwards.
+    // The record has two megabytes, so it is created once, patched, and restored after each input.
     static BLOCKS: Mutex<Vec<Arc<[u8; BLOCK_BYTES]>>> = Mutex::new(Vec::new());
     let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     if blocks.is_empty() {
@@ -175,7 +175,7 @@ fn batch(data: &[u8]) {
     }
 }
 
-/// Records of events: what decodes is canonical. Positions and filters, as clients send them.
+/// Event records, whose encoding must be canonical, and the positions and filters that clients send.
 fn event_record(data: &[u8]) {
     if let Some(record) = BlockRecord::decode(data) {
         assert_eq!(record.encode(), data, "two encodings of one record");
@@ -223,7 +223,7 @@ fn genesis(data: &[u8]) {
     let _ = LoadedGenesis::parse(data);
 }
 
-/// Chunks of a snapshot: what decodes is canonical.
+/// Snapshot chunks. Their encoding must be canonical.
 fn snapshot_chunk(data: &[u8]) {
     if let Ok(items) = decode_chunk(data) {
         let mut chunker = Chunker::default();
@@ -232,14 +232,14 @@ fn snapshot_chunk(data: &[u8]) {
     }
 }
 
-/// What a node says of its keys in its termination message, as the operator reads it.
+/// The key report in a node's termination message, as the operator reads it.
 fn key_report(data: &[u8]) {
     if let Ok(report) = serde_json::from_slice::<KeyReport>(data) {
         let _ = verify_possession(&report.public_key, &report.proof_of_possession, "fuzz");
     }
 }
 
-/// Why a node says that it stopped, as the operator reads it.
+/// The exit reason in a node's termination message, as the operator reads it.
 fn termination(data: &[u8]) {
     if let Ok(termination) = serde_json::from_slice::<Termination>(data) {
         let again = serde_json::to_vec(&termination).expect("a decoded value can be encoded");

@@ -1,4 +1,4 @@
-//! Whole requests over REST: path, query and body, against the node's own router and an empty ledger.
+//! Fuzzes complete REST requests (path, query and body) against the node's router and an empty ledger.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,18 +21,19 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tower_service::Service as _;
 
-/// A request that waits longer, for finality, is cut.
+/// Timeout that cancels requests that wait for finality.
 const PATIENCE: Duration = Duration::from_millis(20);
 
 struct Edge {
     runtime: Runtime,
     router: Router,
-    /// Never read: batches pile up, and then the node is busy.
+    /// Never read, so batches accumulate until the node reports that it is busy.
     _payloads: mpsc::Receiver<PackedBatch>,
     _folder: tempfile::TempDir,
 }
 
-/// The first line is path and query, the rest a body that makes it a POST. Nothing a client sends is the server's fault.
+/// The first line is the path and query. The rest, if any, is the body of a POST. No request may cause an internal
+/// server error.
 pub(crate) fn request(data: &[u8]) {
     static EDGE: OnceLock<Edge> = OnceLock::new();
     let edge = EDGE.get_or_init(|| edge().expect("an empty node can be created"));
@@ -70,7 +71,7 @@ fn edge() -> Result<Edge, Box<dyn std::error::Error>> {
     Ledger::open(database.clone(), &genesis, hash, LedgerMetrics::new(&registry)?)?;
     let reader = LedgerReader::new(database.clone());
     let blocks = Arc::new(blocks);
-    // Its writer is dropped: no event ever comes, and a subscription ends.
+    // The writer is dropped, so no events arrive and subscriptions end.
     let (_, events) = event_store::open(database, blocks.clone())?;
     let (sender, payloads) = mpsc::channel(4);
     let inside = runtime.enter();

@@ -1,4 +1,4 @@
-//! What a hostile peer says.
+//! The frames that a hostile peer sends.
 
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{Batch, PublicKey};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::Hostile;
 use crate::raw::frame;
 
-/// What costs much to answer, and nothing but decent messages.
+/// Returns well-formed requests that are expensive to serve.
 pub fn questions() -> Vec<Frame> {
     let mut messages = Vec::new();
     for number in 0..=u8::MAX {
@@ -25,7 +25,7 @@ pub fn questions() -> Vec<Frame> {
     messages.iter().map(|message| frame(message.encode())).collect()
 }
 
-/// Certificates and votes that look right and are signed by nobody, and frames that are nothing.
+/// Returns well-formed certificates and votes with invalid signatures, and an undecodable frame.
 pub fn forgeries() -> Vec<Frame> {
     let mut frames = vec![frame("garbage")];
     for view in 1..2_000 {
@@ -41,7 +41,7 @@ pub fn forgeries() -> Vec<Frame> {
 }
 
 impl Hostile {
-    /// Large batches of the fourth validator that it has signed, and that hold no transactions.
+    /// Returns large batches that the fourth validator has signed but that contain no transactions.
     pub fn batches(&self) -> Vec<Frame> {
         (0..64).map(|number| self.batch(number)).collect()
     }

@@ -1,4 +1,5 @@
-//! A peer that says whatever a test wants: the right certificate, the right key, and any frames, as fast as they are taken.
+//! A hostile peer for tests. It has a valid certificate and key, and sends arbitrary frames as fast as they are
+//! accepted.
 
 pub mod frames;
 pub mod raw;
@@ -17,10 +18,10 @@ use tokio::task::JoinSet;
 
 use crate::raw::Raw;
 
-/// Pause before it comes back when it is thrown out.
+/// Delay before reconnecting after a disconnect.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// A node of a network, as its owner would run it for mischief.
+/// A node's identity, used as a malicious owner would use it.
 pub struct Hostile {
     name: String,
     peers: Vec<PeerConfiguration>,
@@ -30,7 +31,7 @@ pub struct Hostile {
 }
 
 impl Hostile {
-    /// Takes the place of the node with this configuration, which must not run meanwhile.
+    /// Replaces the node with this configuration, which must not be running.
     pub fn load(configuration: &Configuration, genesis_hash: Digest) -> io::Result<Self> {
         let signer = SignerFolder::open_unchecked(&configuration.data_dir).map_err(io::Error::other)?;
         let tls = signer.tls_key().map_err(io::Error::other)?;
@@ -56,12 +57,12 @@ impl Hostile {
         raw::hello(lane, self.genesis_hash, &proof, &self.name)
     }
 
-    /// Floods a lane of every peer with these frames, over and over.
+    /// Floods a lane of every peer with these frames, in a loop.
     pub fn repeat(self: &Arc<Self>, lane: u8, frames: Vec<Frame>) -> JoinSet<()> {
         self.flood(lane, move |index| frames[index % frames.len()].clone())
     }
 
-    /// Floods a lane of every peer and comes back whenever it is thrown out, until the guard is dropped.
+    /// Floods a lane of every peer, reconnecting after each disconnect, until the returned tasks are dropped.
     pub fn flood(self: &Arc<Self>, lane: u8, frame: impl Fn(usize) -> Frame + Send + Sync + 'static) -> JoinSet<()> {
         let frame = Arc::new(frame);
         let mut tasks = JoinSet::new();
@@ -73,7 +74,7 @@ impl Hostile {
                         let hello = hostile.hello(&raw, lane, &peer.name);
                         let frame = Arc::clone(&frame);
                         let endless = std::iter::once(hello).chain((0..).map(move |index| frame(index)));
-                        // However it ends, it begins again.
+                        // Reconnect regardless of how the stream ended.
                         let _ = raw.client.send(tokio_stream::iter(endless)).await;
                     }
                     tokio::time::sleep(PAUSE).await;

@@ -1,4 +1,4 @@
-//! A caller that says whatever a test wants: TLS, then any frames.
+//! A low-level peer client for tests, which establishes TLS and then sends arbitrary frames.
 
 use std::future::{Ready, ready};
 use std::io;
@@ -22,26 +22,26 @@ use tonic::codegen::{Service, http::Uri};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 
-/// The lane of votes, certificates and questions.
+/// The lane for votes, certificates and requests.
 pub const CONSENSUS_LANE: u8 = 0;
 /// The lane of batches.
 pub const DATA_LANE: u8 = 1;
 
-/// An answer that takes longer will not come.
+/// Timeout for a response.
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// A connection on which nothing was said yet.
+/// A connection on which no frame has been sent yet.
 pub struct Raw {
-    /// Speaks over it.
+    /// The client of the peer service.
     pub client: PeerClient<Channel>,
-    /// For other services of the same port.
+    /// The channel, for other services on the same port.
     pub channel: Channel,
-    /// What proofs of a key are bound to.
+    /// The TLS exporter value to which key proofs are bound.
     pub exporter: Exporter,
 }
 
 impl Raw {
-    /// Sends these frames as one stream, and waits for the answer.
+    /// Sends these frames as one stream and waits for the response.
     pub async fn send(&mut self, frames: Vec<Frame>) -> Result<SendResponse, Status> {
         let sent = tokio::time::timeout(PATIENCE, self.client.send(tokio_stream::iter(frames)));
         sent.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response"))).map(Response::into_inner)
@@ -64,7 +64,7 @@ impl Service<Uri> for Once {
     }
 }
 
-/// A client that trusts one authority and shows one certificate.
+/// Returns a client configuration that trusts one CA and presents one certificate.
 pub fn client_config(
     authority_pem: &str,
     certificate_pem: &str,
@@ -92,7 +92,7 @@ pub async fn connect(address: impl ToSocketAddrs, server: &str, config: Arc<Clie
     let (_, session) = connection.get_ref();
     let exporter = session.export_keying_material(Exporter::default(), EXPORTER_LABEL, None);
     let exporter = exporter.map_err(io::Error::other)?;
-    // The connection is there already; whom the address names does not matter.
+    // The connection is already established, so the address is not used.
     let endpoint = Endpoint::from_static("http://peer");
     let channel = endpoint.connect_with_connector(Once(Some(TokioIo::new(connection)))).await;
     let channel = channel.map_err(io::Error::other)?;

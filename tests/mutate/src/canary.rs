@@ -1,4 +1,5 @@
-//! A network nobody edits, beside the one that is. What is taken from it has to come back, whatever the other is like.
+//! The canary: an unedited network in the same namespace as the edited one. The operator must keep repairing it,
+//! whatever the state of the other network.
 
 use std::time::{Duration, Instant};
 
@@ -21,8 +22,8 @@ pub(crate) struct Canary {
 }
 
 impl Canary {
-    /// It hibernates, so it costs no pods; that its Service is there is seen from a watch, and that its nodes are as they should
-    /// be by live reads of all nodes of the namespace.
+    /// Creates the canary. It is hibernated, so it needs no pods. The operator learns of its Service from a watch, and
+    /// checks its nodes with live reads of all nodes in the namespace.
     pub(crate) async fn create(scenario: &Scenario, response_limit: Duration) -> Result<Self, String> {
         let spec = json!({"chainId": "canary-1", "activity": "Hibernated"});
         scenario
@@ -34,7 +35,7 @@ impl Canary {
         Ok(canary)
     }
 
-    /// Takes a Service and a label away and waits until both are back.
+    /// Deletes a Service and a label, and waits until the operator has restored both.
     pub(crate) async fn disturb(&self) -> Result<Duration, String> {
         let started = Instant::now();
         let failed = |error: kube::Error| format!("the canary cannot be disturbed: {error}");

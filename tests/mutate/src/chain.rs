@@ -1,4 +1,4 @@
-//! Which edits are made one after the other. Chain `n` is the same for ever, so a number is all that has to be known of one.
+//! Generates chains, which are sequences of edits. Chain `n` is deterministic, so its number is enough to reproduce it.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::{
     values::{Candidate, candidates},
 };
 
-/// Edits of a chain; after them it goes back.
+/// Number of edits in a chain, after which the initial spec is restored.
 pub(crate) const EDITS: usize = 10;
 
-/// What an object is like before the first edit.
+/// The initial spec of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum First {
-    /// Only what is required.
+    /// Only the required fields.
     Bare,
-    /// All that can be said together, so that taking a field away takes something away.
+    /// All fields that can be set together, so that removing a field has an effect.
     Full,
 }
 
@@ -39,12 +39,12 @@ pub(crate) struct Chain {
     pub(crate) edits: Vec<Edit>,
 }
 
-/// A kind with its leaves and what is tried on each.
+/// A kind with its leaves and their candidate values.
 pub(crate) struct Kind {
     pub(crate) name: String,
     pub(crate) spec: Value,
     pub(crate) leaves: Vec<Leaf>,
-    /// Of each leaf, a pile of each sort.
+    /// The candidate values by leaf and category.
     candidates: Vec<Vec<Vec<Candidate>>>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Deck {
 }
 
 impl Deck {
-    /// From the generated definitions.
+    /// Builds the catalog from the generated CRDs.
     pub(crate) fn new() -> Self {
         let kind = |(name, spec): (String, Value)| {
             let leaves = leaves(&name, &spec);
@@ -69,14 +69,14 @@ impl Deck {
         self.kinds.values().flat_map(|kind| &kind.leaves)
     }
 
-    /// Chain `seed`. Kinds take turns by their number of leaves; a kind's chains go through its leaves, shuffled anew each round,
-    /// and each leaf gets another value in each round.
+    /// Returns chain `seed`. Kinds get chains in proportion to their number of leaves. A kind's chains cycle through
+    /// its leaves, which are reshuffled in each round and get a different value in each round.
     pub(crate) fn chain(&self, seed: u64) -> Chain {
         let total: usize = self.leaves().count();
         let mut dealt: BTreeMap<&str, usize> = BTreeMap::new();
         let mut turn = 0;
         loop {
-            // Whoever is furthest behind its share.
+            // Choose the kind that is furthest behind its share.
             let behind = |kind: &&Kind| {
                 let had = dealt.get(kind.name.as_str()).copied().unwrap_or(0);
                 (kind.leaves.len() * (turn + 1)).cast_signed() - (had * total).cast_signed()
@@ -103,7 +103,8 @@ impl Kind {
             order.swap(last, random.below(last as u64 + 1) as usize);
         }
         let leaf = order[place];
-        // Leaves begin at different sorts, so that every run has them all; a leaf's next value is of another one.
+        // Leaves start at different categories, so that every run covers them all. A leaf's next value is from another
+        // category.
         let piles = &self.candidates[leaf];
         let (sort, value) = ((leaf + round) % piles.len(), (leaf + round) / piles.len());
         Edit { leaf, candidate: piles[sort][value % piles[sort].len()].clone() }
@@ -118,7 +119,7 @@ mod tests {
     use crate::values::SORTS;
 
     #[test]
-    fn a_number_repeats_its_chain() {
+    fn a_seed_reproduces_its_chain() {
         let deck = Deck::new();
         let told = |seed| format!("{:?}", deck.chain(seed));
         assert_eq!(told(17), told(17));
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_sorts() {
+    fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_categories() {
         let deck = Deck::new();
         let mut touched: BTreeMap<(String, usize), BTreeSet<_>> = BTreeMap::new();
         let mut sorts = BTreeSet::new();

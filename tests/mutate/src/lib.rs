@@ -1,14 +1,18 @@
-//! Edits of every field of every custom resource against the operator on a real etcd and kube-apiserver.
+//! Edits every field of every custom resource, against the operator on a real etcd and kube-apiserver.
 //!
-//! From the generated schemas alone: every leaf with nothing, with sound values, at and beyond its bounds, with what is hostile,
-//! with another type; ten such edits in a row, then back to the first spec. An edit must be refused by the API server with a
-//! reason that names the field, or the object must say within 30 seconds that it is ready, or why not. A network beside it, which
-//! nobody edits, must be looked after all the time. Back at the first spec, everything must be as after a first deployment.
+//! The edits are derived from the generated schemas alone. Every leaf is removed, and set to valid values, values at
+//! and beyond its bounds, hostile values and values of another type. After ten edits in a row, the initial spec is
+//! restored.
 //!
-//! What is real: etcd, API server, garbage collector, disruption controller, the operator's code and its rights. Played: kubelets
-//! and nodes, those of the operator's own tests. The idea is Acto's (SOSP 2023).
+//! Either the API server must reject an edit with a reason that names the field, or the object must report within 30
+//! seconds that it is ready or why it is not. The operator must keep reconciling an unedited network in the same
+//! namespace. After the initial spec is restored, the state must equal that of the first deployment.
+//!
+//! These parts are real: etcd, the API server, the garbage collector, the disruption controller, and the operator's
+//! code and RBAC permissions. The kubelets and nodes are the simulations from the operator's tests. The method is from
+//! Acto (SOSP 2023).
 
-// A run that cannot go on stops and says where.
+// A run that cannot continue panics, which shows the location.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod canary;
@@ -32,24 +36,24 @@ use serde_json::{Value, json};
 use chain::{Deck, EDITS};
 use run::{Record, Talk};
 
-/// Chains that hold this many transitions; going back is one.
+/// Returns the number of chains needed for this many transitions. Restoring the initial spec counts as one transition.
 pub fn chains_for(transitions: u64) -> u64 {
     transitions.div_ceil(EDITS as u64 + 1)
 }
 
-/// What a run has shown.
+/// The results of a run.
 pub struct Outcome {
-    /// Edits that were sent, ways back included.
+    /// Number of edits sent, including restorations of the initial spec.
     pub transitions: usize,
-    /// What must not be, a line each; every line has the seed that repeats it.
+    /// One line per failure, with the seed that reproduces it.
     pub failures: Vec<String>,
     /// Leaves that no edit has touched.
     pub untouched: Vec<String>,
-    /// Everything, for a file.
+    /// All results, for the JSON file.
     pub results: Value,
 }
 
-/// Runs chains, some at the same time, each in a namespace and with an operator of its own.
+/// Runs `at_once` chains concurrently, each with a dedicated namespace and operator.
 ///
 /// The operator must respond to each edit within `response_limit`.
 pub async fn mutate(seeds: Range<u64>, at_once: usize, response_limit: Duration) -> Outcome {

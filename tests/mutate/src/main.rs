@@ -1,6 +1,6 @@
-//! `bizra-mutate-crs`: see the library.
+//! The command line of `bizra-mutate-crs`. The library documentation describes the method.
 
-// A run that cannot go on stops and says where.
+// A run that cannot continue panics, which shows the location.
 #![allow(clippy::expect_used)]
 
 use std::{path::PathBuf, process::ExitCode};
@@ -59,7 +59,7 @@ async fn main() -> ExitCode {
     for failure in &outcome.failures {
         eprintln!("FAILED {failure}");
     }
-    // A short run cannot reach them all.
+    // A short run cannot reach every leaf.
     let misses = arguments.seed.is_none() && arguments.transitions >= 1000 && !outcome.untouched.is_empty();
     if misses {
         eprintln!("FAILED no edit of {}", outcome.untouched.join(", "));

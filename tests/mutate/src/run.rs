@@ -1,4 +1,5 @@
-//! Runs a chain: a namespace, an operator and a kubelet of its own; a fresh deployment, ten edits as a user would make them, and back.
+//! Runs a chain with a dedicated namespace, operator and kubelet. It deploys the object, applies ten edits as a user
+//! would, and restores the initial spec.
 
 use std::{
     collections::BTreeMap,
@@ -29,43 +30,43 @@ use crate::{
 
 /// How long a changing intermediate status is followed before it counts as the result of an edit.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// One that says the same for so long, with a reason, will say nothing else.
+/// An intermediate status with a reason counts as the result once it is unchanged for this long.
 const UNCHANGED: Duration = Duration::from_secs(6);
-/// How long a first deployment may take, and the way back.
+/// Timeout for the first deployment and for restoring the initial spec.
 const LONG: Duration = Duration::from_mins(8);
-/// Time between two looks.
+/// Interval between reads of the object.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Something that must not be.
+/// A failed check.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) seed: u64,
-    /// Number of the edit, from 1; 0 is the first deployment and 11 the way back.
+    /// Number of the edit, from 1. The first deployment is 0, and the restoration of the initial spec is 11.
     pub(crate) edit: usize,
     /// What was edited, and to what.
     pub(crate) change: String,
     pub(crate) what: String,
 }
 
-/// What came of a chain.
+/// The results of a chain.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
     pub(crate) seed: u64,
     pub(crate) kind: String,
     pub(crate) transitions: usize,
-    /// How edits ended, with the reason.
+    /// Number of edits by outcome and reason.
     pub(crate) endings: BTreeMap<String, usize>,
-    /// Leaves that were edited, and with what sort of value.
+    /// The edited leaves, with the category of each value.
     pub(crate) touched: Vec<(usize, Sort)>,
     pub(crate) failures: Vec<Failure>,
     pub(crate) took: Duration,
-    /// From the edit that goes back until everything is as at first.
+    /// Time from restoring the initial spec until the state matched the first deployment.
     pub(crate) back: Duration,
-    /// Longest time in which the canary got back what was taken from it.
+    /// Longest time that the operator took to repair the canary.
     pub(crate) canary: Duration,
 }
 
-/// Whether every edit is told, or only what must not be.
+/// Whether to print every edit or only failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Talk {
     Edits,
@@ -87,7 +88,7 @@ pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: 
     let Runner { scenario, operator, kubelet, .. } = runner;
     drop((operator, kubelet));
     let namespaces: Api<Namespace> = Api::all(scenario.admin.clone());
-    // What is left of it costs a little memory and nothing else.
+    // A failed deletion costs only a little memory.
     let _ = namespaces.delete(&scenario.namespace, &DeleteParams::default()).await;
     record.took = started.elapsed();
     record
@@ -147,7 +148,8 @@ impl Runner<'_> {
         };
         self.create(&kind.name, first).await?;
         let sound = if kind.name == "Validator" {
-            // It becomes ready on a chain, which the nodes of these tests do not have: it waits for one, or for its Secret.
+            // A Validator needs a chain to become ready, and the simulated nodes have none. It waits for a chain or for
+            // its Secret.
             self.settle(&kind.name).await?
         } else {
             self.until_ready(&kind.name).await?;
@@ -171,7 +173,7 @@ impl Runner<'_> {
                     match ending {
                         Ending::Refused => {}
                         ending if ending == sound => (good, current) = (spec.clone(), spec),
-                        // Mostly the next edit takes this one back, else nothing could be seen any more.
+                        // Usually revert this edit with the next one, because it would hide the effects of later edits.
                         _ if random.percent(75) => current.clone_from(&good),
                         _ => current = spec,
                     }
@@ -192,7 +194,7 @@ impl Runner<'_> {
         self.check_processes()
     }
 
-    /// Nothing that is written into an object may end them.
+    /// Checks that the operator and the kubelet still run. No spec may crash them.
     fn check_processes(&self) -> Result<(), String> {
         for (name, task) in [("operator", &self.operator), ("kubelet of the test", &self.kubelet)] {
             if task.0.is_finished() {
@@ -202,7 +204,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Makes an edit; says how it ended, and what the spec has become.
+    /// Applies an edit. Returns its outcome and the resulting spec.
     async fn edit(&mut self, canary: &Canary, current: &Value, edit: &Edit) -> Result<(Ending, Value), String> {
         let leaf = &self.kind.leaves[edit.leaf];
         let mut wanted = current.clone();
@@ -235,7 +237,7 @@ impl Runner<'_> {
         serde_json::to_value(object).map_err(|error| error.to_string())
     }
 
-    /// Replaces the spec, as `kubectl edit` does; the spec as it is stored, or the refusal.
+    /// Replaces the spec, as `kubectl edit` does. Returns the stored spec or the API server's rejection.
     async fn replace(&self, spec: Value) -> Result<Result<Value, Status>, String> {
         let (api, name) = (self.api(&self.kind.name), name_of(&self.kind.name));
         loop {
@@ -251,7 +253,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Waits until an object has said what has become of its spec.
+    /// Waits until an object reports the outcome for its current spec.
     async fn settle(&self, kind: &str) -> Result<Ending, String> {
         let started = Instant::now();
         let (mut last, mut since) = (Word::Nothing("nothing yet".to_owned()), Instant::now());
@@ -292,7 +294,7 @@ impl Runner<'_> {
         }
     }
 
-    /// What there is once it does not change any more.
+    /// Returns the state of the namespace once it stops changing.
     async fn at_rest(&self) -> Result<State, String> {
         let started = Instant::now();
         let mut last = State::new();
@@ -310,9 +312,9 @@ impl Runner<'_> {
         }
     }
 
-    /// To the first spec; everything must be as after the first deployment.
+    /// Restores the initial spec and waits until the state matches the first deployment.
     async fn go_back(&mut self, mut first: Value, fresh: State, sound: &Ending) -> Result<(), String> {
-        // A volume never shrinks: what has grown stays so, and so does its limit.
+        // A volume never shrinks, so keep the grown size and raise the limit to match.
         let size = self.live().await?["spec"]["storage"]["size"].clone();
         if size != first["storage"]["size"] {
             if !first["storage"]["autoGrow"].is_null() {

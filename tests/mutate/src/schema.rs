@@ -1,11 +1,11 @@
-//! The leaves of the generated schemas: every field of a spec that holds a value, and every list.
+//! Lists the leaves of the generated schemas: every spec field that holds a value, and every list.
 
 use std::fmt;
 
 use bizra_operator::api::definitions;
 use serde_json::Value;
 
-/// A step on the way to a leaf.
+/// A segment of the path to a leaf.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Step {
     /// A property.
@@ -19,9 +19,9 @@ pub(crate) enum Step {
 pub(crate) enum Shape {
     Text,
     Integer,
-    /// A map of texts or quantities by name.
+    /// A map from names to strings or quantities.
     Map,
-    /// A list of texts or of objects. The fields of its objects are leaves of their own.
+    /// A list of strings or objects. The fields of its objects are separate leaves.
     List,
 }
 
@@ -32,22 +32,22 @@ pub(crate) struct Leaf {
     pub(crate) kind: String,
     pub(crate) path: Vec<Step>,
     pub(crate) shape: Shape,
-    /// Its schema as it stands in the definition: format, length, pattern, default.
+    /// The leaf's schema in the CRD, with its format, length, pattern and default.
     pub(crate) schema: Value,
     /// The values of an enum.
     pub(crate) choices: Vec<String>,
     /// Bounds of an integer, from the schema or from a rule on it.
     pub(crate) minimum: Option<i64>,
     pub(crate) maximum: Option<i64>,
-    /// Bounds of a text's length, or of the number of entries.
+    /// Bounds of a string's length, or of the number of entries.
     pub(crate) shortest: u64,
     pub(crate) longest: u64,
-    /// CEL rules on it, and those of what holds it that name it. Some compare with the former value.
+    /// CEL rules on the leaf, and rules on its ancestors that name it. Some compare with the previous value.
     pub(crate) rules: Vec<String>,
 }
 
 impl Leaf {
-    /// Its place as the API server writes it, without indices: `spec.image.tag`.
+    /// Returns the field path as the API server writes it, without indices: `spec.image.tag`.
     pub(crate) fn place(&self) -> String {
         let mut place = "spec".to_owned();
         for step in &self.path {
@@ -62,7 +62,7 @@ impl Leaf {
         place
     }
 
-    /// Name of the field; of a list's item, the list's.
+    /// Returns the field's name. For a list item, this is the name of the list.
     pub(crate) fn name(&self) -> &str {
         let mut names = self.path.iter().rev().filter_map(|step| match step {
             Step::Field(name) => Some(name.as_str()),
@@ -71,7 +71,7 @@ impl Leaf {
         names.next().unwrap_or_default()
     }
 
-    /// Name of the field of the spec it is, or is part of.
+    /// Returns the name of the top-level spec field that contains the leaf.
     pub(crate) fn top(&self) -> &str {
         match self.path.first() {
             Some(Step::Field(name)) => name,
@@ -161,7 +161,7 @@ fn rules(schema: &Value) -> Vec<String> {
     rules.filter_map(|rule| rule["rule"].as_str()).map(str::to_owned).collect()
 }
 
-/// True if a rule of an object speaks of its field of this name.
+/// Whether an object's rule refers to its field of this name.
 fn names(rule: &str, field: &str) -> bool {
     let is_end = |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '_');
     ["self.", "oldSelf."].iter().any(|prefix| {

@@ -1,4 +1,4 @@
-//! What there is in a namespace, without what differs between two deployments of the same.
+//! Captures and compares the state of a namespace, masking values that differ between two deployments of the same spec.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use bizra_operator::{
 /// Objects by kind and name.
 pub(crate) type State = BTreeMap<String, Value>;
 
-/// Everything of the network `demo` and its nodes.
+/// Captures all objects of the network `demo` and its nodes.
 pub(crate) async fn capture(client: &Client, namespace: &str) -> Result<State, kube::Error> {
     let mut state = State::new();
     add::<Network>(&mut state, client, namespace).await?;
@@ -57,9 +57,9 @@ where
     Ok(())
 }
 
-/// The volumes are the same ones before and after, so keys, genesis and configuration are compared as they are. Masked are: what
-/// the API server numbers and dates, what nodes say of themselves and kubelets of pods, certificates, and when a pod's mounts
-/// were refreshed.
+/// Masks the API server's counters and timestamps, the status that nodes and kubelets report, certificates, and the
+/// time at which a pod's mounts were refreshed. The volumes are the same before and after, so keys, genesis and
+/// configuration are compared unmasked.
 fn masked(kind: &str, mut object: Value) -> Value {
     let metadata = &object["metadata"];
     let kept = ["name", "labels", "annotations", "finalizers"].map(|key| (key.to_owned(), metadata[key].clone()));
@@ -67,7 +67,8 @@ fn masked(kind: &str, mut object: Value) -> Value {
     kept.insert("owner".to_owned(), metadata["ownerReferences"][0]["name"].clone());
     if let Some(annotations) = kept.get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.remove(labels::DOCUMENTS);
-        // It covers the owner's uid, which is another one after a node has gone and come back. What else it covers is compared.
+        // This hash covers the owner's UID, which changes when a node is recreated. Its other inputs are compared
+        // directly.
         annotations.remove(labels::APPLIED);
     }
     let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
@@ -77,7 +78,7 @@ fn masked(kind: &str, mut object: Value) -> Value {
         .collect();
     let is_ours = matches!(kind, "Network" | "NodePool" | "BizraNode" | "Validator");
     let status = if is_ours {
-        // The revision tells whether every pod would be made the same again.
+        // The revision shows whether every pod would be recreated identically.
         json!({"conditions": told, "revision": object["status"]["revision"], "failed": object["status"]["failedRevision"]})
     } else {
         Value::Null
@@ -91,7 +92,7 @@ fn masked(kind: &str, mut object: Value) -> Value {
     json!({"metadata": kept, "spec": object["spec"], "data": object["data"], "status": status})
 }
 
-/// Where two states differ, a line each.
+/// Returns one line for each difference between two states.
 pub(crate) fn differences(fresh: &State, now: &State) -> Vec<String> {
     let mut told = Vec::new();
     for (name, before) in fresh {
@@ -120,10 +121,11 @@ fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
     }
 }
 
-/// What cannot be taken back by design, and is therefore not compared:
+/// Removes the changes that are irreversible by design from the comparison:
 ///
-/// 1. a volume that has grown stays as large, and so does what is asked for it;
-/// 2. the volume of a node that went stays, be it of a pool or of a network that had more validators, for the next node of that name.
+/// 1. An expanded volume keeps its size, and so does its storage request.
+/// 2. The volume of a removed node is retained for the next node of that name. This applies to pools and to networks
+///    that had more validators.
 pub(crate) fn forgive(fresh: &mut State, now: &mut State) {
     let is_numbered = |name: &String| {
         ["readers-", "demo-v"].iter().any(|prefix| name.starts_with(&format!("PersistentVolumeClaim {prefix}")))
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_a_missing_and_an_additional_object_are_told() {
+    fn a_changed_a_missing_and_an_additional_object_are_reported() {
         let pod = |image: &str| ("Pod demo-v0".to_owned(), json!({"spec": {"image": image}}));
         let fresh = State::from([pod("a"), claim("demo-v0-data", "1Gi")]);
         assert_eq!(differences(&fresh, &fresh), Vec::<String>::new());
@@ -169,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grown_volume_and_a_kept_one_are_forgiven_and_nothing_else() {
+    fn only_expanded_and_retained_volumes_are_ignored() {
         let mut fresh = State::from([claim("demo-v0-data", "10Gi")]);
         let mut now = State::from([claim("demo-v0-data", "11Gi"), claim("readers-1-data", "10Gi")]);
         forgive(&mut fresh, &mut now);

@@ -1,35 +1,35 @@
-//! What is written into a leaf: nothing, what is sound, what is at a bound or beyond it, what is hostile, what is of another type.
+//! Generates the values for a leaf: absent, valid, at or beyond a bound, hostile, or of another type.
 
 use serde_json::{Map, Value, json};
 
 use crate::schema::{Leaf, Shape, Step};
 
-/// What a value is meant to show.
+/// The category of a test value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Sort {
-    /// The field is not there, or null.
+    /// The field is absent or null.
     Absent,
-    /// Accepted by everybody.
+    /// A value that every component accepts.
     Sound,
-    /// At a bound, or one beyond it; lists and maps with no, one, many and too many entries.
+    /// A value at a bound or one beyond it. Lists and maps get zero, one, many and too many entries.
     Boundary,
-    /// What breaks parsers, names, quantities, paths and files.
+    /// A value that can break parsers, names, quantities, paths and files.
     Hostile,
     /// Another JSON type.
     Type,
 }
 
-/// All sorts, in the order in which they are dealt.
+/// All categories, in the order in which they are used.
 pub(crate) const SORTS: [Sort; 5] = [Sort::Sound, Sort::Hostile, Sort::Absent, Sort::Boundary, Sort::Type];
 
-/// A value for a leaf; none takes the field away.
+/// A value for a leaf. `None` removes the field.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Candidate {
     pub(crate) sort: Sort,
     pub(crate) value: Option<Value>,
 }
 
-/// Texts that mean something to somebody further down.
+/// Strings that have a special meaning to a downstream component.
 const HOSTILE: [&str; 18] = [
     "../../../etc/passwd",
     "kube-system",
@@ -51,7 +51,7 @@ const HOSTILE: [&str; 18] = [
     "999999999999999999P",
 ];
 
-/// Names and values of entries that the API server, the kubelet or the operator itself has something to say about.
+/// Map entries that the API server, the kubelet or the operator treats specially.
 const HOSTILE_ENTRIES: [(&str, &str); 16] = [
     ("", "empty"),
     ("a/b/c", "x"),
@@ -71,7 +71,7 @@ const HOSTILE_ENTRIES: [(&str, &str); 16] = [
     ("service.kubernetes.io/topology-mode", "\"x\""),
 ];
 
-/// Quantities of resources, as text or as a number; the schema takes both.
+/// Returns resource quantities as strings and as numbers, both of which the schema accepts.
 fn hostile_quantities() -> Vec<Value> {
     vec![
         json!({"cpu": 1}),
@@ -91,7 +91,7 @@ fn hostile_quantities() -> Vec<Value> {
     ]
 }
 
-/// Everything that is tried on a leaf, a pile of each sort.
+/// Returns all candidate values for a leaf, grouped by category.
 pub(crate) fn candidates(leaf: &Leaf) -> Vec<Vec<Candidate>> {
     let pile = |sort: Sort| -> Vec<Candidate> {
         of_sort(leaf, sort).into_iter().map(|value| Candidate { sort, value }).collect()
@@ -112,7 +112,7 @@ fn of_sort(leaf: &Leaf, sort: Sort) -> Vec<Option<Value>> {
                     .filter(|choice| *choice != values[0])
                     .collect::<Vec<_>>(),
             );
-            // The other one first: the default changes nothing.
+            // Try the other choices first, because the default changes nothing.
             values.reverse();
             given(values)
         }
@@ -131,7 +131,7 @@ fn at_bounds(leaf: &Leaf) -> Vec<Value> {
     match leaf.shape {
         Shape::Integer => {
             let (least, most) = (leaf.minimum, leaf.maximum);
-            // A hundred nodes are allowed and would be a hundred nodes.
+            // Skip large valid replica counts, because 100 replicas would start 100 nodes.
             let most = most.filter(|most| leaf.name() != "replicas" || *most < 10);
             let bounds = [least, least.map(|least| least - 1), most, leaf.maximum.map(|most| most + 1)];
             let far =
@@ -188,7 +188,7 @@ fn hostile(leaf: &Leaf) -> Vec<Value> {
         Shape::List if entry(leaf).is_string() => {
             [json!([""])].into_iter().chain(HOSTILE.map(|text| json!([text]))).collect()
         }
-        // The fields of its objects are leaves themselves; what is left are objects with nothing or with too much in them.
+        // The fields of its objects are separate leaves, so only empty objects and unknown fields remain to be tested.
         Shape::List => {
             let mut odd = entry(leaf);
             odd["unknown"] = json!({"deep": [1, 2, 3]});
@@ -207,7 +207,7 @@ fn entry(leaf: &Leaf) -> Value {
     minimal(&path, &leaf.schema["items"])
 }
 
-/// The same entry with another name, where it has one.
+/// Returns a copy of an entry with a different name, if it has one.
 fn distinct(entry: &Value, number: u64) -> Value {
     match entry {
         Value::String(text) => json!(format!("{text}{number}")),
@@ -227,7 +227,7 @@ fn distinct(entry: &Value, number: u64) -> Value {
     }
 }
 
-/// A value that everybody takes, for a field at this place.
+/// Returns a valid value for the field at this path.
 pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
     let names: Vec<&str> = path
         .iter()
@@ -247,7 +247,7 @@ pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
         "tag" => "next",
         "digest" => "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",
         "allowQuorumLossFor" => "0123456789abcdef",
-        // The API server makes this one itself, and refuses pods of any that is not there.
+        // The API server creates this class itself, and rejects pods whose class does not exist.
         "priorityClassName" => "system-cluster-critical",
         "address" => "00000000000000000000000000000000000000000000000000000000000000aa",
         "balance" | "stake" => "1000",
@@ -281,7 +281,7 @@ pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
                 json!((above + unit - 1) / unit * unit)
             }
         },
-        // Only what has happened can be acknowledged.
+        // Only a jailing that has happened can be acknowledged.
         Some("array") if name == "acknowledgedJailings" => json!([]),
         Some("array") => {
             let mut path = path.to_vec();
@@ -299,11 +299,12 @@ pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
     }
 }
 
-/// What an object at this place needs to be one: the required fields, and the values that an operator works on.
+/// Returns the smallest valid object for this path: the required fields, and the values that a selector's operator
+/// needs.
 pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
     let Some(properties) = schema["properties"].as_object() else { return sound(path, schema) };
     let required = |name: &str| schema["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
-    // An empty peer is none, and nothing tolerates a taint without a word.
+    // An empty network policy peer is invalid, and so is an empty toleration.
     let besides: &[&str] = if properties.contains_key("ipBlock") {
         &["podSelector"]
     } else if properties.contains_key("tolerationSeconds") {
@@ -314,11 +315,11 @@ pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
     build(path, properties, &|name| required(name) || besides.contains(&name), &minimal)
 }
 
-/// Fields of no fullest spec: excluded by each other or by rules, or of no use with what else is there.
+/// Fields omitted from the full spec, because other fields or rules exclude them or make them useless.
 const LEFT_OUT: [&str; 7] =
     ["digest", "claims", "ipBlock", "mismatchLabelKeys", "className", "matchExpressions", "acknowledgedJailings"];
 
-/// A spec that says everything that can be said together.
+/// Returns a spec with all fields that can be set together.
 pub(crate) fn full(path: &[Step], schema: &Value) -> Value {
     let Some(properties) = schema["properties"].as_object() else {
         if schema["type"] == json!("array") {
@@ -326,7 +327,7 @@ pub(crate) fn full(path: &[Step], schema: &Value) -> Value {
             path.push(Step::Item);
             return json!([full(&path, &schema["items"])]);
         }
-        // What somebody may order besides the desired state would keep everything else from being seen.
+        // Keep the defaults of overrides such as pausing, which would hide the effects of all other fields.
         let ordered = schema["enum"].is_array() && schema.get("default").is_some();
         return if ordered { schema["default"].clone() } else { sound(path, schema) };
     };
@@ -348,7 +349,7 @@ fn build(
     Value::Object(fields.collect())
 }
 
-/// Writes a value into a spec, or takes it away; what it needs around it is made.
+/// Writes a value into a spec, or removes it. Missing parent objects are created.
 pub(crate) fn write(spec: &mut Value, schema: &Value, leaf: &Leaf, value: Option<&Value>) {
     let (mut place, mut schema) = (spec, schema);
     for (depth, step) in leaf.path.iter().enumerate() {
@@ -360,7 +361,7 @@ pub(crate) fn write(spec: &mut Value, schema: &Value, leaf: &Leaf, value: Option
                 match value {
                     Some(value) if is_last => drop(fields.insert(name.clone(), value.clone())),
                     None if is_last => drop(fields.remove(name)),
-                    // There is nothing to be taken away.
+                    // There is nothing to remove.
                     None if !fields.contains_key(name) => return,
                     _ => {}
                 }
@@ -405,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn every_leaf_has_values_of_every_sort() {
+    fn every_leaf_has_values_of_every_category() {
         for (leaf, _) in all() {
             let first: Vec<Sort> = candidates(&leaf).iter().map(|pile| pile[0].sort).collect();
             assert_eq!(first, SORTS, "{leaf}");
@@ -413,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_can_be_written_into_its_leaf_and_be_taken_away() {
+    fn every_value_can_be_written_into_its_leaf_and_removed() {
         for (leaf, schema) in all() {
             let pointer: String = leaf
                 .path
@@ -446,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fullest_spec_of_each_kind_can_be_read() {
+    fn the_full_spec_of_each_kind_deserializes() {
         use bizra_operator::api::{BizraNode, Network, NodePool, Validator};
         let object = |kind: &str| {
             let spec = full(&[], &spec(kind));

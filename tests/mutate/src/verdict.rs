@@ -1,22 +1,22 @@
-//! What an object says of itself after an edit, and whether that is an answer.
+//! Classifies an object's status after an edit, and checks the API server's rejections.
 
 use kube::core::Status;
 use serde_json::Value;
 
 use crate::schema::Leaf;
 
-/// How an edit ended.
+/// The outcome of an edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// The API server refused it, and said which field.
+    /// The API server rejected the edit and named the field.
     Refused,
-    /// As it should be.
+    /// The object is ready.
     Ready,
-    /// It stands still because it was told so: paused, hibernated, fenced.
+    /// The object is inactive on request: paused, hibernated or fenced.
     Resting(String),
-    /// Somebody has to act, and it says why.
+    /// The object needs a user's action, for this reason.
     Stalled(String),
-    /// Not ready, and it says why; or it cannot write what it would.
+    /// The object is not ready, or the operator cannot apply its changes, for this reason.
     Waiting(String),
 }
 
@@ -31,7 +31,7 @@ impl Ending {
         }
     }
 
-    /// What is told besides the word.
+    /// Returns the condition's reason, or an empty string.
     pub(crate) fn reason(&self) -> &str {
         match self {
             Self::Refused | Self::Ready => "",
@@ -40,16 +40,16 @@ impl Ending {
     }
 }
 
-/// What an object says.
+/// The status that an object reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Word {
-    /// Nothing of its present spec, or something without a reason.
+    /// The status is not for the current spec, or lacks a reason.
     Nothing(String),
-    /// That nothing is left to do, and that something is.
+    /// The conditions report both that reconciliation is complete and that it is not.
     Contradiction(String),
-    /// That this is how it is going to stay.
+    /// The object has reached a final outcome.
     Last(Ending),
-    /// That it is under way.
+    /// Reconciliation is in progress.
     OnTheWay(Ending),
 }
 
@@ -86,7 +86,8 @@ pub(crate) fn word(object: &Value) -> Word {
     }
 }
 
-/// What is missing in a refusal: it has to say why, and which field, or which object around it.
+/// Describes what is wrong with a rejection, if anything. It must give a reason and name the field or one of its
+/// parents.
 pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
     if !matches!(refusal.code, 400 | 422) {
         return Some(format!("rejected with code {}: {}", refusal.code, refusal.message));
@@ -97,7 +98,7 @@ pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
         let field = without_indices(&cause.field);
         let around = place.strip_prefix(&field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
         let whole = field == "spec" && !cause.message.contains(leaf.top());
-        // Numbers that do not fit their format are told without a field.
+        // The error for a number that overflows its format has the path only in its message.
         let is_told = without_indices(&cause.message).contains(&place);
         !cause.message.is_empty() && (is_told || (around && !whole) || field.starts_with(&place))
     });
@@ -105,7 +106,7 @@ pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
     (!is_named).then(|| format!("the rejection does not name the field: {}", refusal.message))
 }
 
-/// `a[3].b` and `a[].b` are the same place.
+/// Removes indices, so that `a[3].b` equals `a[].b`.
 fn without_indices(field: &str) -> String {
     let mut kept = String::new();
     let mut is_inside = false;
@@ -134,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_word_with_a_reason_about_the_present_spec_counts() {
+    fn only_a_status_with_a_reason_for_the_current_spec_counts() {
         let because = || "Because".to_owned();
         assert_eq!(word(&object("True", "False", "False", "m")), Word::Last(Ending::Ready));
         assert_eq!(word(&object("True", "False", "True", "m")), Word::Last(Ending::Stalled(because())));
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_field_or_what_is_around_it() {
+    fn a_rejection_names_the_field_or_a_parent() {
         let all: Vec<Leaf> = specs().iter().flat_map(|(kind, spec)| leaves(kind, spec)).collect();
         let leaf = |place: &str| all.iter().find(|leaf| leaf.place() == place).unwrap();
         let refusal = |code: u16, field: &str, message: &str| -> Status {

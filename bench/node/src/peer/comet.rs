@@ -1,4 +1,4 @@
-//! CometBFT's validators and loads, run by the programs of `bench/cometbft`.
+//! Runs CometBFT validators and load generators with the binaries of `bench/cometbft`.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -12,42 +12,42 @@ use crate::devnet::VALIDATORS;
 use crate::load::{Run, Stopped};
 use crate::usage::{Watch, children};
 
-/// Length of a transaction, as of ours.
+/// Transaction size, the same as BIZRA's.
 pub(super) const TRANSACTION_BYTES: u32 = 256;
 
-/// Where the validators answer.
+/// Listen addresses of the validators.
 const HOSTS: [&str; VALIDATORS] = ["127.0.91.1", "127.0.91.2", "127.0.91.3", "127.0.91.4"];
 const PORT: u16 = 26_657;
 
 /// How long `peer-network` may take to stop its validators; it kills them after five seconds.
 const STOP: Duration = Duration::from_secs(10);
 
-/// How long blocks are waited for when CometBFT's own load tool has sent everything.
+/// Time to wait for the last blocks after CometBFT's own load tool has sent all transactions.
 const DRAIN: Duration = Duration::from_secs(5);
 
-/// Which settings the validators run with; files in `bench/cometbft/config`.
+/// The validators' configuration, one of the files in `bench/cometbft/config`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settings {
-    /// As they come.
+    /// CometBFT's defaults.
     Stock,
-    /// For one machine and full speed.
+    /// Tuned for maximum throughput on one machine.
     Tuned,
-    /// So too, and with less gossip of transactions.
+    /// Like `Tuned`, with less transaction gossip.
     TunedSparse,
 }
 
-/// What the validators execute.
+/// The application that the validators run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Application {
-    /// CometBFT's own, in memory; checks no signature.
+    /// CometBFT's in-memory key-value store, which verifies no signatures.
     Kvstore,
-    /// Checks each signature as the transaction enters a node, and remembers.
+    /// Verifies each signature when the transaction enters a node, and caches the result.
     Signed,
-    /// Checks signatures in batches of whole blocks, and nothing before.
+    /// Verifies signatures only in batches, one per block.
     SignedInBlocks,
 }
 
-/// Where programs and settings are.
+/// Directories of the binaries and the configuration files.
 #[derive(Clone, Debug)]
 pub(super) struct Programs {
     pub(super) programs: PathBuf,
@@ -103,7 +103,7 @@ impl<'a> Network<'a> {
         folder: &Path,
     ) -> Result<Self, BenchError> {
         let program = programs.programs.join("peer-network");
-        // Its standard input is the pipe that ends with this process, however that ends.
+        // Its standard input is a pipe that closes when this process exits for any reason.
         let child = Command::new(&program)
             .args(["--application", application.name(), "--gogc", settings.gogc()])
             .args(["--address", HOSTS[0], "--programs"])
@@ -120,7 +120,7 @@ impl<'a> Network<'a> {
         let mut network = Self { programs, child };
         let mut line = String::new();
         if let Some(output) = network.child.stdout.take() {
-            // It gives up by itself after half a minute.
+            // `peer-network` times out after 30 seconds.
             BufReader::new(output)
                 .read_line(&mut line)
                 .map_err(|error| BenchError::Io(program.display().to_string(), error))?;
@@ -130,13 +130,13 @@ impl<'a> Network<'a> {
         }
         let mut complaints = String::new();
         if let Some(mut output) = network.child.stderr.take() {
-            // Without it the message is shorter.
+            // A read error only shortens the message.
             let _ = output.read_to_string(&mut complaints);
         }
         Err(BenchError::Network(complaints))
     }
 
-    /// Offers transactions evenly with `peer-load`.
+    /// Offers transactions at an even rate with `peer-load`.
     pub(super) fn measure(
         &self,
         application: Application,
@@ -152,8 +152,9 @@ impl<'a> Network<'a> {
         Run::of(command, rate, || self.watch())
     }
 
-    /// Offers transactions with CometBFT's own load tool, in one burst a second, and has its own report time them: from the
-    /// making of a transaction to the time in the header after its block's. The validators are stopped for that.
+    /// Offers transactions with CometBFT's own load tool, in one burst per second, and times them with its report tool.
+    /// Latency runs from the creation of a transaction to the time in the header of the block after its own. The
+    /// validators are stopped before the report runs.
     pub(super) fn measure_with_its_own_tools(
         mut self,
         folder: &Path,
@@ -205,14 +206,14 @@ impl<'a> Network<'a> {
         Watch::start(children(self.child.id())?, None)
     }
 
-    /// Ends the pipe and waits.
+    /// Closes the pipe and waits for `peer-network` to exit.
     pub(super) fn stop(&mut self) -> Result<(), BenchError> {
         drop(self.child.stdin.take());
         let failed = |error| BenchError::Io("peer-network".to_owned(), error);
         let deadline = Instant::now() + STOP;
         while self.child.try_wait().map_err(failed)?.is_none() {
             if Instant::now() > deadline {
-                // The validators die with it.
+                // The validators exit with their parent.
                 self.child.kill().map_err(failed)?;
             }
             std::thread::sleep(Duration::from_millis(50));
@@ -228,7 +229,8 @@ impl Drop for Network<'_> {
     }
 }
 
-/// The report's table as the figures of a run: per transaction the time of its block and how long it took, nanoseconds.
+/// Converts the report's CSV table into the results of a run. Each row has the block time and the latency of one
+/// transaction, in nanoseconds.
 fn report_figures(table: &str, offered: u64) -> serde_json::Value {
     let number = |column: Option<&str>| column?.parse::<i64>().ok();
     let rows: Vec<(i64, i64)> = table
@@ -269,7 +271,7 @@ mod tests {
 
     #[test]
     fn the_report_table_gives_rate_and_percentiles() {
-        // Made at 0; final after as many milliseconds.
+        // Created at time 0 and finalized after `index` milliseconds.
         let row = |index: i64| format!("id,{0},{0},AB,1,1,256", index * 1_000_000);
         let header = "experiment_id,block_time,duration_ns,tx_hash,connections,rate,size".to_owned();
         let table = std::iter::once(header).chain((1..=100).map(row)).collect::<Vec<_>>().join("\n");

@@ -1,23 +1,23 @@
-//! Which rate to offer next: up a ladder until a network no longer keeps up, then between what it could and could not carry.
+//! Chooses the next rate to offer. The search climbs fixed rates (rungs) until the network is overloaded, then bisects.
 
-/// Rates closer together than this share of the lower one are not told apart, in percent.
+/// Bisection stops when the next rate is within this percentage of the lower bound.
 const RESOLUTION_PERCENT: u32 = 10;
 
 /// Rates between two rungs are multiples of this.
 const ROUND: u32 = 100;
 
-/// How a network fared at a rate.
+/// The result of offering one rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// It finalised all that was offered, and in time.
+    /// The network finalized all transactions within the latency limit.
     InTime,
-    /// It finalised all that was offered, but later than asked for.
+    /// The network finalized all transactions, but exceeded the latency limit.
     Late,
-    /// It did not keep up.
+    /// The network did not keep up.
     Overloaded,
 }
 
-/// The way of one network up the rates.
+/// The state of the rate search for one network.
 #[derive(Debug)]
 pub(super) struct Ladder {
     rungs: Vec<u32>,
@@ -27,12 +27,12 @@ pub(super) struct Ladder {
 }
 
 impl Ladder {
-    /// `refinements` is how many rates to try between rungs at most.
+    /// `refinements` is the maximum number of rates to try between rungs.
     pub(super) const fn new(rungs: Vec<u32>, refinements: u32) -> Self {
         Self { rungs, climbed: 0, refinements, outcomes: Vec::new() }
     }
 
-    /// The rate to offer next; none when enough is known.
+    /// Returns the next rate to offer, or `None` when the search is complete.
     pub(super) fn next(&self) -> Option<u32> {
         let overloaded = self.outcomes.iter().any(|(_, outcome)| *outcome == Outcome::Overloaded);
         if !overloaded && let Some(rung) = self.rungs.get(self.climbed) {
@@ -41,12 +41,12 @@ impl Ladder {
         if self.refinements == 0 {
             return None;
         }
-        // Where it begins to be late is looked for first, then where it stops to keep up.
+        // Search for the latency limit first, then for the overload limit.
         self.between(|outcome| outcome == Outcome::InTime)
             .or_else(|| self.between(|outcome| outcome != Outcome::Overloaded))
     }
 
-    /// Takes down what became of the rate that [`Ladder::next`] gave.
+    /// Records the outcome of the rate that [`Ladder::next`] returned.
     pub(super) fn record(&mut self, rate: u32, outcome: Outcome) {
         if self.rungs.get(self.climbed) == Some(&rate) {
             self.climbed += 1;
@@ -56,7 +56,7 @@ impl Ladder {
         self.outcomes.push((rate, outcome));
     }
 
-    /// Half way between the highest good rate and the lowest bad one above it.
+    /// Returns the midpoint between the highest good rate and the lowest bad rate above it.
     fn between(&self, good: fn(Outcome) -> bool) -> Option<u32> {
         let rates = |wanted: bool| {
             let matching = self.outcomes.iter().filter(move |(_, outcome)| good(*outcome) == wanted);
@@ -73,7 +73,7 @@ impl Ladder {
 mod tests {
     use super::*;
 
-    /// Climbs with a network that is in time up to one rate and keeps up to another.
+    /// Searches a simulated network that meets the latency limit up to `in_time` and keeps up to `keeps_up`.
     fn climb(rungs: &[u32], refinements: u32, in_time: u32, keeps_up: u32) -> Vec<u32> {
         let mut ladder = Ladder::new(rungs.to_vec(), refinements);
         let mut rates = Vec::new();
@@ -96,14 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn it_then_looks_for_the_highest_rate_in_time_and_for_the_one_that_overloads() {
+    fn it_bisects_the_latency_limit_and_then_the_overload_limit() {
         assert_eq!(climb(&[1_000, 2_000, 4_000], 2, 3_200, 3_200), [1_000, 2_000, 4_000, 3_000, 3_500]);
         assert_eq!(climb(&[1_000, 2_000, 4_000], 2, 1_000, 2_000), [1_000, 2_000, 4_000, 1_500, 1_200]);
         assert_eq!(climb(&[1_000, 2_000, 4_000], 3, 1_950, 2_000), [1_000, 2_000, 4_000, 1_500, 1_700, 3_000]);
     }
 
     #[test]
-    fn a_network_that_fails_at_once_is_tried_below() {
+    fn a_failure_at_the_first_rung_tries_a_lower_rate() {
         assert_eq!(climb(&[2_000, 4_000], 1, 1_500, 1_500), [2_000, 1_000]);
     }
 }

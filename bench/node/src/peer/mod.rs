@@ -1,7 +1,7 @@
-//! Ours next to CometBFT, in turns, at the same rates with transactions of the same size, on the same machine in the same run.
+//! Compares BIZRA with CometBFT in alternating measurements, with the same rates, transaction size and machine.
 //!
-//! Each measurement has a fresh network of four validators to itself. Everybody climbs the same rates until he no longer keeps up;
-//! then the rates between are tried.
+//! Each measurement uses a new network of four validators. Every subject climbs the same rates until it no longer keeps
+//! up. Rates between the rungs are tried after that.
 
 mod comet;
 mod ladder;
@@ -18,25 +18,25 @@ use crate::{Arguments, BenchError, Mode, cores, write};
 use comet::{Application, Network, Programs, Settings};
 use ladder::{Ladder, Outcome};
 
-/// Rates that everybody is offered, transactions a second.
+/// Rates offered to every subject, in transactions per second.
 const RUNGS: [u32; 10] = [1_000, 2_000, 3_000, 4_500, 6_500, 10_000, 14_000, 20_000, 28_000, 40_000];
 const RUNGS_QUICK: [u32; 3] = [2_000, 6_000, 12_000];
 
 /// Rates tried between rungs.
 const REFINEMENTS: u32 = 2;
 
-/// Length of a measurement, seconds.
+/// Duration of a measurement, in seconds.
 const SECONDS: u32 = 10;
 const SECONDS_QUICK: u32 = 4;
 
-/// Before each measurement, so that connections stand: transactions a second, and seconds.
+/// Transactions per second and seconds of the warm-up that establishes connections before each measurement.
 const WARM_UP: (u32, u32) = (1_000, 2);
 
-/// Finality later than this is late, milliseconds.
+/// A run whose P99 latency reaches this many milliseconds is late.
 const P99_MAX: f64 = 500.0;
 
-/// Who needs longer than this for what is left when the schedule ends has not kept up, seconds. It leaves room for the pause of a
-/// second that CometBFT makes after each block as it comes.
+/// A network that needs more than this many seconds for its backlog after the load ends has not kept up. The limit
+/// allows for the one-second pause after each block in CometBFT's default configuration.
 const TAIL_MAX: f64 = 2.0;
 
 /// Compare BIZRA with CometBFT v0.40.
@@ -56,7 +56,7 @@ pub(crate) struct PeerArguments {
     seconds: Option<u32>,
 }
 
-/// Who is measured.
+/// A system and configuration to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     Ours(Mode),
@@ -65,7 +65,7 @@ enum Subject {
     CometWithItsOwnTools,
 }
 
-/// In the order in which they take turns.
+/// All subjects, in the order in which they are measured.
 const SUBJECTS: [Subject; 8] = [
     Subject::Ours(Mode::Signed),
     Subject::Comet(Settings::Tuned, Application::Kvstore),
@@ -100,7 +100,7 @@ impl Subject {
         }
     }
 
-    /// The fixed rates are enough to know of these.
+    /// Number of rates to try between rungs. The fixed rates are sufficient for the two reference subjects.
     const fn refinements(self) -> u32 {
         match self {
             Self::Comet(Settings::Stock, _) | Self::CometWithItsOwnTools => 0,
@@ -110,7 +110,7 @@ impl Subject {
 }
 
 impl Side {
-    /// How a run went that was offered transactions for `seconds`.
+    /// Classifies a run that offered transactions for `seconds`.
     fn outcome(&self, run: &Run) -> Outcome {
         let kept_up = run.all_applied() && run.number("/elapsedSeconds") <= f64::from(self.seconds) + TAIL_MAX;
         match kept_up {
@@ -120,7 +120,8 @@ impl Side {
         }
     }
 
-    /// Finalised a second. In time, that is the rate offered: what waits for the last block is none of the throughput.
+    /// Transactions finalized per second. For a run within the latency limit this is the offered rate, because the wait
+    /// for the last block does not reduce throughput.
     fn carried(&self, run: &Run) -> f64 {
         match self.outcome(run) {
             Outcome::InTime => f64::from(run.rate) * run.applied_share(),
@@ -132,7 +133,7 @@ impl Side {
         self.runs.iter().map(|run| self.carried(run)).fold(0.0, f64::max)
     }
 
-    /// Most that it finalised a second while all of it was in time.
+    /// Highest throughput among the runs within the latency limit.
     fn finalised_in_time_max(&self) -> f64 {
         let in_time = self.runs.iter().filter(|run| self.outcome(run) == Outcome::InTime);
         in_time.map(|run| self.carried(run)).fold(0.0, f64::max)
@@ -151,7 +152,7 @@ impl Side {
     }
 }
 
-/// Runs the comparison. False if a side could not be measured at all.
+/// Runs the comparison. Returns `false` if a subject could not be measured at any rate.
 pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bool, BenchError> {
     let started = Instant::now();
     let programs = Programs { programs: arguments.programs.clone(), config: arguments.config.clone() };
@@ -184,7 +185,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
                     side.runs.push(run);
                 }
                 Err(error) => {
-                    // What breaks a network at a rate is a result of that rate.
+                    // A network that fails at a rate counts as overloaded at that rate.
                     println!("{:>32} {rate:>9} failed: {error}", side.subject.name());
                     side.ladder.record(rate, Outcome::Overloaded);
                     side.failures.push(format!("at {rate} a second: {error}"));

@@ -1,4 +1,4 @@
-//! The table, and what was aimed at next to what came out.
+//! Prints the comparison table and evaluates the results against the targets.
 
 use serde_json::{Value, json};
 
@@ -10,24 +10,24 @@ use crate::devnet::VALIDATORS;
 use crate::load::Run;
 use bizra_signature_cost::CheckCost;
 
-/// `signed` finalises so many times what CometBFT does when it checks signatures.
+/// Minimum ratio of `signed` throughput to that of CometBFT with signature verification.
 const SIGNED_MIN: f64 = 6.0;
-/// `signed` comes so near to what the processors could check at all.
+/// Minimum ratio of `signed` throughput to the CPUs' signature verification capacity.
 const CEILING_SHARE_MIN: f64 = 0.65;
-/// `opaque` finalises so many times what CometBFT does when it checks none.
+/// Minimum ratio of `opaque` throughput to that of CometBFT without signature verification.
 const OPAQUE_MIN: f64 = 3.0;
 
-/// Finalised a second at the highest rate that was in time.
+/// Label for the throughput at the highest rate within the latency limit.
 const IN_TIME: &str = "a second with P99 below 500 ms";
 
-/// What came out of a comparison.
+/// The results of a comparison.
 pub(super) struct Verdicts(Vec<Verdict>);
 
 struct Verdict {
     what: String,
-    /// None if it was not measured.
+    /// `None` if it was not measured.
     value: Option<f64>,
-    /// The least that is aimed at; none where nothing is.
+    /// The minimum target, if there is one.
     aim: Option<f64>,
 }
 
@@ -59,7 +59,8 @@ pub(super) fn print_run(subject: Subject, run: &Run, outcome: Outcome) {
     );
 }
 
-/// Holds ours against CometBFT at its best, which is tuned, checking no signature, with the gossip that suits it better.
+/// Compares BIZRA with CometBFT's best configuration: tuned, without signature verification, and with the faster of the
+/// two gossip settings.
 pub(super) fn judge(sides: &[Side], check: CheckCost) -> Verdicts {
     let signed = Rivals::new(sides, Subject::Ours(Mode::Signed));
     let opaque = Rivals::new(sides, Subject::Ours(Mode::Opaque));
@@ -90,7 +91,7 @@ pub(super) fn judge(sides: &[Side], check: CheckCost) -> Verdicts {
     Verdicts(verdicts)
 }
 
-/// One of ours and those it is held against.
+/// Compares one BIZRA mode with the other subjects.
 struct Rivals<'a> {
     sides: &'a [Side],
     ours: Subject,
@@ -109,7 +110,8 @@ impl<'a> Rivals<'a> {
         self.side(self.ours).map_or(0.0, Side::finalised_max)
     }
 
-    /// How many times what the best of the peers did; endless if they did nothing of it, none if nobody did.
+    /// Returns the ratio of our result to the best peer's. It is infinite if only the peer's result is zero, and absent
+    /// if both are.
     fn over(&self, what: &str, figure: fn(&Side) -> f64, peers: &[Subject], aim: Option<f64>) -> Verdict {
         let theirs = peers.iter().filter_map(|peer| Some((figure(self.side(*peer)?), peer.name())));
         let theirs = theirs.max_by(|(one, _), (other, _)| one.total_cmp(other));
@@ -118,14 +120,14 @@ impl<'a> Rivals<'a> {
         match ours.zip(theirs) {
             Some((ours, (theirs, peer))) => {
                 let what = format!("{name}, {what}, over {peer} ({ours:.0} / {theirs:.0})");
-                // Nothing over nothing says nothing.
+                // Zero divided by zero is undefined.
                 Verdict { what, value: (ours > 0.0 || theirs > 0.0).then(|| ours / theirs), aim }
             }
             None => Verdict { what: format!("{name}, {what}: not measured"), value: None, aim },
         }
     }
 
-    /// How many times quicker ours is than the quicker of the peers, at the rate where that is least.
+    /// Returns the smallest ratio, over all rates, of the fastest peer's latency to ours.
     fn least_lead(&self, point: &str, peers: &[Subject]) -> Verdict {
         let latency = |run: &Run| run.number(&format!("/latencyMilliseconds/{point}"));
         let theirs = |rate| {
@@ -146,7 +148,7 @@ impl<'a> Rivals<'a> {
 }
 
 impl Verdict {
-    /// None where there is no aim; what could not be measured is missed.
+    /// Returns `None` if there is no target. A value that could not be measured misses its target.
     fn met(&self) -> Option<bool> {
         self.aim.map(|aim| self.value.is_some_and(|value| value >= aim))
     }

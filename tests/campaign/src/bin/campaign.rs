@@ -1,4 +1,4 @@
-//! `bizra-crash-campaign`: crashes, misleads and cuts off the operator at every step of its work.
+//! `bizra-crash-campaign`: injects crashes, stale watches and broken connections at every step of the operator's work.
 
 #![allow(clippy::expect_used)]
 

@@ -1,4 +1,4 @@
-//! `bizra-planted-operator`: plants one bug after the other into the operator, and shows which plan finds it.
+//! `bizra-planted-operator`: injects bugs into the operator one at a time, and shows which plan detects each.
 
 use std::process::ExitCode;
 

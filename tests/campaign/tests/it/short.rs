@@ -1,9 +1,9 @@
-//! A short campaign: a plan of every mode on a network, a pool that shrinks and a node.
+//! A short campaign with a plan of every mode, on the creation of a network and the scale-down of a pool.
 
 use bizra_campaign::{Mode, Settings, conduct};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_befalls_the_operator_the_end_is_the_same() {
+async fn the_operator_reaches_the_same_state_after_every_fault() {
     let workloads = ["network-creation", "pool-scale-down"].map(str::to_owned).to_vec();
     let summary = conduct(&Settings { limit: Some(20), only: None, workloads, jobs: 6, folder: None }).await;
     assert!(summary.is_clean(), "{summary}");

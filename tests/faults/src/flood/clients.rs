@@ -1,4 +1,5 @@
-//! Clients that take up room: they say a little or nothing, read nothing, and come back when they are thrown out.
+//! Clients that occupy connection slots. They send little or nothing, never read, and reconnect when they are
+//! disconnected.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,15 +12,15 @@ use tokio::task::JoinSet;
 
 use crate::layout::NodeFiles;
 
-/// Where they come from: a few addresses, so that the room for one is not all there is.
+/// Source addresses. There are several, so that the per-address limit does not cap the total.
 const ADDRESSES: [Ipv4Addr; 3] =
     [Ipv4Addr::new(127, 0, 0, 2), Ipv4Addr::new(127, 0, 0, 3), Ipv4Addr::new(127, 0, 0, 4)];
-/// As many as a node lets in from one address.
+/// The node's connection limit per address.
 const CONNECTIONS_PER_ADDRESS: usize = 256;
-/// Between two signs of life, and before they come back.
+/// Interval between keepalive bytes, and the delay before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A way to be a nuisance.
+/// Starts one kind of hostile client.
 type Begin = fn(&[NodeFiles]) -> JoinSet<()>;
 
 pub(super) const KINDS: [(&str, Begin); 5] = [
@@ -35,7 +36,7 @@ pub(super) const KINDS: [(&str, Begin); 5] = [
     ("silent handshakes with peers", |nodes| hold(nodes, |listen| listen.peer, "", "")),
 ];
 
-/// Keeps as many connections as there is room for, each with these first words and a sign of life now and then.
+/// Holds as many connections as the limits allow. Each sends `request` once and then `keepalive` periodically.
 fn hold(
     nodes: &[NodeFiles],
     port: fn(&ListenConfiguration) -> SocketAddr,
@@ -47,7 +48,7 @@ fn hold(
         for address in ADDRESSES.into_iter().flat_map(|address| [address; CONNECTIONS_PER_ADDRESS]) {
             tasks.spawn(async move {
                 loop {
-                    // However it ends, it begins again.
+                    // Reconnect regardless of how the connection ended.
                     let _ = linger(address, target, words, sign).await;
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -57,7 +58,7 @@ fn hold(
     tasks
 }
 
-/// Until the other end has had enough.
+/// Holds one connection until the server closes it.
 async fn linger(from: Ipv4Addr, target: SocketAddr, words: &str, sign: &str) -> io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::from((from, 0)))?;

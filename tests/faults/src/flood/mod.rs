@@ -1,8 +1,9 @@
-//! Hostile clients and peers against validators under load, one kind after the other: what honest clients notice of them.
+//! Runs hostile clients and peers against validators under load, one kind at a time, and measures the effect on honest
+//! clients.
 //!
-//! Every kind takes all that the limits on connections let in, and no more than that. Honest clients come from an address of their
-//! own, as they do elsewhere. The last validator is hostile in the end, with its own key and certificate; it is down then, which a
-//! quiet phase of its own shows.
+//! Each kind uses all connections that the limits allow, and no more. Honest clients use a separate address, as they
+//! would in production. In the last phases, the last validator is replaced by a hostile peer with its key and
+//! certificate. A separate quiet phase provides the baseline with that validator down.
 
 mod clients;
 mod peer;
@@ -23,22 +24,22 @@ use crate::node::Node;
 use crate::{FaultError, VALIDATORS, absolute, traffic, write_json};
 use peer::HostileValidator;
 
-/// The most that 99 of 100 honest transfers may take, milliseconds.
+/// Limit for the P99 latency of honest transfers, in milliseconds.
 const P99_MAX: f64 = 500.0;
-/// What a pod may hold unless its owner says otherwise (`resources` of the operator's pods).
+/// The default memory limit in the `resources` of the operator's pods.
 const RESIDENT_MAX_BYTES: f64 = (1_u64 << 30) as f64;
-/// How long the validators have to be as before.
+/// Time for the validators to recover after a phase.
 const REST: Duration = Duration::from_secs(5);
-/// What memory may have grown by then: the node's bound for write buffers, which fill under any load.
+/// Allowed memory growth after recovery: the node's limit for write buffers, which fill under any load.
 const GROWTH_MAX_BYTES: f64 = (128 << 20) as f64;
-/// Connections that may be there by then beside those of before: of peers that dial again.
+/// Allowed additional connections after recovery, for peers that reconnect.
 const CONNECTIONS_MORE_MAX: usize = 8;
 
 /// Accounts of the honest clients.
 const ACCOUNTS: u32 = 1_000;
-/// They are served by all validators but the one that turns hostile.
+/// Number of validators that serve honest clients: all except the one that turns hostile.
 const HONEST: usize = VALIDATORS - 1;
-/// A network that is not ready by then never will be.
+/// Timeout for the network to become ready.
 const START: Duration = Duration::from_mins(1);
 
 /// Run hostile clients and peers against validators, and measure the latency of honest transfers.
@@ -67,24 +68,24 @@ pub(crate) struct FloodArgs {
     out: PathBuf,
 }
 
-/// What a phase showed.
+/// The results of one phase.
 struct Phase {
     name: &'static str,
-    /// P99 of the quiet phase that it is compared with, milliseconds; none for a quiet one.
+    /// P99 latency of the baseline phase, in milliseconds, or `None` if this is a quiet phase.
     quiet: Option<f64>,
-    /// What `bizra-node load` says.
+    /// The output of `bizra-node load`.
     load: Value,
-    /// Processors that all validators took together.
+    /// CPU cores used by all validators together.
     processors: f64,
-    /// The most that one of them held.
+    /// Peak resident memory of any one validator.
     resident_bytes: f64,
     after: After,
 }
 
-/// How things were after a rest.
+/// Measurements after the recovery period.
 struct After {
     p99: f64,
-    /// Most that one validator had more than before.
+    /// Largest increase on any one validator.
     connections_more: usize,
     growth_bytes: f64,
 }
@@ -96,7 +97,7 @@ struct Scene<'a> {
 }
 
 impl FloodArgs {
-    /// True if honest clients noticed little enough, and nothing stayed behind.
+    /// Runs all phases. Returns `true` if honest clients stayed within the limits and no resources leaked.
     pub(crate) fn run(&self, interrupted: &Arc<AtomicBool>) -> Result<bool, FaultError> {
         create_folder(&self.work)?;
         let work = absolute(&self.work)?;
@@ -113,7 +114,7 @@ impl FloodArgs {
         let mut scene = Scene { arguments: self, nodes: nodes.collect(), interrupted };
         scene.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
         scene.wait_until_ready()?;
-        // Caches and buffers fill.
+        // Warm up caches and buffers.
         scene.load(self.seconds)?;
 
         println!(
@@ -127,7 +128,7 @@ impl FloodArgs {
             phases.push(scene.phase(name, quiet, || begin(honest))?);
         }
         scene.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
-        // The others learn not to wait for it.
+        // Let the other validators learn not to wait for it.
         scene.load(self.seconds)?;
         let down = scene.phase("quiet, a validator is down", None, JoinSet::new)?;
         let quiet = Some(down.p99());
@@ -169,7 +170,7 @@ impl Scene<'_> {
         if self.interrupted.load(Ordering::Relaxed) { Err(FaultError::Interrupted) } else { Ok(()) }
     }
 
-    /// Runs the honest clients for so long, and says what they noticed.
+    /// Runs the honest clients for `seconds` and returns their results.
     fn load(&self, seconds: u32) -> Result<Value, FaultError> {
         self.pause(Duration::ZERO)?;
         let mut command = Command::new(&self.arguments.node);
@@ -185,7 +186,7 @@ impl Scene<'_> {
         })
     }
 
-    /// Those that run.
+    /// Returns the validators that run in every phase.
     fn honest(&self) -> &[Node] {
         &self.nodes[..HONEST]
     }
@@ -194,7 +195,7 @@ impl Scene<'_> {
         self.honest().iter().filter_map(|node| node.metric(metric)).sum()
     }
 
-    /// Has the honest clients at work while `begin` has its way, and looks again after a rest.
+    /// Runs the honest clients during the flood that `begin` starts, and measures again after the recovery period.
     fn phase(
         &self,
         name: &'static str,
@@ -228,7 +229,7 @@ impl Scene<'_> {
     }
 }
 
-/// Of the honest clients, milliseconds; without an end if there is none.
+/// Returns the honest clients' P99 latency in milliseconds, or infinity if no transfer was applied.
 fn p99(load: &Value) -> f64 {
     load["latencyMilliseconds"]["p99"].as_f64().filter(|_| load["applied"] != 0).unwrap_or(f64::INFINITY)
 }
@@ -264,7 +265,7 @@ impl Phase {
         )
     }
 
-    /// What is not as it should be.
+    /// Describes each limit that this phase exceeded.
     fn complaints(&self) -> Vec<String> {
         let After { p99, connections_more, growth_bytes } = self.after;
         let all = [

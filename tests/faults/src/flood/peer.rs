@@ -1,4 +1,4 @@
-//! A validator turned hostile, with its own key and certificate.
+//! A hostile peer that uses a validator's key and certificate.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::layout::Layout;
 use crate::watcher::listen;
 use crate::{FaultError, VALIDATORS};
 
-/// What it does with its place among the validators.
+/// Starts one kind of flood.
 type Begin = fn(&HostileValidator) -> JoinSet<()>;
 
 pub(super) const KINDS: [(&str, Begin); 3] = [
@@ -33,17 +33,17 @@ pub(super) struct HostileValidator {
 }
 
 impl HostileValidator {
-    /// Takes the place of the last validator, which must not run.
+    /// Replaces the last validator, which must not be running.
     pub(super) fn start(layout: &Layout, runtime: &Handle) -> Result<Self, FaultError> {
         let setup = |error: std::io::Error| FaultError::Setup(format!("cannot start the hostile peer: {error}"));
         let mut configuration = layout.nodes[VALIDATORS - 1].configuration.clone();
-        // The watcher, which hears certificates for it, is left in peace.
+        // Do not flood the watcher, which collects certificates for the hostile peer.
         configuration.peers.retain(|peer| peer.name != layout.watcher.node_name);
         let hostile = Hostile::load(&configuration, layout.genesis_hash).map_err(setup)?;
         let (network, mut events) = listen(layout, runtime)?;
         let (newest, mut certificate) = watch::channel(Bytes::new());
         runtime.spawn(async move {
-            // Ends when the runtime does.
+            // Keep the network alive until the runtime shuts down.
             let _network = network;
             while let Some(event) = events.recv().await {
                 if let NetworkEvent::Frame(inbound) = event

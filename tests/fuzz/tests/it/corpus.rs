@@ -1,11 +1,11 @@
-//! Every kept input goes through its target: what once crashed stays fixed, what was once interesting stays covered.
+//! Runs every stored input through its target, so that fixed crashes stay fixed and coverage is retained.
 
 use std::path::Path;
 
 use bizra_fuzz::TARGETS;
 
 #[test]
-fn all_kept_inputs_pass() {
+fn all_stored_inputs_pass() {
     let corpus = Path::new("corpus");
     for (name, target) in TARGETS {
         let folder = corpus.join(name);

@@ -1,11 +1,11 @@
-//! A few chains, so that the machinery is shown to work wherever the other tests run.
+//! Runs a few chains, so that the harness is tested along with the other tests.
 
 use std::time::Duration;
 
 use bizra_mutate_crs::mutate;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_few_chains_of_edits_end_with_an_answer_and_go_back() {
+async fn a_few_chains_of_edits_get_a_status_and_are_reverted() {
     // Only detects a hang, but ends before the periodic reconcile would hide a missed watch event.
     let outcome = mutate(0..2, 2, Duration::from_secs(55)).await;
     assert_eq!(outcome.failures, Vec::<String>::new());
