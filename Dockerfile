@@ -1,19 +1,19 @@
 # The product image: operator, node and projections, for Kubernetes.
 #
-#   docker build -t bizra .                                        builds all from source
-#   docker buildx build --platform linux/amd64,linux/arm64 ...     for both architectures
-#   buildah bud --build-arg BINARIES=prebuilt ...                  takes them from prebuilt/ in the build context
-#   ... --build-arg BASE_IMAGE=...                                 another base with glibc and libstdc++
+#   docker build -t bizra .                                        builds from source
+#   docker buildx build --platform linux/amd64,linux/arm64 ...     builds for both architectures
+#   buildah bud --build-arg BINARIES=prebuilt ...                  uses the binaries in the context's prebuilt/
+#   ... --build-arg BASE_IMAGE=...                                 uses another base with glibc and libstdc++
 #
-# The last stage runs no command, so the base may be as small as it likes.
+# The last stage runs no command, so the base image needs no shell or tools.
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-bookworm
 # source or prebuilt
 ARG BINARIES=source
 
-# Compiles on the machine's own architecture, also for the other one.
+# Runs on the build machine's architecture, and cross-compiles for the other one.
 FROM --platform=$BUILDPLATFORM ${BUILDER_IMAGE} AS binaries-source
-# RocksDB is C++ and its bindings come from clang; the protocol files are compiled by protoc.
+# RocksDB is C++, and its bindings are generated with clang. protoc compiles the .proto files.
 RUN apt-get update && apt-get install -y --no-install-recommends clang cmake libclang-dev make protobuf-compiler
 WORKDIR /source
 COPY . .
@@ -32,6 +32,6 @@ LABEL org.opencontainers.image.title="bizra" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
 COPY --from=binaries /programs /usr/local/bin
-# A number, so that the kubelet can see that it is not root.
+# A numeric ID, so that the kubelet can verify that the user is not root.
 USER 65532:65532
 ENTRYPOINT ["/usr/local/bin/bizra-node"]

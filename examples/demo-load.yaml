@@ -1,4 +1,5 @@
-# The load of `make demo`: a Job beside the network, as a client of its own would be. The key comes from a Secret.
+# The load generator of `make demo`. It runs as a Job in the network's namespace, like any in-cluster client, and reads
+# its key from a Secret.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-"""Submits a signed payment and waits for its receipt, with a client that was made from /v1/openapi.json."""
+"""Submits a signed payment and waits for its receipt, with a client generated from /v1/openapi.json."""
 
 import json
 import sys

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
-# build.sh FOLDER [amd64|arm64]: compiles the programs of the image and puts them there, for this machine's architecture or the other one.
-# PROFILE is one of Cargo's (dist). Runs as root on Debian, and installs the compiler that it needs.
+# build.sh DIRECTORY [amd64|arm64]: compiles the image's binaries into DIRECTORY, natively or by cross-compiling.
+# PROFILE selects the Cargo profile (default: dist). Runs as root on Debian and installs the cross-compiler if needed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 fail() { echo "build.sh: $*" >&2; exit 1; }
 own=$(dpkg --print-architecture)
-[[ $# -ge 1 ]] || fail "usage: build.sh FOLDER [amd64|arm64]"
+[[ $# -ge 1 ]] || fail "usage: build.sh DIRECTORY [amd64|arm64]"
 folder=$1 wanted=${2:-$own} profile=${PROFILE:-dist}
 case $wanted in
     amd64) machine=x86_64 ;;
     arm64)
         machine=aarch64
-        # Hosts with pages of 64 KiB: the allocator takes any that are smaller than those it was compiled for.
+        # Support hosts with 64 KiB pages. jemalloc works with any page size up to the one it was compiled for.
         export JEMALLOC_SYS_WITH_LG_PAGE=16
         ;;
-    *) fail "there is no image for $wanted, only for amd64 and arm64" ;;
+    *) fail "unsupported architecture $wanted; use amd64 or arm64" ;;
 esac
 target=$machine-unknown-linux-gnu
 
@@ -24,9 +24,9 @@ if [[ $wanted != "$own" ]]; then
     rustup target add "$target"
     upper=${target^^}
     export "CARGO_TARGET_${upper//-/_}_LINKER=$compiler-gcc"
-    # Some libraries have build systems that know of one compiler only.
+    # The build systems of some libraries support only one compiler, so CC and CXX must be the cross-compiler.
     export CC=$compiler-gcc CXX=$compiler-g++ HOST_CC=gcc HOST_CXX=g++
-    # Headers of the other architecture, for the bindings to C libraries.
+    # bindgen needs the target architecture's headers to generate bindings to C libraries.
     export BINDGEN_EXTRA_CLANG_ARGS="-isystem /usr/$compiler/include"
 fi
 cargo build --profile "$profile" --locked --package bizra-image --features all-stores --target "$target"

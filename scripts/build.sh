@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# build.sh: builds the product and, for the embedded cluster, its programs and the image archive. The cluster's programs are provided
-# in the background, because both builds have steps that use only one core.
+# build.sh: builds the product and, for the embedded cluster, the cluster's binaries and the image archive. The
+# cluster's binaries are prepared in the background, because both builds have steps that use only one core.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 embedded=$([[ ${CLUSTER:-embedded} == embedded ]] && echo yes || true)

@@ -1,14 +1,14 @@
 # shellcheck shell=bash
 # cached.sh: sourced by scripts that build or download programs for tests.
 
-# cached NAME BUILD <SOURCES: prints the path of the cache entry for NAME and these sources. If there is no such entry, `BUILD PATH`
-# creates it first, as a file or a directory.
+# cached NAME BUILD <SOURCES: prints the path of the cache entry for NAME and these sources. If there is no such entry,
+# `BUILD PATH` creates it first, as a file or a directory.
 cached() {
     local cache=${BIZRA_CACHE:-$HOME/.cache/bizra} name=$1 build=$2 target
     target=$cache/$name-$(sha256sum | cut -c 1-16)
     if [[ ! -e $target ]]; then
         mkdir -p "$cache"
-        # One build runs at a time, and a process that waited finds the entry. The lock is released however the process exits.
+        # One build runs at a time; a process that waited reuses the entry. The lock is released on any exit.
         exec 9>"$cache/$name-build.lock"
         flock 9
         if [[ ! -e $target ]]; then

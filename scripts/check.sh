@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# check.sh [devnet|demo|test|test-all]: reports every missing prerequisite, with its remedy. It takes a second and changes nothing.
-# Without an argument it checks for the first three; with one, it prints nothing unless there is a problem.
+# check.sh [devnet|demo|test|test-all]: reports every missing prerequisite and how to fix it. It takes a second and
+# changes nothing. Without an argument, it checks for the first three targets. With an argument, it prints nothing
+# unless there is a problem.
 #
-# It also runs where little is installed, and with the bash 3.2 of macOS.
+# This script must run on minimal systems, and with bash 3.2 on macOS.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 goal=${1:-all}
@@ -18,20 +19,20 @@ said=0
 . "$root/scripts/download.sh"
 
 has() { command -v "$1" >/dev/null 2>&1; }
-tell() { # tell MARK WHAT REMEDY
+tell() { # tell MARK PROBLEM REMEDY
     printf '%s %s\n    %s\n' "$1" "$2" "$3" >&2
     said=1
 }
-# What stops a build stops all; what stops the cluster leaves the devnet.
+# A build problem blocks every target. A cluster problem does not block the devnet.
 stops_builds() { tell "✗" "$1" "$2"; builds_blocked=1; }
 stops_cluster() { [[ $goal == devnet ]] || { tell "✗" "$1" "$2"; cluster_blocked=1; }; }
 stops_tests() { tell "✗" "$1" "$2"; tests_blocked=1; }
 note() { tell "•" "$1" "$2"; }
 cluster_note() { [[ $goal == devnet ]] || note "$1" "$2"; }
 
-# older VERSION THAN: whether the first of two dotted numbers is the smaller.
+# older VERSION THAN: succeeds if the first dotted version number is lower than the second.
 older() { [[ $1 != "$2" && $(printf '%s\n%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | head -n 1) == "$1" ]]; }
-# The folder that is there of a path that may not be.
+# existing PATH: prints the path, or its nearest ancestor that exists.
 existing() {
     local path=$1
     while [[ -n $path && ! -e $path ]]; do path=${path%/*}; done
@@ -44,11 +45,11 @@ privileges() {
         privileged="" may_install=yes
     elif has sudo; then
         privileged="sudo -n" may_install=yes
-        cluster_note "you are not root: sudo asks for your password once, for the steps that need root" "nothing to do; builds and files stay yours"
+        cluster_note "you are not root: sudo asks for your password once, for the steps that need root" "no action needed; builds run as your user, and you own their files"
     else
         privileged=false
-        stops_cluster "you are not root, and there is no sudo: the embedded Kubernetes makes namespaces, links and mounts" \
-            "run it as root, or have sudo installed"
+        stops_cluster "you are not root, and sudo is not installed: the embedded Kubernetes creates namespaces, links and mounts" \
+            "run as root, or install sudo"
     fi
     has apt-get || may_install=no
 }
@@ -65,11 +66,11 @@ programs() {
     done < <(cat "$@")
     [[ -n $missing ]] || return 0
     if [[ $may_install != yes ]]; then
-        "$stops" "missing:$missing" "install them (Debian's packages are called$packages)"
+        "$stops" "missing:$missing" "install them (Debian packages:$packages)"
         return
     fi
-    [[ $goal != all ]] || note "missing, and installed by the first build:$missing" "nothing to do, or: apt-get install$packages"
-    # Without package lists, apt cannot tell yet; the installation fetches them.
+    [[ $goal != all ]] || note "the first build will install:$missing" "no action needed, or run: apt-get install$packages"
+    # Without package lists, apt cannot tell whether a package exists. The installation downloads the lists.
     [[ $(LC_ALL=C apt-cache policy bash 2>/dev/null) == *" Packages"* ]] || return 0
     for package in $packages; do
         [[ -n $(debian_version "$package") ]] || unknown="$unknown $package"
@@ -77,7 +78,7 @@ programs() {
     [[ -z $unknown ]] || "$stops" "apt has no package called$unknown" "run apt-get update; on Ubuntu, enable universe; or install the equivalent"
 }
 
-# What only the tests need.
+# Checks the prerequisites that only the tests have.
 test_prerequisites() {
     local version
     programs stops_tests "$root/tests/packages.txt"
@@ -93,7 +94,7 @@ test_prerequisites() {
             stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"
         has promtool && has prometheus || stops_tests "no Prometheus, and no apt to download it" "put prometheus and promtool in PATH"
     fi
-    room "$cache" 8 stops_tests "the cache of the tests" BIZRA_CACHE
+    room "$cache" 8 stops_tests "the test cache" BIZRA_CACHE
     [[ $goal == test-all ]] || return 0
     programs stops_tests "$root/tests/packages-all.txt"
     can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB and the oldest supported Kubernetes" \
@@ -112,14 +113,14 @@ tools() {
         version=$(cd / && cargo --version 2>/dev/null | awk '{print $2}')
         if older "${version:-0}" "$wanted"; then
             stops_builds "Rust ${version:-of an unknown version} is older than $wanted" \
-                "install Rust with https://rustup.rs, which brings the right one by itself"
+                "install Rust with https://rustup.rs, which selects the required version automatically"
         fi
     fi
     if has protoc; then
         version=$(protoc --version 2>/dev/null | awk '{print $2}')
         if older "${version:-0}" 3.15; then
             note "protoc ${version:-of an unknown version} is older than 3.15" \
-                "nothing to do: the first build fetches a newer one for itself; or name one: export PROTOC=path"
+                "no action needed: the first build downloads a newer version; to use your own: export PROTOC=path"
         fi
     fi
     [[ $goal != devnet && $cluster == embedded ]] || return 0
@@ -128,18 +129,18 @@ tools() {
         stops_cluster "no go in PATH: parts of the embedded Kubernetes are written in Go" "install Go $wanted or later from https://go.dev/dl"
     else
         version=$(cd / && go env GOVERSION 2>/dev/null | sed -E 's/^go([0-9.]+).*/\1/')
-        # From 1.21 on Go fetches the version that a module asks for.
+        # Go 1.21 and later download the toolchain version that a module requires.
         if older "${version:-0}" 1.21 || { older "$version" "$wanted" && [[ $(cd / && go env GOTOOLCHAIN) == local ]]; }; then
             stops_cluster "Go ${version:-of an unknown version} is older than $wanted" "install Go $wanted or later from https://go.dev/dl"
         fi
     fi
 }
 
-room() { # room FOLDER GIBIBYTES stops_builds|stops_cluster WHAT VARIABLE
+room() { # room DIRECTORY GIBIBYTES stops_builds|stops_cluster PURPOSE VARIABLE: checks free disk space
     local place free
     place=$(existing "$1")
     free=$(df -Pk "$place" | awk 'NR == 2 {print int($4 / 1048576)}')
-    [[ $free -ge $2 ]] || "$3" "$free GiB are free in $place, and $4 needs $2" "free some room, or use another disk: export $5=/a/larger/disk"
+    [[ $free -ge $2 ]] || "$3" "$free GiB are free in $place, and $4 needs $2" "free up disk space, or use another disk: export $5=/a/larger/disk"
 }
 
 memory() {
@@ -151,43 +152,43 @@ memory() {
     done
     [[ -n $total ]] || return 0
     if [[ $total -lt 1800 ]]; then
-        stops_builds "$total MiB of memory, and a build needs 2 GiB" "give this machine more, or add swap"
+        stops_builds "$total MiB of memory, and a build needs 2 GiB" "add memory or swap"
     elif [[ $total -lt 6000 ]]; then
-        stops_cluster "$total MiB of memory, and five Kubernetes nodes with a network need 6 GiB" "give this machine (or WSL, in .wslconfig) more"
+        stops_cluster "$total MiB of memory, and five Kubernetes nodes with a network need 6 GiB" "add memory (on WSL, raise the limit in .wslconfig)"
     fi
 }
 
-# What a kernel, and the container or virtual machine around it, must allow.
+# Checks the features that the kernel, and any container or virtual machine, must provide.
 kernel_features() {
     local capabilities
     capabilities=$(sed -nE 's/^CapEff:\t*//p' /proc/self/status)
     # Bit 21 is CAP_SYS_ADMIN.
     if [[ -z $privileged && $((0x$capabilities >> 21 & 1)) -eq 0 ]]; then
-        stops_cluster "root may not make namespaces and mounts here: this is an unprivileged container" "start the container with --privileged"
+        stops_cluster "root cannot create namespaces or mounts: this is an unprivileged container" "start the container with --privileged"
         return
     fi
     if [[ ! -e /dev/loop-control ]]; then
-        stops_cluster "no loop devices (/dev/loop-control): volumes of the embedded Kubernetes are files on them" \
+        stops_cluster "no loop devices (/dev/loop-control): the embedded Kubernetes needs them for volumes" \
             "modprobe loop; in a container: start it with --privileged -v /dev:/dev"
     fi
     if ! grep -qw xfs /proc/filesystems && ! PATH=$PATH:/usr/sbin:/sbin modprobe --dry-run xfs >/dev/null 2>&1; then
-        stops_cluster "this kernel knows no XFS, on which volumes of the embedded Kubernetes are" "install the kernel's extra modules (linux-modules-extra-$(uname -r))"
+        stops_cluster "this kernel does not support XFS, which the embedded Kubernetes needs for volumes" "install the kernel's extra modules (linux-modules-extra-$(uname -r))"
     fi
     if ! grep -qw overlay /proc/filesystems && ! PATH=$PATH:/usr/sbin:/sbin modprobe --dry-run overlay >/dev/null 2>&1; then
-        stops_cluster "this kernel knows no overlay file system, which containers need" "use another kernel"
+        stops_cluster "this kernel does not support overlayfs, which containers need" "use a kernel with overlayfs"
     fi
     if [[ -f /sys/fs/cgroup/cgroup.controllers ]]; then
         local lacking="" controller
         for controller in cpu memory pids; do
             grep -qw "$controller" /sys/fs/cgroup/cgroup.controllers || lacking="$lacking $controller"
         done
-        [[ -z $lacking ]] || stops_cluster "control groups lack:$lacking" "start the container with --privileged --cgroupns=host"
+        [[ -z $lacking ]] || stops_cluster "missing cgroup controllers:$lacking" "start the container with --privileged --cgroupns=host"
     elif ! grep -q ' - cgroup ' /proc/self/mountinfo; then
         stops_cluster "no control groups are mounted" "start the container with --privileged"
     fi
 }
 
-# number ADDRESS: an IPv4 address as a number.
+# number ADDRESS: prints an IPv4 address as an integer.
 number() {
     local IFS=.
     # shellcheck disable=SC2086 # four parts
@@ -195,12 +196,12 @@ number() {
     echo $((($1 << 24) + ($2 << 16) + ($3 << 8) + $4))
 }
 
-# The plans are those of cluster/internal/layout.
+# Checks that an address range is free. The candidates must match tools/cluster/internal/layout.
 addresses() {
     local interface destination mask shift prefix address bits network netmask free routes=() taken=()
     while read -r interface destination _ _ _ _ _ mask _; do
         case $interface in Iface | bizra-*) continue ;; esac
-        # Little-endian; a default route takes nothing.
+        # The values are little-endian. A default route does not occupy a range.
         [[ $mask != 00000000 ]] || continue
         routes+=("$((16#${destination:6:2}${destination:4:2}${destination:2:2}${destination:0:2})) $((16#${mask:6:2}${mask:4:2}${mask:2:2}${mask:0:2})) $interface")
     done </proc/net/route
@@ -216,19 +217,19 @@ addresses() {
         done
         [[ $free == no ]] || return 0
     done
-    stops_cluster "every address range that the embedded Kubernetes can use (10.84-89, 10.97-102, 10.240-245) is routed elsewhere, one by ${taken[0]}" \
-        "leave the VPN for the time, or remove the route: ip route show dev ${taken[0]}"
+    stops_cluster "every address range that the embedded Kubernetes can use (10.84-89, 10.97-102, 10.240-245) is already routed, for example through ${taken[0]}" \
+        "disconnect from the VPN, or remove the route; to list it: ip route show dev ${taken[0]}"
 }
 
 firewall() {
     local family table chain line
     has firewall-cmd && $privileged firewall-cmd --state >/dev/null 2>&1 &&
         [[ $($privileged firewall-cmd --get-zone-of-interface=bizra-br0 2>/dev/null) != trusted ]] &&
-        stops_cluster "firewalld would drop what the nodes of the embedded Kubernetes say to it" \
+        stops_cluster "firewalld would drop traffic from the embedded Kubernetes nodes to this machine" \
             "firewall-cmd --permanent --zone=trusted --add-interface=bizra-br0 && firewall-cmd --reload"
     if PATH=$PATH:/usr/sbin:/sbin has iptables && $privileged iptables -S INPUT 2>/dev/null | grep -qE '^-P INPUT DROP|-j (DROP|REJECT)'; then
         cluster_note "a firewall drops incoming packets (iptables -S INPUT)" \
-            "nothing to do: the embedded Kubernetes opens it for its own bridge, bizra-br0, and closes it when it goes"
+            "no action needed: the embedded Kubernetes adds a rule for its bridge, bizra-br0, and removes it on shutdown"
     fi
     PATH=$PATH:/usr/sbin:/sbin has nft || return 0
     while read -r line; do
@@ -238,9 +239,9 @@ firewall() {
             table) family=$2 table=$3 ;;
             chain) chain=$2 ;;
             type)
-                # What iptables made is opened with iptables.
+                # Skip the table that iptables manages: the cluster adds its own rule there.
                 [[ $line == *"hook input"*"policy drop"* && $family\ $table != "ip filter" && $family != ip6 && $table != firewalld ]] || continue
-                stops_cluster "a firewall (nftables, table $family $table) would drop what the nodes of the embedded Kubernetes say to it" \
+                stops_cluster "a firewall (nftables, table $family $table) would drop traffic from the embedded Kubernetes nodes to this machine" \
                     "nft insert rule $family $table $chain iifname bizra-br0 accept"
                 ;;
         esac
@@ -249,25 +250,25 @@ firewall() {
 
 embedded() {
     if [[ $kernel != Linux ]]; then
-        stops_cluster "the embedded Kubernetes needs Linux, and this is $kernel" "use one in Docker: make demo CLUSTER=kind"
+        stops_cluster "the embedded Kubernetes needs Linux, and this is $kernel" "use a cluster in Docker: make demo CLUSTER=kind"
         return
     fi
     kernel_features
     addresses
     firewall
     local owner=
-    # Unlike /sys, this tells of the own network namespace only.
+    # Unlike /sys, /proc/net/dev shows only the current network namespace.
     ! grep -qs '^ *bizra-br0:' /proc/net/dev || owner=$(cat /sys/class/net/bizra-br0/ifalias 2>/dev/null)
     if [[ -n $owner && $owner != "$state" && -e $owner/state.json ]]; then
-        stops_cluster "an embedded Kubernetes with its state in $owner runs on this machine" "make demo-down BIZRA_CLUSTER_DIR=$owner"
+        stops_cluster "another embedded Kubernetes is running on this machine, with its state in $owner" "make demo-down BIZRA_CLUSTER_DIR=$owner"
     fi
     room "$state" 6 stops_cluster "the embedded Kubernetes" BIZRA_CLUSTER_DIR
 }
 
 case "$root$target$cache" in
     *[[:space:]]*)
-        stops_builds "a path with blanks: $(for path in "$root" "$target" "$cache"; do case $path in *[[:space:]]*) echo "$path"; break ;; esac; done)" \
-            "move it; some libraries cannot be built there"
+        stops_builds "a path contains spaces: $(for path in "$root" "$target" "$cache"; do case $path in *[[:space:]]*) echo "$path"; break ;; esac; done)" \
+            "move it; some libraries cannot be built in such a path"
         ;;
 esac
 privileges
@@ -277,20 +278,20 @@ programs stops_builds "$root/scripts/packages.txt"
 room "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
 if [[ $goal != devnet ]]; then
     if [[ -n ${SHELL_KUBECONFIG:-} ]]; then
-        note "KUBECONFIG is set ($SHELL_KUBECONFIG), and not used: demo and tests make a cluster of their own" \
-            "nothing to do; to use that cluster on purpose: make demo KUBECONFIG=$SHELL_KUBECONFIG"
+        note "KUBECONFIG is set ($SHELL_KUBECONFIG) but ignored: the demo and the tests create their own cluster" \
+            "no action needed; to use that cluster instead: make demo KUBECONFIG=$SHELL_KUBECONFIG"
     fi
     case $cluster in
         embedded)
             programs stops_cluster "$root/tools/cluster/packages.txt"
             can_download_conda || [[ $goal == test-all ]] || note "no micromamba on x86-64: Kubernetes is compiled instead of downloaded" \
-                "nothing to do; to save more than ten minutes once, install micromamba: https://mamba.readthedocs.io"
+                "no action needed; to save more than ten minutes on the first run, install micromamba: https://mamba.readthedocs.io"
             embedded
             ;;
-        existing) has helm && has kubectl || stops_cluster "helm and kubectl are needed for a cluster of yours" "install them" ;;
+        existing) has helm && has kubectl || stops_cluster "helm and kubectl are required to use an existing cluster" "install them" ;;
         *)
             for program in "$cluster" docker helm kubectl; do
-                has "$program" || stops_cluster "CLUSTER=$cluster needs $program" "install it, or leave CLUSTER away"
+                has "$program" || stops_cluster "CLUSTER=$cluster needs $program" "install it, or unset CLUSTER"
             done
             ;;
     esac
@@ -298,15 +299,15 @@ fi
 [[ $goal == devnet || $goal == demo ]] || test_prerequisites
 
 if [[ $builds_blocked -eq 1 ]]; then
-    echo "Nothing was changed. Remove what is marked ✗ first." >&2
+    echo "Nothing was changed. Fix the problems marked ✗ first." >&2
     exit 1
 elif [[ $cluster_blocked -eq 1 ]]; then
-    echo "Nothing was changed. \`make devnet\` works here all the same: four validators without Kubernetes." >&2
+    echo "Nothing was changed. \`make devnet\` works here anyway: it runs four validators without Kubernetes." >&2
     exit 1
 elif [[ $tests_blocked -eq 1 ]]; then
     echo "Nothing was changed. Only the tests are affected: \`make devnet\` and \`make demo\` work here." >&2
     exit 1
 elif [[ $goal == all ]]; then
     [[ $said -eq 0 ]] || echo
-    echo "Nothing is in the way of \`make devnet\`, \`make demo\` and \`make test\`."
+    echo "This machine is ready for \`make devnet\`, \`make demo\` and \`make test\`."
 fi

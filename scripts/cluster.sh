@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# cluster.sh up|down|status|archive|image|kubeconfig: the Kubernetes that demo and end-to-end tests use; `archive` makes the image, which
-# needs no cluster, and `image` loads it into every node. CLUSTER says which:
+# cluster.sh up|down|status|archive|image|kubeconfig: manages the Kubernetes cluster for the demo and the end-to-end
+# tests. `archive` builds the image and needs no cluster; `image` also loads it into every node. CLUSTER selects the
+# cluster:
 #
-#   embedded              five nodes on this machine, without Docker (the default; see cluster/)
-#   kind, k3d, minikube   a cluster of its own, called bizra, made by that tool
-#   existing              the one that KUBECONFIG names; it is neither started nor stopped, and its nodes pull the image BIZRA_IMAGE
+#   embedded              five nodes on this machine, without Docker (the default; see tools/cluster/)
+#   kind, k3d, minikube   a dedicated cluster named bizra, created with that tool
+#   existing              the cluster in KUBECONFIG; it is never started or stopped, and its nodes pull BIZRA_IMAGE
 #
-# A KUBECONFIG alone is not looked at: most shells have one, and it may lead to production.
+# Setting KUBECONFIG alone does not select a cluster: most shells set it, and it may point to production.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
@@ -15,14 +16,14 @@ image=${BIZRA_IMAGE:-localhost/bizra:dev}
 cluster=${CLUSTER:-embedded}
 command=${1:-}
 archive=$cache/image/bizra.tar
-# Of the clusters that other tools make.
+# The kubeconfig of a kind, k3d or minikube cluster.
 own=$cache/$cluster/kubeconfig
 
 fail() { echo "cluster.sh: $*" >&2; exit 1; }
 
-# make_image: the archive that goes into every node. Without apt the image is built by Docker, from source.
+# make_image: builds the image archive for the nodes. Without apt, Docker builds the image from source.
 make_image() {
-    # Created before root does, so that the user can write there.
+    # Create the directory before root does, so that the user can write to it.
     mkdir -p "$(dirname "$archive")"
     if command -v apt-get >/dev/null; then
         "$root/scripts/as-root.sh" "$root/tools/cluster/image.sh" "${CARGO_TARGET_DIR:-$root/target}/release" "$image" "$archive"
@@ -35,7 +36,7 @@ make_image() {
 embedded() {
     local programs=${BIZRA_CLUSTER_BIN:-} state=${BIZRA_CLUSTER_DIR:-$cache/cluster/run}
     if [[ $command != up && $command != image && ! -e $state/state.json ]] && ! grep -qs '^ *bizra-br0:' /proc/net/dev; then
-        # Nobody should wait for a compiler to be told so.
+        # Report this without building the cluster's binaries first.
         echo "there is no embedded cluster on this machine"
         [[ $command == down ]] && exit 0
         exit 1
@@ -43,7 +44,7 @@ embedded() {
     local owner
     owner=$(cat /sys/class/net/bizra-br0/ifalias 2>/dev/null || true)
     if [[ $command != up && $command != image && ! -e $state/state.json && -e $owner/state.json ]]; then
-        fail "the embedded cluster of this machine has its state in $owner: make demo-down BIZRA_CLUSTER_DIR=$owner"
+        fail "the embedded cluster keeps its state in $owner; to remove it, run: make demo-down BIZRA_CLUSTER_DIR=$owner"
     fi
     [[ -n $programs ]] || programs=$("$root/tools/cluster/build.sh")
     export BIZRA_CLUSTER_BIN=$programs BIZRA_CLUSTER_DIR=$state
@@ -60,7 +61,7 @@ embedded() {
 kind_() {
     case $command in
         up)
-            # Four workers: the validators of a network stay on hosts of their own.
+            # Four workers, so that each validator of a network runs on a separate Kubernetes node.
             kind get clusters | grep -qx bizra || kind create cluster --name bizra --kubeconfig "$own" --wait 120s --config - <<'YAML'
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
@@ -86,12 +87,12 @@ k3d_() {
 }
 
 minikube_() {
-    # Minikube writes to the file that this names.
+    # minikube writes its credentials to this file.
     export KUBECONFIG=$own
     case $command in
         up)
             minikube start --profile bizra --nodes 5
-            # Its own provisioner makes volumes on the first node only.
+            # The default provisioner creates volumes on the first node only.
             minikube addons enable storage-provisioner-rancher --profile bizra
             ;;
         down) minikube delete --profile bizra ;;
@@ -130,5 +131,5 @@ case $cluster in
             [[ $command != down ]] || rm -f "$own"
         fi
         ;;
-    *) fail "CLUSTER=$cluster is not known; use embedded, kind, k3d or minikube, or name a cluster: make demo KUBECONFIG=path" ;;
+    *) fail "CLUSTER=$cluster is not supported; use embedded, kind, k3d or minikube, or an existing cluster: make demo KUBECONFIG=path" ;;
 esac

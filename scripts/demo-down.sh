@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# demo-down.sh: removes what `make demo` made. A cluster of its own goes with everything in it; from one that was there before goes what
-# the demo installed, and only that.
+# demo-down.sh: removes what `make demo` created. A dedicated cluster is deleted entirely. From an existing cluster,
+# only the resources that the demo installed are removed.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 if [[ ${CLUSTER:-embedded} != existing ]]; then
@@ -15,11 +15,11 @@ fi
 others=$(kubectl get networks --all-namespaces --output jsonpath='{range .items[*]}{.metadata.namespace}/{.metadata.name} {end}')
 others=${others//bizra-demo\/demo /}
 if [[ -n $others ]]; then
-    echo "demo-down.sh: nothing was removed: the operator of the demo also runs $others" >&2
+    echo "demo-down.sh: nothing was removed: the demo's operator also manages $others" >&2
     echo "Delete those networks first, or keep the operator." >&2
     exit 1
 fi
-# The operator takes part in the deletion of its networks, so it goes after them.
+# The operator takes part in deleting its networks, so it must be removed after them.
 kubectl delete network demo --namespace bizra-demo --ignore-not-found --timeout=120s
 kubectl delete namespace bizra-demo --ignore-not-found --timeout=120s
 "${BIZRA_HELM:-helm}" uninstall bizra --namespace bizra-system --wait

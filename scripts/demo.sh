@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# demo.sh: from nothing to a running network with 10,000 finalised transactions, in the commands a user would type.
+# demo.sh: starts a cluster and a network, and finalizes 10,000 transactions, with the commands that a user would type.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
@@ -23,7 +23,7 @@ if [[ $cluster == embedded ]]; then
 fi
 options=()
 if [[ $cluster == existing ]]; then
-    # Goes as a whole, with the network's volumes.
+    # A dedicated namespace can be deleted as a whole, including the network's volumes.
     options=(--namespace bizra-demo)
     kubectl get namespace bizra-demo >/dev/null 2>&1 || kubectl create namespace bizra-demo
 fi
@@ -43,7 +43,7 @@ k logs --follow job/demo-load
 k wait --for=condition=Complete job/demo-load --timeout=120s >/dev/null
 
 echo
-# Heights reach the status with the next probe.
+# Wait for the next probe to update the heights in the status.
 sleep 5
 k get networks,bizranodes
 echo
@@ -51,13 +51,13 @@ echo "done in $((SECONDS - started)) s. Try next, in this shell or another:"
 cat <<TRY
   export KUBECONFIG=$KUBECONFIG$path_hint
   kubectl ${options[*]}${options:+ }describe network demo
-  kubectl ${options[*]}${options:+ }delete pod demo-v1        # and watch it come back: kubectl ${options[*]}${options:+ }get bizranodes --watch
+  kubectl ${options[*]}${options:+ }delete pod demo-v1        # then watch it recover: kubectl ${options[*]}${options:+ }get bizranodes --watch
 TRY
 if [[ $cluster == existing || $(uname -s) != Linux ]]; then
     echo "  kubectl ${options[*]}${options:+ }port-forward service/demo-api 7200 7300 &"
     grpc=localhost:7200 http=localhost:7300
 else
-    # Nodes of clusters on this machine can be reached from here.
+    # The nodes of a local cluster are reachable from this machine.
     address=$(k get nodes --output jsonpath='{.items[0].status.addresses[?(@.type=="InternalIP")].address}')
     port() { k get service demo-api --output jsonpath="{.spec.ports[?(@.name==\"$1\")].nodePort}"; }
     grpc=$address:$(port grpc) http=$address:$(port http)

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# download.sh: functions that download published builds into a directory, without installing them on the machine. On failure they print
-# the reason and return 1, so that the caller can fall back to a source build.
+# download.sh: functions that download published builds into a directory, without installing them on the machine. On
+# failure they print the reason and return 1, so that the caller can fall back to a source build.
 download_scripts=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 # conda_pins SET: prints the lines of conda-packages.txt that belong to this set.
@@ -9,7 +9,8 @@ conda_pins() { awk -v set="$1" '$1 == set' "$download_scripts/conda-packages.txt
 # can_download_conda: succeeds if the pinned packages are available to this machine.
 can_download_conda() { command -v micromamba >/dev/null && [[ $(uname -sm) == "Linux x86_64" ]]; }
 
-# download_conda SET DIRECTORY [OPTION...]: installs the pinned packages of a set and verifies their checksums. The options go to micromamba.
+# download_conda SET DIRECTORY [OPTION...]: installs the pinned packages of a set and verifies their checksums. The
+# options are passed to micromamba.
 download_conda() {
     local set=$1 prefix=$2 specs output name version build sum
     can_download_conda || { echo "downloading $set needs micromamba on x86-64 Linux" >&2; return 1; }
@@ -26,7 +27,8 @@ download_conda() {
 # debian_version PACKAGE: prints the version that apt would install, or nothing.
 debian_version() { LC_ALL=C apt-cache policy "$1" 2>/dev/null | sed -n '/(none)/d; s/.*Candidate: //p'; }
 
-# download_debian DIRECTORY PACKAGE...: unpacks packages of this machine's distribution, which apt verifies. Installing them would start servers.
+# download_debian DIRECTORY PACKAGE...: unpacks packages of this machine's distribution, which apt verifies. Installing
+# them would start servers.
 download_debian() {
     local directory=$1 output archive
     shift

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# install.sh: builds the product, starts the cluster that CLUSTER names, loads the image and installs the chart. Prints nothing but
-# progress; after it, `cluster.sh kubeconfig` names the kubeconfig.
+# install.sh: builds the product, starts the cluster that CLUSTER selects, loads the image and installs the chart. It
+# prints only progress. Afterwards, `cluster.sh kubeconfig` prints the path of the kubeconfig.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
 image=${BIZRA_IMAGE:-localhost/bizra:dev}
 cluster=${CLUSTER:-embedded}
 
-# Another team's operator must not be replaced by that of a demo. The mark is on the namespace that the demo made.
+# Never replace an operator that the demo did not install. The demo labels the namespace that it creates.
 if [[ $cluster == existing ]] && kubectl get crd networks.bizra.io >/dev/null 2>&1 &&
     [[ $(kubectl get namespace bizra-system --output jsonpath='{.metadata.labels.bizra\.io/demo}' 2>/dev/null) != true ]]; then
-    echo "install.sh: BIZRA is installed in the cluster of $KUBECONFIG already, and not by a demo: nothing was changed there." >&2
-    echo "Use what is there: kubectl apply --filename config/samples/network-demo.yaml" >&2
+    echo "install.sh: BIZRA is already installed in the cluster of $KUBECONFIG, and not by the demo. Nothing was changed." >&2
+    echo "To use that installation, run: kubectl apply --filename config/samples/network-demo.yaml" >&2
     exit 1
 fi
 
@@ -27,7 +27,7 @@ if [[ $cluster == embedded ]]; then
 else
     helm=${BIZRA_HELM:-helm}
 fi
-# A revision of the binaries, so that the same tag with another content restarts the operator.
+# Annotate the pod with the binary's hash, so that a new image under the same tag restarts the operator.
 revision=$(sha256sum "${CARGO_TARGET_DIR:-$root/target}/release/bizra-image" | cut -c 1-12)
 echo "helm upgrade --install bizra charts/bizra-operator --namespace bizra-system --create-namespace"
 "$root/scripts/step.sh" helm "$helm" upgrade --install bizra "$root/charts/bizra-operator" \

@@ -18,7 +18,7 @@ check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck -
 
 deny=$cache/tools/cargo-deny-0.20.2/bin/cargo-deny
 if [[ ! -x $deny ]]; then
-    # Published as a program, too; where pip cannot have it, it is compiled.
+    # Prefer the binary from PyPI. If pip cannot install it, compile it.
     python3 -m pip install --no-deps --require-hashes --requirement scripts/tools.txt --target "${deny%/bin/*}" >/dev/null 2>&1 ||
         check install-cargo-deny env CARGO_TARGET_DIR="$cache/target-tools" CARGO_PROFILE_RELEASE_OPT_LEVEL=0 \
             CARGO_PROFILE_RELEASE_LTO=off cargo install cargo-deny --version 0.20.2 --locked --root "${deny%/bin/*}"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# native.sh: what Cargo need not compile, or cannot: RocksDB, which takes longer than all the rest together, the allocator, and a protoc
-# where the machine's is too old. Says nothing when all is there.
+# native.sh: provides prebuilt native dependencies: RocksDB, which takes longer to compile than everything else
+# together, jemalloc, and protoc if the installed one is too old. It prints nothing if all are present.
 #
-# RocksDB's own build is published for Java, of the very version that Cargo.lock names, and exports the whole C interface. It is kept in
-# the cache for all checkouts, and .cargo/native.toml, which .cargo/config.toml includes, points there. Where it cannot be had RocksDB is
-# compiled, once for all checkouts. The release image is always compiled: Docker leaves that file out.
+# The RocksDB project publishes a build for Java that has the exact version in Cargo.lock and exports the whole C API.
+# It is cached for all checkouts, and .cargo/native.toml, which .cargo/config.toml includes, points to it. If it cannot
+# be downloaded, RocksDB is compiled once for all checkouts. The release image always compiles RocksDB, because
+# .dockerignore excludes that file.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/.." && pwd)
@@ -23,7 +24,8 @@ checksum() {
     esac
 }
 
-# fetch GROUP NAME VERSION TYPE CLASSIFIER FOLDER: one published file, by Maven, which knows proxies and mirrors.
+# fetch GROUP NAME VERSION TYPE CLASSIFIER DIRECTORY: downloads one artifact with Maven, which honors the configured
+# proxies and mirrors.
 fetch() {
     local file=$2-$3-$5.$4 sum
     sum=$(checksum "$file") || return
@@ -46,7 +48,7 @@ fetch_rocksdb() {
 }
 
 compile_rocksdb() {
-    # This build must not look for what it makes.
+    # The settings would make this build look for the library that it is about to produce.
     rm -f "$settings"
     (cd "$root" && CARGO_TARGET_DIR=$cache/build CARGO_PROFILE_RELEASE_OPT_LEVEL=2 \
         cargo build --release --locked --package librocksdb-sys) || return
@@ -62,19 +64,19 @@ fetch_protoc() {
     chmod 755 "$1/protoc"
 }
 
-# provide FOLDER HOW...: has a folder filled by the first of these functions that can, once for all checkouts.
+# provide DIRECTORY FUNCTION...: fills a directory, once for all checkouts, with the first function that succeeds.
 provide() {
     local folder=$1 log=$cache/log how
     shift
     [[ ! -d $folder ]] || return 0
     mkdir -p "$cache"
-    # One at a time; whoever waited finds it there. The lock goes with the process, however that ends.
+    # One process runs at a time; a process that waited reuses the result. The lock is released on any exit.
     exec 9>"$cache/lock"
     flock 9
     [[ ! -d $folder ]] || return 0
     : >"$log"
     for how in "$@"; do
-        [[ $how != compile_* ]] || echo "RocksDB cannot be fetched, so it is compiled, once, for ten minutes and more; the reason is in $log" >&2
+        [[ $how != compile_* ]] || echo "could not download RocksDB (see $log); compiling it once, which takes ten minutes or more" >&2
         rm -rf "$folder.new"
         mkdir "$folder.new"
         if "$how" "$folder.new" >>"$log" 2>&1; then
@@ -83,7 +85,7 @@ provide() {
         fi
     done
     tail -n 20 "$log" >&2
-    echo "native.sh: ${folder##*/} can neither be fetched nor made; the whole output is in $log" >&2
+    echo "native.sh: could not download or build ${folder##*/}; the full output is in $log" >&2
     return 1
 }
 
@@ -97,7 +99,7 @@ if [[ $(printf '%s\n3.15\n' "${installed:-0}" | sort --version-sort | head -n 1)
     wanted+="
 PROTOC = \"$cache/protoc-$protoc-$machine/protoc\""
 fi
-# Debian has built the allocator, too. Elsewhere it is compiled, in a minute.
+# Use Debian's build of jemalloc. On other systems Cargo compiles it, which takes a minute.
 allocator=$(compgen -G '/usr/lib/*/libjemalloc_pic.a' || true)
 if [[ -z $allocator ]] && command -v apt-get >/dev/null; then
     "$here/packages.sh" <(echo '/usr/lib/*/libjemalloc_pic.a libjemalloc-dev')
@@ -114,7 +116,7 @@ if [[ -f $library/librocksdb.a ]]; then
     wanted+='
 ROCKSDB_STATIC = "1"'
 else
-    # Programs find the library where it is, wherever they are started.
+    # The rpath lets binaries find the library from any working directory.
     wanted+="
 
 [target.$machine-unknown-linux-gnu]
@@ -122,5 +124,5 @@ rustflags = [\"-Clink-arg=-Wl,-rpath,$library\"]
 # The library contains LZ4; this entry replaces the build script that would compile it.
 [target.$machine-unknown-linux-gnu.lz4]"
 fi
-# Only when it changes: Cargo looks at the date.
+# Write the file only if it changed, because Cargo checks its modification time.
 [[ -f $settings && $(<"$settings") == "$wanted" ]] || echo "$wanted" >"$settings"

@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
-# release.sh: what a release has besides its image, into OUT (dist/): the chart, a manifest in one file, the definitions apart, parts lists of the
-# programs, checksums. IMAGE names the pushed image by its digest, VERSION the release. PARTS=no leaves out the parts lists. DOWNLOADS is the address
-# that the files will be under: then there are `kubectl bizra` for this machine's architecture as well, and its manifest for krew.
+# release.sh: writes the release artifacts other than the image to OUT (default: dist/): the chart, a single-file
+# manifest, the CRDs, an SBOM for each binary, and checksums.
+#
+# IMAGE is the pushed image, by digest, and VERSION is the release version. PARTS=no omits the SBOMs. DOWNLOADS is the
+# URL under which the files will be published. If it is set, the artifacts include `kubectl bizra` for this machine's
+# architecture and its krew manifest.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"
 fail() { echo "release.sh: $*" >&2; exit 1; }
 image=${IMAGE:-} version=${VERSION:-} out=${OUT:-$root/dist}
 [[ $image =~ ^[^@[:space:]]+@sha256:[0-9a-f]{64}$ ]] ||
-    fail "IMAGE has to name the pushed image by its digest, as in registry.example.com/bizra@sha256:…; \`docker push\` prints it"
-[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$ ]] || fail "VERSION has to be one like 0.2.0"
+    fail "IMAGE must name the pushed image by its digest, as in registry.example.com/bizra@sha256:…; \`docker push\` prints it"
+[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$ ]] || fail "VERSION must be a semantic version, such as 0.2.0"
 if ! command -v helm >/dev/null || ! command -v kubectl >/dev/null; then
     PATH=$PATH:${BIZRA_CLUSTER_BIN:-$(tools/cluster/build.sh)}
 fi
@@ -22,21 +25,21 @@ sed -i "s#^  repository: .*#  repository: ${image%@*}#; s#^  tag: .*#  tag: \"\"
 helm package "$work/chart" --version "$version" --app-version "$version" --destination "$work/made" >/dev/null
 kubectl kustomize crds >"$work/made/crds.yaml"
 kubectl kustomize config/default | sed "s#localhost/bizra:dev#$image#" >"$work/made/install.yaml"
-! grep -q 'localhost/' "$work/made/install.yaml" || fail "install.yaml still names an image of this machine"
+! grep -q 'localhost/' "$work/made/install.yaml" || fail "install.yaml still refers to a localhost/ image"
 
 if [[ ${PARTS:-} != no ]]; then
-    # The tool writes beside each manifest.
+    # Work on a copy, because cargo-cyclonedx writes its output next to each Cargo.toml.
     git ls-files -z | tar --create --null --files-from - | tar --extract --directory "$work/chart"
     (cd "$work/chart" && cargo cyclonedx --quiet --format json --describe binaries)
     for program in bizra-operator bizra-node bizra-projection; do
         list=$(find "$work/chart" -name "${program}_bin.cdx.json" -print -quit)
-        [[ -n $list ]] || fail "there is no parts list of $program"
+        [[ -n $list ]] || fail "no SBOM was generated for $program"
         cp "$list" "$work/made/$program.cdx.json"
     done
 fi
 if [[ -n ${DOWNLOADS:-} ]]; then
     program=${CARGO_TARGET_DIR:-$root/target}/release/kubectl-bizra
-    [[ -x $program ]] || fail "there is no $program; \`make build\` makes it"
+    [[ -x $program ]] || fail "$program does not exist; run \`make build\`"
     architecture=$(dpkg --print-architecture) plugin=$work/plugin
     archive=kubectl-bizra-$version-linux-$architecture.tar.gz
     install -D --target-directory "$plugin" "$program" LICENSE
@@ -49,9 +52,9 @@ metadata:
   name: bizra
 spec:
   version: v$version
-  shortDescription: Look at BIZRA networks, and steer their nodes
+  shortDescription: Inspect and operate BIZRA networks
   description: |
-    Says what is wrong with a validator network, the worst first, by the word of its nodes, and gives orders that do not stop it.
+    Lists the problems that a validator network's nodes report, most severe first, and operates it without risking quorum.
   platforms:
     - selector: {matchLabels: {os: linux, arch: $architecture}}
       uri: ${DOWNLOADS%/}/$archive

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# released.sh COMMIT [PROGRAM]: builds `bizra-node`, or another program, of a commit from this repository's history, once for all checkouts, and
-# prints its path. The definitions of that commit are beside it, in crds/.
+# released.sh COMMIT [PROGRAM]: builds `bizra-node`, or another binary, from a commit in this repository's history and
+# prints its path. The result is cached for all checkouts. The CRDs of that commit are next to it, in crds/.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 folder=${BIZRA_CACHE:-$HOME/.cache/bizra}/released/$1

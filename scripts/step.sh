@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# step.sh NAME COMMAND...: runs a command and keeps its output in target/log/NAME.log. It prints progress while the command runs, one line
-# when it is done (unless that took less than a second), and the failed tests and the end of the log if it fails.
+# step.sh NAME COMMAND...: runs a command and keeps its output in target/log/NAME.log. It prints progress while the
+# command runs, and one line when it is done (unless that took less than a second). On failure, it prints the failed
+# tests and the end of the log.
 #
-# STEP_POSITION, such as "3 of 12", is printed before the name. STEP_PROGRESS_SECONDS is the interval between progress lines.
+# STEP_POSITION, such as "3 of 12", is printed before the name. STEP_PROGRESS_SECONDS is the interval between progress
+# lines.
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 label=${STEP_POSITION:+[$STEP_POSITION] }$1

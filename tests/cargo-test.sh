@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# cargo-test.sh [--as-root] ARGUMENT...: `cargo test` for the workspace, without the benchmarks. Selecting a single package instead would
-# change the features of shared dependencies and compile them again, so select tests with --lib, --test NAME and filters.
+# cargo-test.sh [--as-root] ARGUMENT...: runs `cargo test` for the workspace, without the benchmarks. Selecting a single
+# package instead would change the features of shared dependencies and recompile them, so select tests with --lib,
+# --test NAME and filters.
 #
-# With --as-root, the test programs run as root; Cargo does not. A program that hangs is stopped after TEST_HANG_SECONDS.
+# With --as-root, the test binaries run as root; Cargo does not. A binary that hangs is stopped after TEST_HANG_SECONDS.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"

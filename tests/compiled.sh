@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # compiled.sh: runs the node's tests with RocksDB and the allocator compiled from source, as the Dockerfile does.
-# compiled.sh image [OPTION...]: builds the binary that the image ships, and runs the fault tests on it with these options.
+# compiled.sh image [OPTION...]: builds the image's binary and runs the fault tests on it with these options.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 target=${CARGO_TARGET_DIR:-$root/target}/compiled
-# A copy of the sources has no .cargo/native.toml. Its path and the files' dates stay the same, so that a second run builds nothing.
+# Build a copy of the sources, which has no .cargo/native.toml. Its path and modification times are stable, so that a
+# second run compiles nothing.
 rm -rf "$target/source"
 mkdir -p "$target/source"
 (cd "$root" && git ls-files -z --cached --others --exclude-standard | xargs -0 cp --preserve=timestamps --parents --target-directory "$target/source")

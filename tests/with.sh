@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# with.sh TOOL... -- COMMAND...: downloads or builds the third-party programs that tests need, and runs a command with the variables that
-# name them. A variable that is set already is kept, so that another installation can be used.
+# with.sh TOOL... -- COMMAND...: downloads or builds the third-party programs that tests need, and runs a command with
+# environment variables that point to them. A variable that is already set is kept, so that another installation can be
+# used.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# build.sh: builds CometBFT, its own load tools and ours into a cache and prints the folder that holds them. Nothing is said when
-# everything is there.
+# build.sh: builds CometBFT, its load tools and ours into the cache, and prints their directory. It prints nothing else
+# once they are cached.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"
@@ -9,15 +9,15 @@ cd "$here"
 . "$here/../../scripts/cached.sh"
 
 build() {
-    echo "building the peer of the bench (the very first time this takes some minutes)" >&2
+    echo "building CometBFT for the benchmark (the first build takes several minutes)" >&2
     local started=$SECONDS comet=github.com/cometbft/cometbft
     mkdir "$1"
     go build -buildvcs=false -o "$1/" "$comet/cmd/cometbft" "$comet/test/loadtime/cmd/load" \
         "$comet/test/loadtime/cmd/report" ./cmd/signed-node ./cmd/peer-network ./cmd/peer-load
-    echo "built the peer of the bench in $((SECONDS - started)) s" >&2
+    echo "built CometBFT for the benchmark in $((SECONDS - started)) s" >&2
 }
 
-# Everything the programs are made from: versions and our own sources.
+# The cache key covers the dependency versions and our own sources.
 {
     go env GOVERSION GOARCH
     cat go.mod go.sum

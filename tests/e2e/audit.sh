@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# audit.sh [arguments of test.sh]: runs the end-to-end tests, then compares the operator's rights with those it used.
-# With another cluster than the embedded one, BIZRA_AUDIT_LOG must name its audit log.
+# audit.sh [arguments of test.sh]: runs the end-to-end tests, then compares the operator's RBAC permissions with those
+# it used. Unless the cluster is the embedded one, BIZRA_AUDIT_LOG must be the path of its audit log.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -12,7 +12,7 @@ fi
 ran_before=yes
 if ! "$root/scripts/cluster.sh" status >/dev/null 2>&1; then
     ran_before=no
-    # So that the tests leave it running, and its log and roles can be read.
+    # Start the cluster here, so that the tests leave it running and its audit log and roles can be read.
     "$root/scripts/cluster.sh" up
 fi
 finish() {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# gateway-image.sh: makes localhost/bizra-edge:dev, which holds Envoy, its rate-limit service and Redis as tests/edge/build.sh has them,
-# and loads it into every node of the embedded cluster. Registries have an image for each; here is no registry.
+# gateway-image.sh: builds localhost/bizra-edge:dev with Envoy, its rate-limit service and Redis from
+# tests/edge/build.sh, and loads it into every node of the embedded cluster. Each has a public image, but the tests use
+# no registry.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -17,12 +18,12 @@ if [[ ! -f $archive ]]; then
     cp "$programs/ratelimit" "$files/bin/"
     cp "$programs/envoy" "$files/usr/local/bin/"
     cp --dereference "$programs/redis-server" "$files/usr/local/bin/redis-server"
-    # What they are linked with, where they look for it.
+    # Copy their shared libraries to the paths where the loader expects them.
     ldd "$programs/envoy" "$programs/redis-server" | awk '/=> \//{print $3} $1 ~ /^\/.*ld-linux/{print $1}' | sort -u |
         while read -r library; do install -D "$library" "$files$library"; done
     cp /etc/ssl/certs/ca-certificates.crt "$files/etc/ssl/certs/"
     printf 'root:x:0:0:root:/:/sbin/nologin\nbizra:x:65532:65532:bizra:/:/sbin/nologin\n' >"$files/etc/passwd"
-    # An image is a list, a configuration and a layer; nothing here needs a tool for that.
+    # An image is only a manifest, a configuration and a layer, so tar is enough to build it.
     tar --create --file "$work/layer.tar" --directory "$files" --owner=0 --group=0 --numeric-owner --sort=name --mtime=@0 .
     layer=$(sha256sum "$work/layer.tar" | cut -d ' ' -f 1)
     architecture=$(dpkg --print-architecture)

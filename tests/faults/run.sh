@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# run.sh NODE [OPTION...]: runs `bizra-faults run` against this binary, as root, because it mounts file systems. The report is
-# target/faults/faults.json.
+# run.sh NODE [OPTION...]: runs `bizra-faults run` against this binary. It runs as root, because it mounts file systems.
+# The report is target/faults/faults.json.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 mkdir -p target/faults

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# fuzz.sh: fuzzes each target for SECONDS_EACH seconds. New inputs are merged into tests/fuzz/corpus, which is kept; an
-# input that crashes a target is left in target/fuzz/ with the command that repeats it.
+# fuzz.sh: fuzzes each target for SECONDS_EACH seconds. New inputs are merged into tests/fuzz/corpus, which is checked
+# in. An input that crashes a target is left in target/fuzz/ with the command that reproduces the crash.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 cd "$root"
@@ -22,7 +22,7 @@ for target in $targets; do
     status=0
     BIZRA_FUZZ_TARGET=$target "$binary" "$work" "$kept" -max_total_time="$seconds" -rss_limit_mb=2048 -timeout=10 \
         -print_final_stats=1 -artifact_prefix="$out/$target-" >"$log" 2>&1 || status=$?
-    # Keep the smallest set of inputs that covers as much, in place of the one before.
+    # Replace the corpus with the smallest set of inputs that has the same coverage.
     BIZRA_FUZZ_TARGET=$target "$binary" -set_cover_merge=1 "$merged" "$kept" "$work" >>"$log" 2>&1 || status=$?
     [[ $status -eq 0 ]] && rm -rf "$kept" && cp -r "$merged" "$kept"
     runs=$(sed -nE 's/^stat::number_of_executed_units: *([0-9]+)/\1/p' "$log" | head -1)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# rustc.sh: cargo's RUSTC_WORKSPACE_WRAPPER of `make fuzz`. Compiles this workspace's crates, and only those, with the
-# coverage that libFuzzer steers by. Build scripts run without libFuzzer and cannot have it.
+# rustc.sh: the RUSTC_WORKSPACE_WRAPPER for `make fuzz`. It adds libFuzzer's coverage instrumentation to this
+# workspace's crates only. Build scripts are not linked with libFuzzer, so they cannot be instrumented.
 [[ " $* " == *" --crate-name build_script_build "* ]] && exec "$@"
 exec "$@" -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \

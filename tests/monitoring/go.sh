@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# go.sh NAME: builds the server that the module in the folder NAME names as its tool into the cache, and prints the folder of the program. Nothing
-# is said when it is there. Debian's Alertmanager needs files that only its installation puts in place, and its Prometheus knows no Kubernetes.
+# go.sh NAME: builds the tool of the Go module in the directory NAME into the cache, and prints the binary's directory.
+# It prints nothing else once cached. Debian's packages are unsuitable: its Alertmanager needs files that exist only
+# after installation, and its Prometheus has no Kubernetes service discovery.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 name=$1
@@ -9,7 +10,7 @@ cd "$here/$name"
 . "$here/../../scripts/go-settings.sh"
 . "$here/../../scripts/cached.sh"
 build() {
-    echo "building $name (some minutes)" >&2
+    echo "building $name (several minutes)" >&2
     mkdir "$1"
     go build -buildvcs=false -ldflags '-s -w' -o "$1/" tool 2> >(grep -v '^go: downloading ' >&2)
 }

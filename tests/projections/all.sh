@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# all.sh: runs every test of the projections, with all five stores and the browser. BIZRA_KILLS is the number of kills in each test.
+# all.sh: runs every projection test, with all five databases and the browser. BIZRA_KILLS is the number of kills in
+# each test.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 features=(--features bizra-projections/all-stores)

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# build.sh: provides every program of the test cluster and prints the directory that holds them. It prints nothing else once they are cached.
+# build.sh: provides every binary of the test cluster and prints their directory. It prints nothing else once they are
+# cached.
 #
-# Kubernetes and containerd are downloaded if possible. Otherwise, or with BIZRA_CLUSTER_SOURCE=1, they are compiled from the Go modules
-# in go.mod, which takes more than ten minutes on two cores and gives newer versions.
+# Kubernetes and containerd are downloaded if possible. Otherwise, or with BIZRA_CLUSTER_SOURCE=1, they are compiled
+# from the Go modules in go.mod, which takes more than ten minutes on two cores and gives newer versions.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here"

@@ -1,17 +1,19 @@
 #!/usr/bin/env bash
-# image.sh: makes the product image from prebuilt binaries, without a registry, and writes it as an archive for `cluster load-image`.
+# image.sh: builds the product image from prebuilt binaries, without a registry, and writes it as an archive for
+# `cluster load-image`.
 #
-#   image.sh <folder with the program> <image name> <archive.tar>
+#   image.sh <directory with bizra-image> <image name> <archive.tar>
 #
-# The base is the machine's own Debian, so that the binaries meet the C library they were linked with: a few packages that apt fetches
-# (and checks) are unpacked, no more; there is no shell. BASE_IMAGE names another base that buildah can reach.
+# The base image uses this machine's distribution, so that the binaries run with the C library they were linked against.
+# It consists of a few packages that apt downloads and verifies, and has no shell. BASE_IMAGE selects another base image
+# that buildah can reach.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
 cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 
 fail() { echo "image.sh: $*" >&2; exit 1; }
-[[ $# -eq 3 ]] || fail "usage: image.sh <folder with the program> <image name> <archive.tar>"
+[[ $# -eq 3 ]] || fail "usage: image.sh <directory with bizra-image> <image name> <archive.tar>"
 binaries=$1 name=$2 archive=$3
 program=$binaries/bizra-image
 [[ -f $program ]] || fail "no bizra-image in $binaries; build it with cargo build --release"
@@ -20,7 +22,7 @@ command -v buildah >/dev/null || fail "no buildah; run scripts/packages.sh tools
 [[ $(id -u) -eq 0 ]] || fail "needs root; run this with sudo"
 mkdir -p "$cache/image" "$(dirname "$archive")"
 
-# One at a time: buildah's storage and the cached base are shared.
+# One build runs at a time, because buildah's storage and the cached base image are shared.
 exec 9>"$cache/image/lock"
 flock 9
 
@@ -34,23 +36,23 @@ fi
 
 log=$cache/image/build.log
 : >"$log"
-# Storage of its own: the machine's images are not touched. chroot isolation and vfs need neither a kernel module nor a daemon.
+# Separate storage leaves the machine's images untouched. chroot isolation and vfs need no kernel module or daemon.
 buildah=(buildah --root "$cache/image/storage" --runroot "$cache/image/run" --storage-driver vfs)
-quietly() { "$@" >>"$log" 2>&1 || { tail -n 20 "$log" >&2; fail "'$1 ${*:2:3} ...' failed; the whole output is in $log"; }; }
+quietly() { "$@" >>"$log" 2>&1 || { tail -n 20 "$log" >&2; fail "'$1 ${*:2:3} ...' failed; the full output is in $log"; }; }
 
 work=$(mktemp -d "$cache/image/work.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-# unpack_base FOLDER: the files of the base image.
+# unpack_base DIRECTORY: unpacks the files of the base image.
 unpack_base() {
     mkdir "$work/packages"
-    # From the package lists of this machine, refreshed only if they are too old to find the files.
+    # Use this machine's package lists, and update them only if the download fails.
     (cd "$work/packages" && { apt-get download "${packages[@]}" || { apt-get update && apt-get download "${packages[@]}"; }; }) >>"$log" 2>&1 ||
         fail "apt-get cannot download ${packages[*]} (see $log); set BASE_IMAGE to a base image that buildah can reach"
     for package in "$work"/packages/*.deb; do
         dpkg-deb --extract "$package" "$1"
     done
-    # What the packages' own scripts would do, of which none ran.
+    # Do the work of the packages' install scripts, which did not run.
     cat "$1"/usr/share/ca-certificates/mozilla/*.crt >"$1/etc/ssl/certs/ca-certificates.crt"
     printf 'root:x:0:0:root:/:/sbin/nologin\nbizra:x:65532:65532:bizra:/:/sbin/nologin\n' >"$1/etc/passwd"
     printf 'root:x:0:\nbizra:x:65532:\n' >"$1/etc/group"
@@ -65,8 +67,8 @@ if [[ -z $base ]]; then
     base=localhost/${ID:-debian}:${VERSION_CODENAME:-base}
     tag=$base-$recipe
     if ! "${buildah[@]}" inspect --type image "$tag" >/dev/null 2>&1; then
-        echo "making the base image $base" >&2
-        command -v dpkg-deb >/dev/null || fail "not a Debian-like machine; set BASE_IMAGE to a base image that buildah can reach"
+        echo "building the base image $base" >&2
+        command -v dpkg-deb >/dev/null || fail "this system is not based on Debian; set BASE_IMAGE to a base image that buildah can reach"
         mkdir "$work/base"
         chmod 755 "$work/base"
         unpack_base "$work/base"
@@ -87,14 +89,14 @@ if [[ ${#libraries[@]} -gt 0 ]]; then
     base+=-libraries
 fi
 
-echo "making the image $name" >&2
+echo "building the image $name" >&2
 "$root/image/lay-out.sh" "$program" "$work/context/prebuilt"
 quietly "${buildah[@]}" bud --isolation chroot --pull=false --file "$root/Dockerfile" --build-arg "BASE_IMAGE=$base" \
     --build-arg BINARIES=prebuilt --timestamp 0 --tag "$name" "$work/context"
 rm -f "$archive" "$archive.key"
 quietly "${buildah[@]}" push "$name" "docker-archive:$archive.new:$name"
 mv "$archive.new" "$archive"
-# Older images of the same name only take room; an interrupted build leaves containers that hold them.
+# Remove older images to save space. An interrupted build leaves containers that still reference them.
 "${buildah[@]}" rm --all >>"$log" 2>&1 && "${buildah[@]}" rmi --prune >>"$log" 2>&1 || true
 echo "$key $(stat -c '%s %Y' "$archive")" >"$archive.key"
 echo "wrote $archive ($(($(stat -c %s "$archive") >> 20)) MiB)" >&2

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# oldest.sh: prints the directory with the API server and controller manager of the oldest Kubernetes that the chart accepts, and Helm 3.
+# oldest.sh: prints the directory with Helm 3 and with the API server and controller manager of the oldest Kubernetes
+# that the chart accepts.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . scripts/cached.sh

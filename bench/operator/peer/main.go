@@ -1,6 +1,7 @@
-// Command peer is a Go operator of the same shape as this project's: an owner (Fleet) has children (Member), and each child
-// has a volume claim, a ConfigMap and a pod. It is written as the documentation of controller-runtime teaches, with ten
-// workers for each kind and no client-side limit, and does nothing else: no certificates, no questions to nodes, no quorum.
+// Command peer is a Go operator with the same structure as BIZRA's: an owner (Fleet) has children (Member), and each
+// child has a PVC, a ConfigMap and a pod. It follows the controller-runtime documentation, with ten workers for each
+// kind and no client-side rate limit. It does nothing else: it issues no certificates, probes no nodes and tracks no
+// quorum.
 package main
 
 import (
@@ -35,7 +36,7 @@ type Fleet struct {
 	} `json:"status,omitempty"`
 }
 
-// Member owns a pod and what the pod needs.
+// Member owns a pod, its PVC and its ConfigMap.
 type Member struct {
 	meta.TypeMeta   `json:",inline"`
 	meta.ObjectMeta `json:"metadata,omitempty"`
@@ -44,14 +45,14 @@ type Member struct {
 	} `json:"status,omitempty"`
 }
 
-// FleetList is a list.
+// FleetList is a list of Fleets.
 type FleetList struct {
 	meta.TypeMeta `json:",inline"`
 	meta.ListMeta `json:"metadata,omitempty"`
 	Items         []Fleet `json:"items"`
 }
 
-// MemberList is a list.
+// MemberList is a list of Members.
 type MemberList struct {
 	meta.TypeMeta `json:",inline"`
 	meta.ListMeta `json:"metadata,omitempty"`
@@ -171,7 +172,7 @@ func (r members) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Resu
 	return ctrl.Result{}, r.Status().Update(ctx, &member)
 }
 
-// create creates a child unless it is there.
+// create creates a child unless it exists.
 func create(ctx context.Context, c client.Client, owner, child client.Object) error {
 	if err := ctrl.SetControllerReference(owner, child, c.Scheme()); err != nil {
 		return err

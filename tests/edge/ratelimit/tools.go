@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package ratelimit names Envoy's rate-limit service, so that go.mod pins what build.sh compiles.
+// Package ratelimit imports Envoy's rate-limit service, so that go.mod pins what build.sh compiles.
 package ratelimit
 
 import _ "github.com/envoyproxy/ratelimit/src/service_cmd"

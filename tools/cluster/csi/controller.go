@@ -20,8 +20,8 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// controller makes, grows and deletes the volumes of one node. Every node has one; each looks only at claims for which the
-// scheduler chose its node, and at volumes that it made.
+// controller creates, expands and deletes the volumes of one node. Each node runs one, which handles only the PVCs
+// scheduled to its node and the volumes that it created.
 type controller struct {
 	client  kubernetes.Interface
 	node    string
@@ -34,12 +34,12 @@ type controller struct {
 	queue   workqueue.TypedRateLimitingInterface[item]
 }
 
-// item is a claim (with a namespace) or a volume (without).
+// item identifies a PVC (with a namespace) or a PersistentVolume (without one).
 type item struct {
 	namespace, name string
 }
 
-// Retries start quickly, since tests wait for them, and stay rare enough for an API server that is down.
+// Retry quickly at first, because tests wait for it, and back off in case the API server is down.
 const (
 	firstRetry   = 50 * time.Millisecond
 	slowestRetry = 5 * time.Second
@@ -81,11 +81,11 @@ func (c *controller) run(ctx context.Context) error {
 	c.factory.Start(ctx.Done())
 	for kind, synced := range c.factory.WaitForCacheSync(ctx.Done()) {
 		if !synced {
-			return fmt.Errorf("the list of %v did not arrive: %w", kind, context.Cause(ctx))
+			return fmt.Errorf("the cache of %v did not sync: %w", kind, context.Cause(ctx))
 		}
 	}
-	klog.InfoS("Watching claims and volumes", "node", c.node)
-	// One after the other: a node has a handful of volumes, and mkfs takes a fraction of a second.
+	klog.InfoS("Watching PVCs and volumes", "node", c.node)
+	// One worker is enough: a node has few volumes, and mkfs takes a fraction of a second.
 	go func() {
 		<-ctx.Done()
 		c.queue.ShutDown()
@@ -96,7 +96,7 @@ func (c *controller) run(ctx context.Context) error {
 			return nil
 		}
 		if err := c.handle(ctx, next); err != nil {
-			klog.ErrorS(err, "Trying again later", "namespace", next.namespace, "name", next.name)
+			klog.ErrorS(err, "Reconcile failed; will retry", "namespace", next.namespace, "name", next.name)
 			c.queue.AddRateLimited(next)
 		} else {
 			c.queue.Forget(next)
@@ -112,7 +112,7 @@ func (c *controller) handle(ctx context.Context, next item) error {
 	return errors.Join(c.provision(ctx, next), c.resize(ctx, next))
 }
 
-// mine says whether this driver on this node made the volume.
+// mine reports whether this driver created the volume on this node.
 func (c *controller) mine(volume *core.PersistentVolume) bool {
 	source := volume.Spec.CSI
 	return source != nil && source.Driver == Name && source.VolumeAttributes[nodeAttribute] == c.node

@@ -17,7 +17,7 @@ func TestVolumesAreWholeMebibytesAndNotTooSmallForXFS(t *testing.T) {
 		1: smallestBytes, smallestBytes: smallestBytes, smallestBytes + 1: smallestBytes + mebibyte, 1 << 30: 1 << 30,
 	} {
 		if got := roundUp(asked); got != given {
-			t.Errorf("asked for %d, got %d, want %d", asked, got, given)
+			t.Errorf("requested %d, got %d, want %d", asked, got, given)
 		}
 	}
 }
@@ -48,14 +48,14 @@ func TestAVolumeIsTiedToItsClaimAndNode(t *testing.T) {
 		t.Errorf("affinity %+v", term)
 	}
 	if !(&controller{node: "node3"}).mine(volume) || (&controller{node: "node2"}).mine(volume) {
-		t.Error("a volume belongs to the driver of its node only")
+		t.Error("a volume must belong only to the driver on its node")
 	}
 }
 
 func TestWhatCannotBeServedIsRefusedWithAReason(t *testing.T) {
 	for _, mode := range []core.PersistentVolumeAccessMode{core.ReadWriteOnce, core.ReadWriteOncePod} {
 		if reason := refusal(claim(mode)); reason != "" {
-			t.Errorf("%s was refused: %s", mode, reason)
+			t.Errorf("%s was rejected: %s", mode, reason)
 		}
 	}
 	if reason := refusal(claim(core.ReadWriteMany)); !strings.Contains(reason, "ReadWriteMany") {
@@ -65,7 +65,7 @@ func TestWhatCannotBeServedIsRefusedWithAReason(t *testing.T) {
 	mode := core.PersistentVolumeBlock
 	block.Spec.VolumeMode = &mode
 	if refusal(block) == "" {
-		t.Error("a block volume was not refused")
+		t.Error("a block volume was not rejected")
 	}
 }
 
@@ -83,14 +83,14 @@ func TestImageNamesStayInTheirFolder(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// Twice: deleting what is gone is a success.
+	// Delete twice: deleting a missing image must succeed.
 	for range 2 {
 		if err := store.delete("pvc-1"); err != nil {
 			t.Error(err)
 		}
 	}
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
-		t.Errorf("the image is still there: %v", err)
+		t.Errorf("the image still exists: %v", err)
 	}
 }
 

@@ -1,7 +1,7 @@
-// Package csi is the storage driver of the test cluster. Every volume is an XFS image file of its own on a loop device, so it has a
-// size, can be full and can grow. One process on each node does it all: it is the CSI driver that the kubelet calls, it registers
-// itself there, and it makes, grows and deletes the volumes of its node by watching the API server (what the provisioner, resizer
-// and registrar do beside other drivers).
+// Package csi is the storage driver of the test cluster. Each volume is an XFS image file on a loop device, so it has a
+// real size, can fill up and can be expanded. One process on each node serves the kubelet's CSI calls, registers itself
+// with the kubelet, and watches the API server to create, expand and delete the node's volumes. It therefore needs no
+// provisioner, resizer or registrar sidecar.
 package csi
 
 import (
@@ -27,7 +27,7 @@ import (
 // Name is the name of the driver and of the provisioner in its StorageClass.
 const Name = "volumes.bizra.test"
 
-// Main runs the driver until it is told to end, and returns the exit code.
+// Main runs the driver until it receives a signal, and returns the exit code.
 func Main(arguments []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -40,18 +40,18 @@ func Main(arguments []string) int {
 
 func run(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("csi-driver", flag.ContinueOnError)
-	node := flags.String("node", "", "name of the node this runs on")
-	folder := flags.String("volumes", "", "folder of the node's volume images")
-	kubeconfig := flags.String("kubeconfig", "", "how to reach the API server")
-	kubelet := flags.String("kubelet-dir", "/var/lib/kubelet", "the kubelet's root folder")
+	node := flags.String("node", "", "name of this node")
+	folder := flags.String("volumes", "", "directory of the node's volume images")
+	kubeconfig := flags.String("kubeconfig", "", "path of the kubeconfig")
+	kubelet := flags.String("kubelet-dir", "/var/lib/kubelet", "the kubelet's root directory")
 	if err := flags.Parse(arguments); err != nil {
 		return err
 	}
 	if *node == "" || *folder == "" || *kubeconfig == "" {
-		return errors.New("--node, --volumes and --kubeconfig are needed")
+		return errors.New("--node, --volumes and --kubeconfig are required")
 	}
 	if err := os.MkdirAll(*folder, 0o700); err != nil {
-		return fmt.Errorf("making the folder of volumes: %w", err)
+		return fmt.Errorf("creating the volume directory: %w", err)
 	}
 	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
 	if err != nil {
@@ -59,7 +59,7 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
-		return fmt.Errorf("making an API client: %w", err)
+		return fmt.Errorf("creating an API client: %w", err)
 	}
 	store := &imageStore{folder: *folder}
 	socket := filepath.Join(*kubelet, "plugins", Name, "csi.sock")
@@ -73,7 +73,7 @@ func run(ctx context.Context, arguments []string) error {
 		return err
 	}
 	defer server.Stop()
-	// Only now: the kubelet calls the driver as soon as it finds the registration.
+	// Register last, because the kubelet calls the driver as soon as it finds the registration.
 	registrar, err := serve(filepath.Join(*kubelet, "plugins_registry", Name+"-reg.sock"), failed, func(server *grpc.Server) {
 		registration.RegisterRegistrationServer(server, &registrationService{endpoint: socket})
 	})
@@ -90,7 +90,7 @@ func run(ctx context.Context, arguments []string) error {
 	}
 }
 
-// serve listens on a socket; an old one of a driver that was killed is in the way.
+// serve listens on a socket, after removing any stale socket of a killed driver.
 func serve(socket string, failed chan<- error, register func(*grpc.Server)) (*grpc.Server, error) {
 	if err := os.MkdirAll(filepath.Dir(socket), 0o750); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func serve(socket string, failed chan<- error, register func(*grpc.Server)) (*gr
 func logFailures(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	answer, err := handle(ctx, request)
 	if err != nil {
-		klog.ErrorS(err, "A call failed", "method", info.FullMethod)
+		klog.ErrorS(err, "CSI call failed", "method", info.FullMethod)
 	}
 	return answer, err
 }

@@ -24,7 +24,7 @@ func (s *registrationService) GetInfo(context.Context, *registration.InfoRequest
 func (*registrationService) NotifyRegistrationStatus(_ context.Context, status *registration.RegistrationStatus) (
 	*registration.RegistrationStatusResponse, error,
 ) {
-	klog.InfoS("The kubelet answered the registration", "registered", status.PluginRegistered, "error", status.Error)
+	klog.InfoS("Received the registration status from the kubelet", "registered", status.PluginRegistered, "error", status.Error)
 	return &registration.RegistrationStatusResponse{}, nil
 }
 
@@ -36,7 +36,8 @@ func (*identityService) GetPluginInfo(context.Context, *csi.GetPluginInfoRequest
 	return &csi.GetPluginInfoResponse{Name: Name, VendorVersion: "1"}, nil
 }
 
-// GetPluginCapabilities names none: there is no controller service, as this process watches the API server itself.
+// GetPluginCapabilities returns none. There is no controller service, because this process watches the API server
+// itself.
 func (*identityService) GetPluginCapabilities(context.Context, *csi.GetPluginCapabilitiesRequest) (
 	*csi.GetPluginCapabilitiesResponse, error,
 ) {

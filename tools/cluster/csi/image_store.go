@@ -17,27 +17,27 @@ import (
 
 const mebibyte = 1 << 20
 
-// smallestBytes is a little above what mkfs.xfs accepts (300 MiB).
+// smallestBytes is slightly above the minimum that mkfs.xfs accepts (300 MiB).
 const smallestBytes = 320 * mebibyte
 
-// roundUp gives the size a volume really gets: whole MiB, and never less than XFS can be.
+// roundUp returns the actual size of a volume: a whole number of MiB, and at least the minimum for XFS.
 func roundUp(bytes int64) int64 {
 	return max(smallestBytes, (bytes+mebibyte-1)/mebibyte*mebibyte)
 }
 
-// imageStore keeps the images of one node's volumes. Their files are sparse: they take what is written, not what is promised.
+// imageStore holds the images of one node's volumes. The files are sparse, so only written data uses disk space.
 type imageStore struct {
 	folder string
 }
 
 func (s *imageStore) path(volume string) (string, error) {
 	if volume == "" || volume == "." || volume == ".." || strings.ContainsRune(volume, '/') {
-		return "", fmt.Errorf("%q is not the name of a volume", volume)
+		return "", fmt.Errorf("%q is not a valid volume name", volume)
 	}
 	return filepath.Join(s.folder, volume+".xfs"), nil
 }
 
-// create makes an image, or leaves the one that is there. It appears under its name only when it is whole.
+// create creates an image unless it exists. The file gets its final name only when it is complete.
 func (s *imageStore) create(volume string, bytes int64) error {
 	path, err := s.path(volume)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *imageStore) create(volume string, bytes int64) error {
 	return os.Rename(temporary, path)
 }
 
-// grow makes an image, and the file system in it if it is mounted, at least so large.
+// grow expands an image, and its file system if it is mounted, to at least the given size.
 func (s *imageStore) grow(volume string, bytes int64) error {
 	path, err := s.path(volume)
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *imageStore) delete(volume string) error {
 	return nil
 }
 
-// mount mounts an image, grown to its file's size if that changed while it was not mounted.
+// mount mounts an image, and expands its file system if the file grew while it was unmounted.
 func (s *imageStore) mount(volume, target string) error {
 	path, err := s.path(volume)
 	if err != nil {
@@ -131,7 +131,7 @@ func (s *imageStore) mount(volume, target string) error {
 	if err != nil {
 		return err
 	}
-	// The device is given back by the kernel with its last user: on failure below that is this file, else the mount.
+	// The kernel detaches the device when its last user is gone: this file if mounting fails, and otherwise the mount.
 	defer device.Close()
 	// Blocks that are freed in the volume are freed in the image as well.
 	if err := unix.Mount(device.Name(), target, "xfs", unix.MS_NOATIME, "discard"); err != nil {

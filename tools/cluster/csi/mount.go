@@ -59,14 +59,14 @@ func bind(source, target string, readOnly bool) error {
 	if !readOnly {
 		return nil
 	}
-	// A bind mount takes its flags only in a second step.
+	// The flags of a bind mount can be set only by remounting it.
 	if err := unix.Mount("", target, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		return errors.Join(fmt.Errorf("making %s read-only: %w", target, err), unmount(target))
 	}
 	return nil
 }
 
-// unmount takes away every mount at a path; none is fine.
+// unmount removes every mount at a path. It succeeds if there is none.
 func unmount(path string) error {
 	for {
 		mounted, err := isMounted(path)

@@ -11,7 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// nodeService is what the kubelet calls. A volume is staged (its image mounted) once, and published (bind-mounted) to each Pod.
+// nodeService serves the kubelet's calls. A volume is staged (its image is mounted) once, and published (bind-mounted)
+// to each Pod.
 type nodeService struct {
 	csi.UnimplementedNodeServer
 	node  string
@@ -23,7 +24,7 @@ func (*nodeService) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitie
 	for _, kind := range []csi.NodeServiceCapability_RPC_Type{
 		csi.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME,
 		csi.NodeServiceCapability_RPC_GET_VOLUME_STATS,
-		// Without this the kubelet mounts no ReadWriteOncePod claim.
+		// The kubelet mounts ReadWriteOncePod PVCs only if the driver has this capability.
 		csi.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
 	} {
 		response.Capabilities = append(response.Capabilities, &csi.NodeServiceCapability{
@@ -39,7 +40,7 @@ func (s *nodeService) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*cs
 
 func (s *nodeService) NodeStageVolume(_ context.Context, request *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
 	if request.GetVolumeCapability().GetBlock() != nil {
-		return nil, status.Error(codes.InvalidArgument, Name+" has file systems only, no raw block volumes; use volumeMode: Filesystem")
+		return nil, status.Error(codes.InvalidArgument, Name+" does not support raw block volumes; use volumeMode: Filesystem")
 	}
 	if err := s.store.mount(request.GetVolumeId(), request.GetStagingTargetPath()); err != nil {
 		return nil, failure("mounting", request.GetVolumeId(), err)
@@ -56,17 +57,17 @@ func (s *nodeService) NodeUnstageVolume(_ context.Context, request *csi.NodeUnst
 
 func (s *nodeService) NodePublishVolume(_ context.Context, request *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	if err := bind(request.GetStagingTargetPath(), request.GetTargetPath(), request.GetReadonly()); err != nil {
-		return nil, failure("giving to a Pod", request.GetVolumeId(), err)
+		return nil, failure("publishing", request.GetVolumeId(), err)
 	}
 	return &csi.NodePublishVolumeResponse{}, nil
 }
 
 func (*nodeService) NodeUnpublishVolume(_ context.Context, request *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
 	if err := unmount(request.GetTargetPath()); err != nil {
-		return nil, failure("taking from a Pod", request.GetVolumeId(), err)
+		return nil, failure("unpublishing", request.GetVolumeId(), err)
 	}
 	if err := os.Remove(request.GetTargetPath()); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, failure("taking from a Pod", request.GetVolumeId(), err)
+		return nil, failure("unpublishing", request.GetVolumeId(), err)
 	}
 	return &csi.NodeUnpublishVolumeResponse{}, nil
 }

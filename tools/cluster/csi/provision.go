@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// selectedNode is the annotation by which the scheduler says where the claim's first Pod will run.
+	// selectedNode is the annotation in which the scheduler records the node of the PVC's first Pod.
 	selectedNode = "volume.kubernetes.io/selected-node"
 	// provisionedBy makes the volume controller leave deletion to this driver.
 	provisionedBy = "pv.kubernetes.io/provisioned-by"
-	// nodeAttribute in a volume names the node that holds its image.
+	// nodeAttribute is the volume attribute that names the node with the image.
 	nodeAttribute = Name + "/node"
-	// finalizer keeps a volume object until its image is gone.
+	// finalizer keeps a PersistentVolume until its image is deleted.
 	finalizer = Name + "/image"
 )
 
-// provision makes the volume that a claim waits for on this node.
+// provision creates the volume for a PVC that is pending on this node.
 func (c *controller) provision(ctx context.Context, next item) error {
 	claim, err := c.claims.PersistentVolumeClaims(next.namespace).Get(next.name)
 	if apierrors.IsNotFound(err) {
@@ -45,18 +45,18 @@ func (c *controller) provision(ctx context.Context, next item) error {
 		return err
 	}
 	if reason := refusal(claim); reason != "" {
-		// Nothing to try again: a claim's modes and source never change.
+		// Do not retry: a PVC's modes and data source are immutable.
 		c.events.Event(claim, core.EventTypeWarning, "ProvisioningFailed", reason)
 		return nil
 	}
 	volume := desiredVolume(claim, class, c.node)
 	if _, err := c.volumes.Get(volume.Name); err == nil {
-		return nil // made, and about to be bound
+		return nil // already created, and about to be bound
 	}
 	size := volume.Spec.Capacity[core.ResourceStorage]
 	if err := c.store.create(volume.Name, size.Value()); err != nil {
-		c.events.Eventf(claim, core.EventTypeWarning, "ProvisioningFailed", "making the image on %s: %v", c.node, err)
-		return fmt.Errorf("making the image of %s: %w", volume.Name, err)
+		c.events.Eventf(claim, core.EventTypeWarning, "ProvisioningFailed", "creating the image on %s: %v", c.node, err)
+		return fmt.Errorf("creating the image of %s: %w", volume.Name, err)
 	}
 	_, err = c.client.CoreV1().PersistentVolumes().Create(ctx, volume, meta.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) {
@@ -65,26 +65,26 @@ func (c *controller) provision(ctx context.Context, next item) error {
 	requested := claim.Spec.Resources.Requests[core.ResourceStorage]
 	note := ""
 	if size.Cmp(requested) > 0 {
-		note = fmt.Sprintf(" (%s was asked for; XFS needs %d MiB and volumes are whole MiB)", requested.String(), smallestBytes/mebibyte)
+		note = fmt.Sprintf(" (%s was requested; XFS needs %d MiB and volumes are whole MiB)", requested.String(), smallestBytes/mebibyte)
 	}
-	c.events.Eventf(claim, core.EventTypeNormal, "ProvisioningSucceeded", "made volume %s of %s on %s%s", volume.Name, size.String(),
+	c.events.Eventf(claim, core.EventTypeNormal, "ProvisioningSucceeded", "created volume %s of %s on %s%s", volume.Name, size.String(),
 		c.node, note)
-	klog.InfoS("Made a volume", "volume", volume.Name, "claim", klog.KObj(claim), "size", size.String())
+	klog.InfoS("Created a volume", "volume", volume.Name, "claim", klog.KObj(claim), "size", size.String())
 	return nil
 }
 
-// refusal says why a claim can never be served, or nothing.
+// refusal returns the reason why a PVC can never be provisioned, or an empty string.
 func refusal(claim *core.PersistentVolumeClaim) string {
 	for _, mode := range claim.Spec.AccessModes {
 		if mode != core.ReadWriteOnce && mode != core.ReadWriteOncePod {
-			return fmt.Sprintf("a volume lives on one node, so %s is not possible; use ReadWriteOnce or ReadWriteOncePod", mode)
+			return fmt.Sprintf("volumes are local to one node, so %s is not supported; use ReadWriteOnce or ReadWriteOncePod", mode)
 		}
 	}
 	if claim.Spec.VolumeMode != nil && *claim.Spec.VolumeMode == core.PersistentVolumeBlock {
-		return "there are no raw block volumes; use volumeMode: Filesystem"
+		return "raw block volumes are not supported; use volumeMode: Filesystem"
 	}
 	if claim.Spec.DataSource != nil || claim.Spec.DataSourceRef != nil {
-		return "volumes cannot be made from snapshots or other claims"
+		return "volumes cannot be created from snapshots or other PVCs"
 	}
 	return ""
 }
@@ -121,7 +121,8 @@ func desiredVolume(claim *core.PersistentVolumeClaim, class *storage.StorageClas
 	}
 }
 
-// reclaim deletes a volume whose claim is gone, as its policy says, and the image of a volume that is being deleted.
+// reclaim applies the reclaim policy to a volume whose PVC was deleted, and removes the image of a volume that is being
+// deleted.
 func (c *controller) reclaim(ctx context.Context, name string) error {
 	volume, err := c.volumes.Get(name)
 	if apierrors.IsNotFound(err) {
@@ -143,7 +144,7 @@ func (c *controller) reclaim(ctx context.Context, name string) error {
 		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("deleting volume %s: %w", name, err)
 		}
-		return nil // its deletion time stamp brings it back here
+		return nil // setting the deletion timestamp triggers another reconcile
 	}
 	if volume.Status.Phase == core.VolumeBound || !slices.Contains(volume.Finalizers, finalizer) {
 		return nil
@@ -158,7 +159,7 @@ func (c *controller) reclaim(ctx context.Context, name string) error {
 	updated.Finalizers = slices.DeleteFunc(updated.Finalizers, func(one string) bool { return one == finalizer })
 	_, err = c.client.CoreV1().PersistentVolumes().Update(ctx, updated, meta.UpdateOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("letting volume %s go: %w", name, err)
+		return fmt.Errorf("removing the finalizer of volume %s: %w", name, err)
 	}
 	klog.InfoS("Deleted a volume", "volume", name, "imageDeleted", toDelete)
 	return nil

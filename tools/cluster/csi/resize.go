@@ -11,8 +11,9 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// resize grows a volume to what its claim asks for. The driver is on the node, so it grows image, device and file system in one
-// go; the kubelet has no part in it. A volume that is not mounted gets its larger file system with the next mount.
+// resize expands a volume to the size that its PVC requests. The driver runs on the node, so it expands the image, the
+// device and the file system in one step, without the kubelet. The file system of an unmounted volume is expanded at
+// the next mount.
 func (c *controller) resize(ctx context.Context, next item) error {
 	claim, err := c.claims.PersistentVolumeClaims(next.namespace).Get(next.name)
 	if apierrors.IsNotFound(err) {
@@ -26,7 +27,7 @@ func (c *controller) resize(ctx context.Context, next item) error {
 	}
 	volume, err := c.volumes.Get(claim.Spec.VolumeName)
 	if apierrors.IsNotFound(err) {
-		return nil // the volume's own event comes later
+		return nil // the volume's watch event triggers another reconcile
 	}
 	if err != nil {
 		return err
@@ -39,16 +40,16 @@ func (c *controller) resize(ctx context.Context, next item) error {
 	if requested.Cmp(capacity) > 0 {
 		size := *resource.NewQuantity(roundUp(requested.Value()), resource.BinarySI)
 		if err := c.store.grow(volume.Spec.CSI.VolumeHandle, size.Value()); err != nil {
-			c.events.Eventf(claim, core.EventTypeWarning, "VolumeResizeFailed", "growing to %s: %v", size.String(), err)
-			return fmt.Errorf("growing %s: %w", volume.Name, err)
+			c.events.Eventf(claim, core.EventTypeWarning, "VolumeResizeFailed", "expanding to %s: %v", size.String(), err)
+			return fmt.Errorf("expanding %s: %w", volume.Name, err)
 		}
 		updated := volume.DeepCopy()
 		updated.Spec.Capacity[core.ResourceStorage] = size
 		if _, err := c.client.CoreV1().PersistentVolumes().Update(ctx, updated, meta.UpdateOptions{}); err != nil {
 			return fmt.Errorf("writing the new size of %s: %w", volume.Name, err)
 		}
-		c.events.Eventf(claim, core.EventTypeNormal, "VolumeResizeSuccessful", "grown from %s to %s", capacity.String(), size.String())
-		klog.InfoS("Grew a volume", "volume", volume.Name, "from", capacity.String(), "to", size.String())
+		c.events.Eventf(claim, core.EventTypeNormal, "VolumeResizeSuccessful", "expanded from %s to %s", capacity.String(), size.String())
+		klog.InfoS("Expanded a volume", "volume", volume.Name, "from", capacity.String(), "to", size.String())
 		capacity = size
 	}
 	if known := claim.Status.Capacity[core.ResourceStorage]; known.Cmp(capacity) >= 0 {
@@ -60,7 +61,7 @@ func (c *controller) resize(ctx context.Context, next item) error {
 	}
 	updated.Status.Capacity[core.ResourceStorage] = capacity
 	if _, err := c.client.CoreV1().PersistentVolumeClaims(claim.Namespace).UpdateStatus(ctx, updated, meta.UpdateOptions{}); err != nil {
-		return fmt.Errorf("writing the new size of claim %s/%s: %w", claim.Namespace, claim.Name, err)
+		return fmt.Errorf("writing the new size of PVC %s/%s: %w", claim.Namespace, claim.Name, err)
 	}
 	return nil
 }

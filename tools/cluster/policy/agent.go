@@ -1,8 +1,10 @@
-// Package policy enforces NetworkPolicies on one node of the test cluster, as a network plugin does on a real one. It watches the
-// API server, renders nftables rules for the Pods of its node, and puts them into the node's network namespace in one transaction.
+// Package policy enforces NetworkPolicies on one node of the test cluster, as a CNI plugin does in production. It
+// watches the API server, renders nftables rules for the node's Pods, and applies them to the node's network namespace
+// in one transaction.
 //
-// It knows what NetworkPolicies of networking.k8s.io/v1 say, for IPv4 or IPv6: selectors of Pods and namespaces, ranges of addresses, ports by
-// number, range and (for Pods that receive) name, both directions. While it is down, the rules stay as they are.
+// It supports networking.k8s.io/v1 NetworkPolicies for IPv4 or IPv6, in both directions: Pod and namespace selectors,
+// address ranges, and ports by number, by range and (for ingress) by name. While the agent is down, the rules stay in
+// place.
 package policy
 
 import (
@@ -27,13 +29,13 @@ import (
 )
 
 const (
-	// gathering lets changes that come together be rendered together.
+	// gathering is the debounce delay, which lets a burst of changes be rendered together.
 	gathering = 20 * time.Millisecond
-	// retry is the wait after rules that the kernel did not take.
+	// retry is the delay after the kernel rejects the rules.
 	retry = time.Second
 )
 
-// Main runs the agent until it is told to end, and returns the exit code.
+// Main runs the agent until it receives a signal, and returns the exit code.
 func Main(arguments []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -46,14 +48,14 @@ func Main(arguments []string) int {
 
 func run(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("policy-agent", flag.ContinueOnError)
-	node := flags.String("node", "", "name of the node this runs on")
-	host := flags.String("host", "", "address of the host of API server and nodes, which is let in everywhere")
-	kubeconfig := flags.String("kubeconfig", "", "how to reach the API server")
+	node := flags.String("node", "", "name of this node")
+	host := flags.String("host", "", "address of the machine that runs the API server and the nodes; it may reach every Pod")
+	kubeconfig := flags.String("kubeconfig", "", "path of the kubeconfig")
 	if err := flags.Parse(arguments); err != nil {
 		return err
 	}
 	if *node == "" || *kubeconfig == "" {
-		return errors.New("--node, --host and --kubeconfig are needed")
+		return errors.New("--node, --host and --kubeconfig are required")
 	}
 	address, err := netip.ParseAddr(*host)
 	if err != nil {
@@ -65,12 +67,12 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
-		return fmt.Errorf("making an API client: %w", err)
+		return fmt.Errorf("creating an API client: %w", err)
 	}
 	return follow(ctx, client, *node, address)
 }
 
-// follow renders and applies after every change, until it is told to end.
+// follow renders and applies the rules after every change, until its context is canceled.
 func follow(ctx context.Context, client kubernetes.Interface, node string, host netip.Addr) error {
 	factory := informers.NewSharedInformerFactory(client, 0)
 	pods, namespaces := factory.Core().V1().Pods(), factory.Core().V1().Namespaces()
@@ -103,7 +105,7 @@ func follow(ctx context.Context, client kubernetes.Interface, node string, host 
 			time.Sleep(gathering)
 		}
 		scene := Scene{Node: node, Host: host}
-		// The caches have no errors to give.
+		// Listing from the caches cannot fail.
 		scene.Pods, _ = pods.Lister().List(labels.Everything())
 		scene.Namespaces, _ = namespaces.Lister().List(labels.Everything())
 		scene.Policies, _ = policies.Lister().List(labels.Everything())
@@ -112,7 +114,7 @@ func follow(ctx context.Context, client kubernetes.Interface, node string, host 
 			continue
 		}
 		if err := apply(ctx, rules); err != nil {
-			klog.ErrorS(err, "The rules were not taken; the old ones stay")
+			klog.ErrorS(err, "Failed to apply the rules; keeping the previous ones")
 			time.AfterFunc(retry, notice)
 			continue
 		}

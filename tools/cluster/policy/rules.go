@@ -17,14 +17,14 @@ import (
 // table is the name of the agent's table; nothing else is touched.
 const table = "bizra-policy"
 
-// closedMark ends every chain: the rest is denied.
+// closedMark is the last rule of every chain. It denies all remaining traffic.
 const closedMark = "counter drop"
 
-// Scene is everything rules are made of.
+// Scene holds all inputs for rendering the rules.
 type Scene struct {
-	// Node is the node whose Pods are closed off.
+	// Node is the node whose Pods are isolated.
 	Node string
-	// Host is where the API server calls from. It may reach every Pod, as a node may reach its own Pods.
+	// Host is the API server's source address. It may reach every Pod, as a node may reach its own Pods.
 	Host       netip.Addr
 	Pods       []*core.Pod
 	Namespaces []*core.Namespace
@@ -37,8 +37,8 @@ type allowance struct {
 	ports []networking.NetworkPolicyPort
 }
 
-// Render gives the script that replaces the agent's table. A Pod's chain returns what is allowed and drops the rest, so that a packet
-// between two closed Pods needs the leave of both.
+// Render returns the script that replaces the agent's table. A Pod's chain returns for allowed traffic and drops the
+// rest, so a packet between two isolated Pods must be allowed by both.
 func (s Scene) Render() string {
 	var chains strings.Builder
 	var ingress, egress []string
@@ -59,7 +59,7 @@ func (s Scene) Render() string {
 			chain := direction.name + "-" + strings.NewReplacer(".", "-", ":", "-").Replace(address)
 			*direction.jumps = append(*direction.jumps, fmt.Sprintf("%s : jump %s", address, chain))
 			fmt.Fprintf(&chains, "\n\t# %s/%s\n\tchain %s {\n", pod.Namespace, pod.Name, chain)
-			// Nobody is closed off from himself.
+			// A Pod can always reach itself.
 			fmt.Fprintf(&chains, "\t\t%s %s %s return\n", s.family(), direction.other, address)
 			for _, one := range allowed {
 				var receiver *core.Pod
@@ -74,15 +74,15 @@ func (s Scene) Render() string {
 		}
 	}
 	var script strings.Builder
-	// Added first, so that there is one to delete.
+	// Add the table first, so that deleting it cannot fail.
 	fmt.Fprintf(&script, "add table inet %[1]s\ndelete table inet %[1]s\ntable inet %[1]s {\n", table)
 	for _, hook := range []string{"forward", "input"} {
-		// After the translation of Service addresses. What a Pod sends to its own node comes by input; what a node sends to its own
-		// Pods, such as probes, comes by output and is let through.
+		// These hooks run after Service address translation. Traffic from a Pod to its own node passes the input hook.
+		// Traffic from a node to its own Pods, such as probes, passes the output hook and is not filtered.
 		fmt.Fprintf(&script, "\tchain %[1]s {\n\t\ttype filter hook %[1]s priority 10; policy accept;\n", hook)
 		script.WriteString("\t\tct state established,related accept\n")
 		if !s.Host.Is4() {
-			// How neighbours find each other, which with IPv4 is no business of these rules.
+			// Allow IPv6 neighbor discovery. Its IPv4 equivalent, ARP, does not pass these rules.
 			script.WriteString("\t\ticmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n")
 		}
 		if len(egress) > 0 {
@@ -99,7 +99,7 @@ func (s Scene) Render() string {
 	return script.String()
 }
 
-// family is nftables' word for the addresses of the cluster, which has those of one family.
+// family returns the nftables keyword for the cluster's single address family.
 func (s Scene) family() string {
 	if s.Host.Is4() {
 		return "ip"
@@ -107,8 +107,8 @@ func (s Scene) family() string {
 	return "ip6"
 }
 
-// members are the Pods that have an address of their own now, in the order of their addresses. One that has ended has given it back; of
-// two that claim one, after a node was off, the newer has it.
+// members returns the Pods that currently hold an address, sorted by address. A terminated Pod has released its
+// address. If two Pods report the same address after a node was off, the newer one holds it.
 func (s Scene) members() []*core.Pod {
 	holders := map[netip.Addr]*core.Pod{}
 	for _, pod := range s.Pods {
@@ -128,7 +128,7 @@ func (s Scene) members() []*core.Pod {
 	return members
 }
 
-// allowances are the rules of all policies that select the Pod, and whether any does.
+// allowances returns the rules of all policies that select the Pod, and whether any policy does.
 func (s Scene) allowances(pod *core.Pod, kind networking.PolicyType) (allowed []allowance, closed bool) {
 	for _, policy := range s.ordered() {
 		if policy.Namespace != pod.Namespace || !slices.Contains(policy.Spec.PolicyTypes, kind) ||
@@ -149,7 +149,7 @@ func (s Scene) allowances(pod *core.Pod, kind networking.PolicyType) (allowed []
 	return allowed, closed
 }
 
-// ordered are the policies by name: the same scene always gives the same text.
+// ordered returns the policies sorted by name, so that the output is deterministic.
 func (s Scene) ordered() []*networking.NetworkPolicy {
 	ordered := slices.Clone(s.Policies)
 	slices.SortFunc(ordered, func(a, b *networking.NetworkPolicy) int {
@@ -158,7 +158,8 @@ func (s Scene) ordered() []*networking.NetworkPolicy {
 	return ordered
 }
 
-// sources are matches of the other end's address, one of which must hold; "%s" stands for its direction. Nil is anybody.
+// sources returns alternative matches for the peer's address, with "%s" in place of the direction. Nil matches any
+// peer.
 func (s Scene) sources(namespace string, peers []networking.NetworkPolicyPeer) []string {
 	if len(peers) == 0 {
 		return nil
@@ -193,7 +194,7 @@ func (s Scene) sources(namespace string, peers []networking.NetworkPolicyPeer) [
 	return matches
 }
 
-// isPeer says whether a policy of a namespace means this Pod.
+// isPeer reports whether a peer of a policy in the given namespace selects this Pod.
 func (s Scene) isPeer(namespace string, peer networking.NetworkPolicyPeer, pod *core.Pod) bool {
 	if peer.IPBlock != nil {
 		return false
@@ -214,8 +215,8 @@ func selects(selector *meta.LabelSelector, of map[string]string) bool {
 	return err == nil && parsed.Matches(labels.Set(of))
 }
 
-// destinations are matches of protocol and port, one of which must hold. Nil is everything. A name is looked up in the receiver, who is
-// known for what comes in only: elsewhere it matches nothing.
+// destinations returns alternative matches for protocol and port. Nil matches everything. A named port is looked up in
+// the receiving Pod, which is known only for ingress, so it matches nothing for egress.
 func destinations(receiver *core.Pod, ports []networking.NetworkPolicyPort) []string {
 	if len(ports) == 0 {
 		return nil
@@ -266,7 +267,7 @@ func named(pod *core.Pod, protocol core.Protocol, name string) []string {
 	return numbers
 }
 
-// lines are all pairs of a source and a destination.
+// lines returns every combination of a source and a destination.
 func lines(direction string, sources, destinations []string) []string {
 	if sources == nil {
 		sources = []string{""}

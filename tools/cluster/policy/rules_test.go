@@ -37,7 +37,7 @@ func tcp(port intstr.IntOrString) []networking.NetworkPolicyPort {
 	return []networking.NetworkPolicyPort{{Port: &port}}
 }
 
-// scene has two nodes of a network that is closed off, a foreign Pod beside them, and an operator in another namespace.
+// scene has two nodes of an isolated network, an unrelated Pod in their namespace, and an operator in another one.
 func scene(rules ...networking.NetworkPolicyIngressRule) Scene {
 	member := map[string]string{"network": "demo"}
 	policy := &networking.NetworkPolicy{
@@ -63,7 +63,7 @@ func scene(rules ...networking.NetworkPolicyIngressRule) Scene {
 	}
 }
 
-// chain gives the lines of one chain.
+// chain returns the lines of one chain.
 func chain(t *testing.T, rules, name string) []string {
 	t.Helper()
 	_, rest, found := strings.Cut(rules, "chain "+name+" {\n")
@@ -137,7 +137,7 @@ func TestPeersAreWhoTheSelectorsMean(t *testing.T) {
 		}, []string{"ip saddr { 10.245.1.3 } return"}},
 		"all of a namespace": {networking.NetworkPolicyPeer{NamespaceSelector: of("kubernetes.io/metadata.name", "other")},
 			[]string{"ip saddr { 10.245.1.4 } return"}},
-		"nobody there": {networking.NetworkPolicyPeer{PodSelector: of("name", "operator")}, nil},
+		"no match": {networking.NetworkPolicyPeer{PodSelector: of("name", "operator")}, nil},
 		"a range": {networking.NetworkPolicyPeer{IPBlock: &networking.IPBlock{CIDR: "10.0.0.0/8", Except: []string{"10.245.0.0/16"}}},
 			[]string{"ip saddr 10.0.0.0/8 ip saddr != 10.245.0.0/16 return"}},
 		"everywhere but":    {networking.NetworkPolicyPeer{IPBlock: &networking.IPBlock{CIDR: "0.0.0.0/0", Except: []string{"10.0.0.0/8"}}}, []string{"ip saddr != 10.0.0.0/8 return"}},
@@ -204,18 +204,18 @@ func TestAnAddressBelongsToTheNewestPodThatHasNotEnded(t *testing.T) {
 	heir.CreationTimestamp = meta.NewTime(time.Unix(1, 0))
 	one.Pods = append(one.Pods, heir)
 	if rules := one.Render(); strings.Contains(rules, "10.245.0.9") {
-		t.Errorf("the heir is closed off by the policy of the dead:\n%s", rules)
+		t.Errorf("the new Pod is isolated by the policy of the address's previous holder:\n%s", rules)
 	}
 	heir.Status.Phase = core.PodSucceeded
 	if rules := one.Render(); !strings.Contains(rules, "chain ingress-10-245-0-9") {
-		t.Errorf("a Pod that has ended still holds its address:\n%s", rules)
+		t.Errorf("a terminated Pod still holds its address:\n%s", rules)
 	}
 }
 
-// The kernel itself has to take every form that is rendered.
+// The kernel must accept every form of rule that is rendered.
 func TestTheKernelTakesTheRules(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root, for a network namespace of its own")
+		t.Skip("needs root to create a network namespace")
 	}
 	end, sctp := int32(7300), core.ProtocolSCTP
 	number, name := intstr.FromInt32(7200), intstr.FromString("peer")
@@ -251,7 +251,7 @@ func TestRulesForIPv6(t *testing.T) {
 	}
 }
 
-// take gives the rules to the kernel, in a network namespace of their own. Twice: the second time there is a table to replace.
+// take loads the rules into the kernel in a new network namespace. It loads them twice, to test replacing a table.
 func take(t *testing.T, rules string) {
 	t.Helper()
 	command := exec.Command("unshare", "--net", "sh", "-c", `cat >"$0" && nft -f "$0" && nft -f "$0"`, t.TempDir()+"/rules")

@@ -1,4 +1,4 @@
-// Command peer-load offers transactions to CometBFT validators at a fixed rate and prints the figures of the run as JSON.
+// Command peer-load submits transactions to CometBFT validators at a fixed rate and prints the results as JSON.
 package main
 
 import (
@@ -25,15 +25,15 @@ func run() error {
 	var settings load.Settings
 	nodes := flag.String("nodes", "", "RPC addresses of the validators, host:port, separated by commas")
 	transactions := flag.String("transactions", "opaque", "opaque (for kvstore) or signed")
-	accounts := flag.Int("accounts", 10_000, "how many accounts send signed transactions")
-	size := flag.Int("size", 256, "length of a transaction, bytes")
-	flag.IntVar(&settings.Rate, "rate", 1000, "transactions a second")
-	flag.DurationVar(&settings.Duration, "duration", 10*time.Second, "how long")
+	accounts := flag.Int("accounts", 10_000, "number of accounts that send signed transactions")
+	size := flag.Int("size", 256, "transaction size in bytes")
+	flag.IntVar(&settings.Rate, "rate", 1000, "transactions per second")
+	flag.DurationVar(&settings.Duration, "duration", 10*time.Second, "duration of the run")
 	flag.IntVar(&settings.Connections, "connections", 2, "connections to each validator")
 	flag.DurationVar(&settings.Drain, "drain", 15*time.Second, "how long to wait for blocks afterwards")
 	flag.Parse()
 	if *nodes == "" || settings.Rate < 1 || settings.Connections < 1 || settings.Duration <= 0 {
-		return errors.New("give --nodes; --rate, --connections and --duration must be positive")
+		return errors.New("--nodes is required; --rate, --connections and --duration must be positive")
 	}
 	settings.Nodes = strings.Split(*nodes, ",")
 

@@ -1,5 +1,6 @@
-// Command peer-network runs four CometBFT validators on loopback addresses until its standard input ends or it is told to stop. On
-// standard output it says one line, "ready", when all of them are connected and make blocks.
+// Command peer-network runs four CometBFT validators on loopback addresses until its standard input closes or it
+// receives a signal. It prints one line, "ready", on standard output when all validators are connected and produce
+// blocks.
 package main
 
 import (
@@ -25,16 +26,16 @@ const (
 	validators = 4
 	portP2P    = 26656
 	portRPC    = 26657
-	// How long the validators may take to come up.
+	// The timeout for the validators to start.
 	startMax = 30 * time.Second
-	// How long they may take to stop before they are killed.
+	// The grace period before stopping validators are killed.
 	stopMax = 5 * time.Second
-	// The chain has proven itself at this height.
+	// The network counts as ready at this height.
 	heightMin = 2
 )
 
 func main() {
-	// A validator is killed when the thread that started it ends; so it must be the last one.
+	// A validator is killed when the thread that started it exits, so that thread must exit last.
 	runtime.LockOSThread()
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "peer-network:", err)
@@ -43,23 +44,23 @@ func main() {
 }
 
 func run() error {
-	programs := flag.String("programs", "", "folder with cometbft and signed-node")
-	settings := flag.String("config", "", "settings that differ from CometBFT's own, TOML")
+	programs := flag.String("programs", "", "directory with cometbft and signed-node")
+	settings := flag.String("config", "", "TOML file with settings that override CometBFT's defaults")
 	application := flag.String("application", "kvstore", "kvstore, signed or signed_in_blocks")
-	folder := flag.String("dir", "", "empty folder for the validators")
-	collect := flag.Int("gogc", 100, "garbage is collected when the heap has grown by this many percent; 100 is what Go does by itself")
-	address := flag.String("address", "127.0.91.1", "address of the first validator; the others follow")
+	folder := flag.String("dir", "", "empty directory for the validators")
+	collect := flag.Int("gogc", 100, "heap growth in percent that triggers garbage collection (GOGC)")
+	address := flag.String("address", "127.0.91.1", "address of the first validator; the others use the following addresses")
 	flag.Parse()
 	first := net.ParseIP(*address).To4()
 	if *programs == "" || *settings == "" || *folder == "" || !first.IsLoopback() || first[3] > 255-validators {
-		return errors.New("give --programs, --config and --dir; --address must be a loopback address with room for four")
+		return errors.New("--programs, --config and --dir are required; --address must be the first of four consecutive loopback addresses")
 	}
 
 	hosts := make([]string, validators)
 	for index := range hosts {
 		hosts[index] = net.IPv4(first[0], first[1], first[2], first[3]+byte(index)).String()
 	}
-	// Otherwise the validators of another network would be taken for ours.
+	// Otherwise the validators of another network would be mistaken for ours.
 	if err := free(hosts); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func run() error {
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 	left := make(chan struct{})
 	go func() {
-		// Whoever started us is gone when this ends.
+		// Standard input closes when the parent process exits.
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		close(left)
 	}()
@@ -107,7 +108,7 @@ func run() error {
 			return nil
 		case err := <-ended:
 			nodes = gone(nodes)
-			return fmt.Errorf("a validator ended by itself: %v\n%s", err, lastWords(*folder))
+			return fmt.Errorf("a validator exited unexpectedly: %v\n%s", err, lastWords(*folder))
 		case <-tick.C:
 			switch {
 			case announced:
@@ -115,7 +116,7 @@ func run() error {
 				announced = true
 				fmt.Println("ready")
 			case time.Now().After(deadline):
-				return fmt.Errorf("the validators did not come up in %v\n%s", startMax, lastWords(*folder))
+				return fmt.Errorf("the validators did not start within %v\n%s", startMax, lastWords(*folder))
 			}
 		}
 	}
@@ -127,7 +128,7 @@ func free(hosts []string) error {
 		for _, port := range []int{portP2P, portRPC} {
 			listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 			if err != nil {
-				return fmt.Errorf("another network may be running; stop it or give another --address: %w", err)
+				return fmt.Errorf("another network may be running; stop it or use another --address: %w", err)
 			}
 			_ = listener.Close()
 		}
@@ -162,7 +163,7 @@ func end(nodes []*exec.Cmd, ended <-chan error) {
 		select {
 		case <-ended:
 		case <-deadline:
-			// One that is gone already refuses, which is as good.
+			// Signaling a process that has already exited fails, which is harmless.
 			for _, node := range nodes {
 				_ = node.Process.Kill()
 			}
@@ -172,7 +173,8 @@ func end(nodes []*exec.Cmd, ended <-chan error) {
 	}
 }
 
-// gone leaves one fewer to wait for; which one does not matter, as a signal to a process that has been waited for is refused.
+// gone records that one validator has exited. It does not matter which, because signaling a reaped process has no
+// effect.
 func gone(nodes []*exec.Cmd) []*exec.Cmd {
 	alive := nodes[:0]
 	for _, node := range nodes {
@@ -183,7 +185,7 @@ func gone(nodes []*exec.Cmd) []*exec.Cmd {
 	return alive
 }
 
-// ready tells whether every validator has all others as peers and the chain grows.
+// ready reports whether every validator is connected to all others and the chain is growing.
 func ready(hosts []string) bool {
 	for _, host := range hosts {
 		var peers struct {
@@ -220,7 +222,7 @@ func get(host, method string, answer any) error {
 	return json.NewDecoder(response.Body).Decode(answer)
 }
 
-// lastWords is the end of every validator's log.
+// lastWords returns the end of every validator's log.
 func lastWords(folder string) string {
 	var words bytes.Buffer
 	for index := range validators {

@@ -1,4 +1,5 @@
-// Command signed-node is `cometbft` with the signature-checking application built in: `signed-node start --proxy_app signed`.
+// Command signed-node is `cometbft` with the signature-checking application built in. Run it as `signed-node start
+// --proxy_app signed`.
 package main
 
 import (
@@ -24,8 +25,8 @@ func main() {
 	}
 }
 
-// newNode is node.DefaultNewNode with our application; mempool and consensus each have their own lock on it, so that checks at
-// admission do not hold up blocks.
+// newNode is node.DefaultNewNode with our application. The mempool and consensus use separate locks on it, so that
+// admission checks do not delay blocks.
 func newNode(config *settings.Config, logger log.Logger) (*node.Node, error) {
 	switch config.ProxyApp {
 	case signed.AtAdmission, signed.InBlocks:

@@ -10,18 +10,18 @@ import (
 	"github.com/cometbft/cometbft/types"
 )
 
-// Notices that a node may owe us before it gives up on us.
+// The number of undelivered events at which a node cancels the subscription.
 const noticesMax = 10_000
 
-// headers is what a client that watches one node learns: which block is final, and when it knew.
+// headers records when a client that subscribes to one node learns that each block is final.
 //
-// Headers, not blocks: a block's event carries all results as JSON, and to make and read those would cost both sides more than a
-// real client needs. What is counted here is the least that a client of CometBFT has to wait.
+// It subscribes to headers, not blocks. A block event carries all results as JSON, and encoding and decoding them would
+// cost both sides more than a real client needs. The measured latency is therefore a lower bound for a CometBFT client.
 type headers struct {
 	client *http.HTTP
 
 	mutex sync.Mutex
-	// By height; a height whose notice was lost counts as known with the next one.
+	// Indexed by height. A height whose event was lost counts as known when the next event arrives.
 	seen map[int64]time.Time
 	last int64
 	// The time in each header, and whether its block holds transactions.
@@ -29,7 +29,7 @@ type headers struct {
 	filled map[int64]bool
 }
 
-// watch begins to listen to a node.
+// watch subscribes to a node's headers.
 func watch(ctx context.Context, node string) (*headers, error) {
 	client, err := http.New("tcp://"+node, "/websocket")
 	if err != nil {
@@ -62,7 +62,7 @@ func (h *headers) add(header types.Header, now time.Time) {
 	if h.last > 0 {
 		for height := h.last + 1; height < header.Height; height++ {
 			h.seen[height] = now
-			// Unknown; to be looked at.
+			// The content of this block is unknown, so it must be read.
 			h.filled[height] = true
 		}
 	}
@@ -72,7 +72,7 @@ func (h *headers) add(header types.Header, now time.Time) {
 	h.filled[header.Height] = string(header.DataHash) != string(emptyBlock)
 }
 
-// known is when a block was known to be final.
+// known returns the time at which a block was known to be final.
 func (h *headers) known(height int64) (time.Time, bool) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
@@ -80,7 +80,7 @@ func (h *headers) known(height int64) (time.Time, bool) {
 	return seen, known
 }
 
-// stamped is the time in a block's header.
+// stamped returns the time in a block's header.
 func (h *headers) stamped(height int64) (time.Time, bool) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()

@@ -1,4 +1,4 @@
-// Package load offers transactions to CometBFT by schedule and times each from the moment it was scheduled to the moment a client
+// Package load submits transactions to CometBFT on a schedule. It measures each from its scheduled time until a client
 // knows that its block is final.
 package load
 
@@ -16,10 +16,10 @@ import (
 	"github.com/oasisprotocol/curve25519-voi/primitives/ed25519"
 )
 
-// What kvstore stores everything under, as CometBFT's own load tool does: its database stays small.
+// All transactions use one kvstore key, as in CometBFT's own load tool, so that the database stays small.
 const kvstorePrefix = "a="
 
-// Plan is everything that will be submitted, ready to send.
+// Plan holds all transactions of a run, encoded and ready to send.
 type Plan struct {
 	// Requests are JSON-RPC calls.
 	Requests [][]byte
@@ -30,7 +30,7 @@ type Plan struct {
 // Opaque plans transactions for kvstore: a key and random hexadecimal digits.
 func Opaque(count, size int, run uint64) (*Plan, error) {
 	if size%2 != 0 || size < len(kvstorePrefix)+32 {
-		return nil, fmt.Errorf("a transaction for kvstore has an even number of bytes, at least 34, not %d", size)
+		return nil, fmt.Errorf("a transaction for kvstore must have an even number of bytes, at least 34; got %d", size)
 	}
 	return plan(count, func(index int) ([]byte, error) {
 		value := make([]byte, (size-len(kvstorePrefix))/2)
@@ -43,10 +43,10 @@ func Opaque(count, size int, run uint64) (*Plan, error) {
 	})
 }
 
-// Signed plans transactions of the application `signed`, from its accounts in turn.
+// Signed plans transactions for the application `signed`, using the accounts round-robin.
 func Signed(count, size, accounts int, run uint64) (*Plan, error) {
 	if accounts < 1 {
-		return nil, fmt.Errorf("at least one account has to send")
+		return nil, fmt.Errorf("at least one account is required")
 	}
 	keys := make([]ed25519.PrivateKey, accounts)
 	for index := range keys {
@@ -58,7 +58,7 @@ func Signed(count, size, accounts int, run uint64) (*Plan, error) {
 	})
 }
 
-// plan makes the transactions on all cores.
+// plan builds the transactions on all cores.
 func plan(count int, transaction func(index int) ([]byte, error)) (*Plan, error) {
 	plan := &Plan{Requests: make([][]byte, count), Index: make(map[[sha256.Size]byte]int, count)}
 	hashes := make([][sha256.Size]byte, count)

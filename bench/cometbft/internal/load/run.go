@@ -16,7 +16,7 @@ import (
 type Settings struct {
 	// Nodes are the RPC addresses of the validators; transactions are spread over all.
 	Nodes []string
-	// Rate is transactions a second; Duration the length of the schedule.
+	// Rate is in transactions per second. Duration is the length of the schedule.
 	Rate     int
 	Duration time.Duration
 	// Connections to each node.
@@ -25,11 +25,11 @@ type Settings struct {
 	Drain time.Duration
 }
 
-// Before the first transaction is due: time to connect.
+// The time allowed for connecting before the first transaction is due.
 const lead = 500 * time.Millisecond
 
-// Run submits a plan and returns its figures. What happens when is said on progress: "submitting" as the clock starts, and
-// "drained" as the nodes have nothing more to do for it.
+// Run submits a plan and returns the results. It writes "submitting" to progress when the measurement starts, and
+// "drained" when the nodes have no transactions left to process.
 func Run(ctx context.Context, settings Settings, plan *Plan, progress io.Writer) (*Summary, error) {
 	nodes := len(settings.Nodes)
 	watches := make([]*headers, nodes)
@@ -45,7 +45,8 @@ func Run(ctx context.Context, settings Settings, plan *Plan, progress io.Writer)
 	due := func(index int) time.Time {
 		return start.Add(time.Duration(index) * time.Second / time.Duration(settings.Rate))
 	}
-	// A node that holds up its connections does not get more time; what is late by then counts as not served.
+	// A node that stalls its connections gets no extra time. Transactions that are late at the deadline count as not
+	// served.
 	stop := start.Add(settings.Duration + time.Second)
 	answers := &answers{rejected: make(map[string]int)}
 	streams := nodes * settings.Connections
@@ -69,13 +70,13 @@ func Run(ctx context.Context, settings Settings, plan *Plan, progress io.Writer)
 			return
 		}
 		summary.Finalised++
-		// Streams are dealt out to nodes in turn, and transactions to streams.
+		// Streams are assigned to nodes round-robin, and so are transactions to streams.
 		watch := watches[index%streams%nodes]
 		if seen, known := watch.known(height); known {
 			latencies = append(latencies, seen.Sub(due(index)))
 			summary.ElapsedSeconds = max(summary.ElapsedSeconds, seen.Sub(start).Seconds())
 		}
-		// What CometBFT's report tool counts: the time in the next header is when this block was agreed on.
+		// CometBFT's report tool takes the time in the next header as the time at which this block was committed.
 		if stamp, known := watches[0].stamped(height + 1); known {
 			stamped = append(stamped, stamp.Sub(due(index)))
 		}
@@ -102,7 +103,7 @@ func drain(ctx context.Context, watches []*headers, deadline time.Time) {
 	}
 }
 
-// finalised reads the blocks of the run from a node, after the clock has stopped.
+// finalised reads the blocks of the run from a node, after the measurement has ended.
 func finalised(ctx context.Context, watch *headers, each func(height int64, transaction []byte)) error {
 	watch.mutex.Lock()
 	var heights []int64

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// How often a connection looks at what is due.
+	// How often a connection checks for transactions that are due.
 	tick = 5 * time.Millisecond
-	// A node that takes nothing for so long is stuck.
+	// A node that accepts no data for this long is considered stuck.
 	writeMax = 10 * time.Second
-	// What a connection keeps before it sends or parses it, bytes.
+	// The size of a connection's read and write buffers, in bytes.
 	bufferSize = 1 << 16
 )
 
-// In the answer to a transaction that the node took, and in no other.
+// This text appears only in the response to an accepted transaction.
 var admission = []byte(`"result":{"code":0,`)
 
-// buffered sends what is due at one time in one go, which saves both sides many system calls.
+// buffered sends all requests that are due together in one write, which saves both sides many system calls.
 type buffered struct {
 	net.Conn
 	mutex     sync.Mutex
@@ -33,7 +33,7 @@ type buffered struct {
 	connected bool
 }
 
-// Write keeps what it gets, but for the handshake.
+// Write buffers all data except the handshake.
 func (b *buffered) Write(bytes []byte) (int, error) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
@@ -45,14 +45,14 @@ func (b *buffered) Write(bytes []byte) (int, error) {
 	return count, err
 }
 
-// release sends what was kept.
+// release flushes the buffer.
 func (b *buffered) release() error {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
 	return b.writer.Flush()
 }
 
-// answers counts what nodes said to submits.
+// answers counts the nodes' responses to submissions.
 type answers struct {
 	mutex    sync.Mutex
 	sent     int
@@ -67,7 +67,8 @@ func (a *answers) fail(err error) {
 	a.errors = append(a.errors, err.Error())
 }
 
-// submit sends every stride-th request from first on when it is due, until all are sent or the deadline has passed.
+// submit sends every stride-th request, starting at first, when it is due. It returns when all are sent or the deadline
+// has passed.
 func submit(node string, requests [][]byte, first, stride int, due func(int) time.Time, deadline time.Time, answers *answers) {
 	var output *buffered
 	dialer := websocket.Dialer{
@@ -114,14 +115,14 @@ func submit(node string, requests [][]byte, first, stride int, due func(int) tim
 	answers.mutex.Lock()
 	answers.sent += sent
 	answers.mutex.Unlock()
-	// Answers may still be on their way.
+	// Responses may still be in flight.
 	time.Sleep(time.Until(deadline))
 	close(closing)
 	_ = connection.SetReadDeadline(time.Now())
 	reading.Wait()
 }
 
-// listen counts answers until the connection ends.
+// listen counts responses until the connection closes.
 func listen(connection *websocket.Conn, answers *answers, closing <-chan struct{}) {
 	for {
 		_, text, err := connection.ReadMessage()
@@ -129,11 +130,11 @@ func listen(connection *websocket.Conn, answers *answers, closing <-chan struct{
 			select {
 			case <-closing:
 			default:
-				answers.fail(fmt.Errorf("read answers: %w", err))
+				answers.fail(fmt.Errorf("read responses: %w", err))
 			}
 			return
 		}
-		// Most are of this kind, and to parse them all would take a good part of the load's time.
+		// Most responses are successes, and parsing them all would take much of the load generator's CPU time.
 		if bytes.Contains(text, admission) {
 			answers.mutex.Lock()
 			answers.admitted++
@@ -154,7 +155,7 @@ func listen(connection *websocket.Conn, answers *answers, closing <-chan struct{
 		if err := json.Unmarshal(text, &answer); err != nil {
 			reason = "unreadable answer"
 		} else if answer.Error != nil {
-			// What follows are numbers.
+			// The rest of the message consists of numbers.
 			reason, _, _ = strings.Cut(answer.Error.Message+": "+answer.Error.Data, ":")
 			if answer.Error.Data != "" {
 				reason, _, _ = strings.Cut(answer.Error.Data, ":")

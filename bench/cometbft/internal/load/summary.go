@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Summary is the figures of a run, named as `bizra-node load` names its own.
+// Summary holds the results of a run, with the same field names as `bizra-node load`.
 type Summary struct {
 	Targets            int            `json:"targets"`
 	Rate               int            `json:"rate"`
@@ -17,14 +17,14 @@ type Summary struct {
 	Applied            int            `json:"applied"`
 	ElapsedSeconds     float64        `json:"elapsedSeconds"`
 	FinalisedPerSecond float64        `json:"finalisedPerSecond"`
-	// From the scheduled submit to the notice of finality at the client.
+	// From the scheduled submission until the client learns of finality.
 	Latency Latency `json:"latencyMilliseconds"`
-	// From the scheduled submit to the time in the next block's header, as CometBFT's own report counts.
+	// From the scheduled submission to the time in the next block's header, as in CometBFT's own report.
 	HeaderLatency Latency  `json:"headerLatencyMilliseconds"`
 	Errors        []string `json:"errors"`
 }
 
-// Latency is percentiles, milliseconds.
+// Latency holds percentiles in milliseconds.
 type Latency struct {
 	Mean float64 `json:"mean"`
 	P50  float64 `json:"p50"`

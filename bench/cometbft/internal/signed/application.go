@@ -7,13 +7,13 @@ import (
 	abci "github.com/cometbft/cometbft/abci/types"
 )
 
-// Where signatures are checked first.
+// The stage at which signatures are first checked.
 const (
-	// AtAdmission checks each transaction when it enters a node's mempool, one by one as ABCI hands them over, and of a block
-	// only what the mempool has not seen. This is how applications do it.
+	// AtAdmission checks each transaction when it enters a node's mempool, one at a time as ABCI delivers them. In a
+	// block, it checks only the transactions that the mempool has not seen. Real applications work this way.
 	AtAdmission = "signed"
-	// InBlocks lets everything into the mempool and checks whole blocks: fewer cycles a signature, but nothing stops forged
-	// transactions from filling the mempools. Here to see what the cheaper check would bring.
+	// InBlocks admits everything to the mempool and checks whole blocks. This costs less CPU per signature, but lets
+	// forged transactions fill the mempools. It exists to measure the benefit of the cheaper check.
 	InBlocks = "signed_in_blocks"
 )
 
@@ -22,8 +22,8 @@ const (
 	codeBadSignature = 1
 )
 
-// Application counts transactions with a good signature. Everything is in memory and lost when the process ends, as with CometBFT's
-// own in-memory kvstore.
+// Application counts transactions with a valid signature. Its state is in memory and is lost when the process exits, as
+// with CometBFT's own in-memory kvstore.
 type Application struct {
 	abci.BaseApplication
 
@@ -33,17 +33,17 @@ type Application struct {
 	height, transactions int64
 }
 
-// NewApplication makes an application that checks signatures at a place: AtAdmission or InBlocks.
+// NewApplication creates an application that checks signatures at the given stage: AtAdmission or InBlocks.
 func NewApplication(place string) *Application {
 	return &Application{place: place, checker: newChecker()}
 }
 
-// Info says where the application stands.
+// Info returns the application's current state.
 func (a *Application) Info(context.Context, *abci.RequestInfo) (*abci.ResponseInfo, error) {
 	return &abci.ResponseInfo{LastBlockHeight: a.height, LastBlockAppHash: a.hash()}, nil
 }
 
-// InitChain begins a chain.
+// InitChain initializes a chain.
 func (a *Application) InitChain(context.Context, *abci.RequestInitChain) (*abci.ResponseInitChain, error) {
 	return &abci.ResponseInitChain{AppHash: a.hash()}, nil
 }
@@ -60,7 +60,7 @@ func (a *Application) CheckTx(_ context.Context, request *abci.RequestCheckTx) (
 	return &abci.ResponseCheckTx{Code: codeOK, GasWanted: 1}, nil
 }
 
-// PrepareProposal leaves bad transactions out of this node's block.
+// PrepareProposal omits invalid transactions from this node's block.
 func (a *Application) PrepareProposal(
 	_ context.Context, request *abci.RequestPrepareProposal,
 ) (*abci.ResponsePrepareProposal, error) {
@@ -74,7 +74,7 @@ func (a *Application) PrepareProposal(
 	return &abci.ResponsePrepareProposal{Txs: transactions}, nil
 }
 
-// ProcessProposal refuses another node's block if any signature in it is bad.
+// ProcessProposal rejects another node's block if any signature in it is invalid.
 func (a *Application) ProcessProposal(
 	_ context.Context, request *abci.RequestProcessProposal,
 ) (*abci.ResponseProcessProposal, error) {
@@ -87,7 +87,8 @@ func (a *Application) ProcessProposal(
 	return &abci.ResponseProcessProposal{Status: status}, nil
 }
 
-// FinalizeBlock executes a block. A signature is checked again only if this node never saw the proposal, as when it catches up.
+// FinalizeBlock executes a block. It checks signatures only if this node never saw the proposal, for example while
+// catching up.
 func (a *Application) FinalizeBlock(
 	_ context.Context, request *abci.RequestFinalizeBlock,
 ) (*abci.ResponseFinalizeBlock, error) {
@@ -105,7 +106,7 @@ func (a *Application) FinalizeBlock(
 	return &abci.ResponseFinalizeBlock{TxResults: results, AppHash: a.hash()}, nil
 }
 
-// As kvstore's: the number of transactions.
+// As in kvstore, this is the number of transactions.
 func (a *Application) hash() []byte {
 	return binary.BigEndian.AppendUint64(nil, uint64(a.transactions))
 }

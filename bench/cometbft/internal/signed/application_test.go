@@ -23,7 +23,7 @@ func transactions(t *testing.T, count int) [][]byte {
 	return all
 }
 
-// forge changes what was signed.
+// forge modifies the signed bytes of a transaction.
 func forge(transaction []byte) []byte {
 	forged := bytes.Clone(transaction)
 	forged[len(forged)-1] ^= 1
@@ -43,7 +43,7 @@ func TestASignatureIsCheckedAtAdmission(t *testing.T) {
 	application := NewApplication(AtAdmission)
 	transaction := transactions(t, 1)[0]
 	if !admit(t, application, transaction) {
-		t.Error("a good transaction was refused")
+		t.Error("a valid transaction was rejected")
 	}
 	if admit(t, application, forge(transaction)) || admit(t, application, transaction[:SizeMin-1]) {
 		t.Error("a forged or short transaction was admitted")
@@ -57,7 +57,7 @@ func TestABlockWithOneForgedTransactionIsRefusedAndNeverProposed(t *testing.T) {
 		block := transactions(t, batchMax+10)
 		answer, err := application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
 		if err != nil || answer.Status != abci.ResponseProcessProposal_ACCEPT {
-			t.Errorf("%s: a good block was refused: %v %v", place, answer, err)
+			t.Errorf("%s: a valid block was rejected: %v %v", place, answer, err)
 		}
 		block[batchMax+5] = forge(block[batchMax+5])
 		answer, err = application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
@@ -78,7 +78,7 @@ func TestWhatWasCheckedIsRememberedUntilItIsFinal(t *testing.T) {
 		admit(t, application, transaction)
 	}
 	if len(application.checker.good) != len(block) {
-		t.Errorf("remembers %d of %d", len(application.checker.good), len(block))
+		t.Errorf("cached %d of %d", len(application.checker.good), len(block))
 	}
 	answer, err := application.FinalizeBlock(context.Background(), &abci.RequestFinalizeBlock{Height: 1, Txs: block})
 	if err != nil {
@@ -86,10 +86,10 @@ func TestWhatWasCheckedIsRememberedUntilItIsFinal(t *testing.T) {
 	}
 	for _, result := range answer.TxResults {
 		if result.Code != codeOK {
-			t.Error("a good transaction failed")
+			t.Error("a valid transaction failed")
 		}
 	}
 	if application.transactions != 5 || len(application.checker.good) != 0 {
-		t.Errorf("%d transactions, remembers %d", application.transactions, len(application.checker.good))
+		t.Errorf("%d transactions, %d cached", application.transactions, len(application.checker.good))
 	}
 }

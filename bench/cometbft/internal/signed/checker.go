@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// Senders whose decompressed key is kept: more than the bench has.
+	// The number of decompressed sender keys to cache, which exceeds the benchmark's accounts.
 	keysMax = 1 << 14
-	// Signatures checked at once; more are hardly cheaper each.
+	// The number of signatures per batch. Larger batches barely reduce the cost per signature.
 	batchMax = 1024
 )
 
 // The rules by which CometBFT checks its own votes.
 var rules = &ed25519.Options{Verify: ed25519.VerifyOptionsZIP_215}
 
-// checker checks signatures and remembers the good ones until they are in a block.
+// checker verifies signatures and caches the valid ones until they are in a block.
 type checker struct {
 	keys *cache.Verifier
 
@@ -47,7 +47,7 @@ func (c *checker) one(transaction []byte) bool {
 	return true
 }
 
-// all says of each transaction whether its signature is good; those not known yet are checked in batches.
+// all reports for each transaction whether its signature is valid. Uncached signatures are verified in batches.
 func (c *checker) all(transactions [][]byte) []bool {
 	good := make([]bool, len(transactions))
 	ids := make([][sha256.Size]byte, len(transactions))
@@ -92,7 +92,7 @@ func (c *checker) remember(id [sha256.Size]byte) {
 	c.good[id] = struct{}{}
 }
 
-// forget lets go of transactions that are final.
+// forget evicts finalized transactions from the cache.
 func (c *checker) forget(transactions [][]byte) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()

@@ -1,5 +1,5 @@
-// Package signed is an application for CometBFT that checks the Ed25519 signature of every transaction, as cheaply as CometBFT
-// and its own signature library allow.
+// Package signed is a CometBFT application that checks the Ed25519 signature of every transaction, as cheaply as
+// CometBFT and its own signature library allow.
 package signed
 
 import (
@@ -9,22 +9,22 @@ import (
 	"github.com/oasisprotocol/curve25519-voi/primitives/ed25519"
 )
 
-// A transaction: the sender's key, its signature over all that follows, and a number that makes it unique.
+// A transaction consists of the sender's key, a signature over the remaining bytes, and a number that makes it unique.
 const (
 	keyEnd       = ed25519.PublicKeySize
 	signatureEnd = keyEnd + ed25519.SignatureSize
 	numberEnd    = signatureEnd + 16
-	// SizeMin is the length of the shortest transaction, bytes.
+	// SizeMin is the minimum transaction size in bytes.
 	SizeMin = numberEnd
 )
 
-// What is signed is not valid anywhere else.
+// The domain separator makes these signatures invalid in any other context.
 const domain = "bizra peer bench v1"
 
-// Sign makes a transaction of size bytes, unique by run and index.
+// Sign creates a transaction of size bytes that is unique for each run and index.
 func Sign(key ed25519.PrivateKey, run, index uint64, size int) ([]byte, error) {
 	if size < SizeMin {
-		return nil, fmt.Errorf("a signed transaction has at least %d bytes, not %d", SizeMin, size)
+		return nil, fmt.Errorf("a signed transaction must have at least %d bytes; got %d", SizeMin, size)
 	}
 	transaction := make([]byte, size)
 	copy(transaction, key[ed25519.PrivateKeySize-ed25519.PublicKeySize:])

@@ -34,7 +34,7 @@ fn every_command_of_the_readme_works_as_written() {
     };
 
     let mut first = Shell::open(directory.path(), "first");
-    assert!(first.run(check).contains("Nothing is in the way"));
+    assert!(first.run(check).contains("This machine is ready"));
     first.write(run_devnet);
     first.wait("finalised", Duration::from_mins(10));
     let mut second = Shell::open(directory.path(), "second");
@@ -60,5 +60,5 @@ fn every_command_of_the_readme_works_as_written() {
         }
     }
     let output = second.output();
-    assert!(output.contains("Applied at height") && output.contains("nothing left among"), "{output}");
+    assert!(output.contains("Applied at height") && output.contains("none of these remain"), "{output}");
 }

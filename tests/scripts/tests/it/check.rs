@@ -23,14 +23,14 @@ fn assert_reports(output: &str, problem: &str, remedy: &str) {
 #[test]
 fn a_complete_machine_passes_the_check() {
     let output = check(&Machine::complete().unwrap(), "scripts/check.sh", true);
-    assert!(output.contains("Nothing is in the way"), "{output}");
+    assert!(output.contains("This machine is ready"), "{output}");
 }
 
 #[test]
 fn a_user_without_root_and_sudo_is_offered_the_devnet() {
     let machine = Machine::complete().unwrap();
     let output = check(&machine, "setpriv --reuid=65534 --regid=65534 --clear-groups bash scripts/check.sh", false);
-    assert_reports(&output, "you are not root, and there is no sudo", "have sudo installed");
+    assert_reports(&output, "you are not root, and sudo is not installed", "or install sudo");
     assert!(output.contains("`make devnet` works here"), "{output}");
 }
 
@@ -40,8 +40,8 @@ fn missing_programs_are_reported_and_installed_if_possible() {
     machine.remove("clang").unwrap();
     machine.remove("buildah").unwrap();
     let output = check(&machine, "scripts/check.sh", true);
-    assert_reports(&output, "missing, and installed by the first build: clang", "apt-get install clang");
-    assert_reports(&output, "missing, and installed by the first build: buildah", "apt-get install buildah");
+    assert_reports(&output, "the first build will install: clang", "apt-get install clang");
+    assert_reports(&output, "the first build will install: buildah", "apt-get install buildah");
     machine.remove("apt-get").unwrap();
     let output = check(&machine, "scripts/check.sh", false);
     assert_reports(&output, "missing: clang", "install them");
@@ -56,7 +56,7 @@ fn outdated_tools_are_reported() {
     machine.remove("rustup").unwrap();
     machine.install("cargo", "echo cargo 1.63.0").unwrap();
     let output = check(&machine, "scripts/check.sh", false);
-    assert_reports(&output, "protoc 3.12.4 is older than 3.15", "the first build fetches a newer one");
+    assert_reports(&output, "protoc 3.12.4 is older than 3.15", "the first build downloads a newer version");
     assert_reports(&output, "Go 1.19.8 is older than", "https://go.dev/dl");
     assert_reports(&output, "Rust 1.63.0 is older than", "https://rustup.rs");
     machine.remove("cargo").unwrap();
@@ -68,7 +68,7 @@ fn the_shells_kubeconfig_is_reported_and_not_used() {
     let output = check(&Machine::complete().unwrap(), "KUBECONFIG=/home/me/production make check", true);
     assert_reports(
         &output,
-        "KUBECONFIG is set (/home/me/production), and not used",
+        "KUBECONFIG is set (/home/me/production) but ignored",
         "make demo KUBECONFIG=/home/me/production",
     );
 }
@@ -77,7 +77,7 @@ fn the_shells_kubeconfig_is_reported_and_not_used() {
 fn a_path_with_spaces_is_reported() {
     let machine = Machine::complete().unwrap();
     let output = check(&machine, "CARGO_TARGET_DIR='/home/me/my projects/target' scripts/check.sh devnet", false);
-    assert_reports(&output, "a path with blanks: /home/me/my projects/target", "move it");
+    assert_reports(&output, "a path contains spaces: /home/me/my projects/target", "move it");
 }
 
 #[test]
@@ -122,14 +122,14 @@ const INJECTED: [(&str, &str, &str, &str); 10] = [
     (
         "a VPN that routes 10/8",
         "ip link add tun0 type veth peer name far && ip link set far up && ip link set tun0 up && ip route add 10.0.0.0/8 dev tun0",
-        "is routed elsewhere, one by tun0",
-        "leave the VPN for the time",
+        "is already routed, for example through tun0",
+        "disconnect from the VPN",
     ),
     (
         "a firewall made with iptables",
         "iptables -P INPUT DROP",
         "a firewall drops incoming packets",
-        "opens it for its own bridge",
+        "adds a rule for its bridge",
     ),
     (
         "a firewall made with nftables",
@@ -141,7 +141,7 @@ const INJECTED: [(&str, &str, &str, &str); 10] = [
         "little memory",
         "mount -t tmpfs none /mnt && echo MemTotal: 3900000 kB >/mnt/info && mount --bind /mnt/info /proc/meminfo",
         "3808 MiB of memory",
-        "give this machine",
+        "add memory",
     ),
     (
         "an unprivileged container",
@@ -152,7 +152,7 @@ const INJECTED: [(&str, &str, &str, &str); 10] = [
     (
         "a kernel without XFS",
         "mount -t tmpfs none /mnt && grep -v xfs /proc/filesystems >/mnt/known && mount --bind /mnt/known /proc/filesystems",
-        "this kernel knows no XFS",
+        "this kernel does not support XFS",
         "linux-modules-extra",
     ),
     ("no control groups", "umount --recursive /sys/fs/cgroup", "no control groups are mounted", "--privileged"),

@@ -119,7 +119,7 @@ fn an_operator_that_others_use_is_not_replaced_by_a_demo() {
     let machine = with("kind");
     let result = machine.run("make demo KUBECONFIG=/home/me/production").unwrap();
     assert!(
-        !result.succeeded && result.output.contains("BIZRA is installed in the cluster of /home/me/production already"),
+        !result.succeeded && result.output.contains("BIZRA is already installed in the cluster of /home/me/production"),
         "{}",
         result.output
     );

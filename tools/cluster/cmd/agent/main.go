@@ -1,5 +1,5 @@
-// Command agent is the storage driver and the network policy agent of the test cluster. They share most of their dependencies, so
-// one binary holds both.
+// Command agent is the storage driver and the network policy agent of the test cluster. They share most of their
+// dependencies, so one binary holds both.
 //
 //	agent csi-driver | policy-agent  [flags]
 package main

@@ -1,4 +1,4 @@
-// Command cluster runs a real Kubernetes of five nodes on one machine, for tests: see README.md.
+// Command cluster runs a five-node Kubernetes cluster on one machine, for tests. See README.md.
 package main
 
 import (
@@ -19,27 +19,27 @@ import (
 	"bizra.io/cluster/internal/node"
 )
 
-const usage = `cluster runs a real Kubernetes of five nodes on this machine, for tests.
+const usage = `Run a five-node Kubernetes cluster on this machine, for tests.
 
-  cluster up                  start it, or heal what is missing of it
-  cluster down                remove it and everything it left
-  cluster status              show every part; fails if one is not well
+  cluster up                  start the cluster, or restart its stopped components
+  cluster down                remove the cluster and all of its state
+  cluster status              show every component; fail if one is unhealthy
   cluster load-image <tar>    load an OCI or Docker image archive into every node
-  cluster node-off <i>        take the power of node i (0-4); its disk stays
-  cluster node-on <i>         give node i its power back
+  cluster node-off <i>        power off node i (0-4), keeping its disk
+  cluster node-on <i>         power on node i
   cluster node-exec <i> <command...>   run a command inside node i
   cluster kubeconfig          print the path of the administrator's kubeconfig
-  cluster logs                print the folders that hold the logs
+  cluster logs                print the log directories
 
 Environment:
-  BIZRA_CLUSTER_DIR      state folder (default $HOME/.cache/bizra/cluster/run)
-  BIZRA_CLUSTER_BIN      folder of the binaries made by build.sh (default: where this program is)
-  BIZRA_CLUSTER_FAMILY   ipv6 makes a cluster that knows IPv6 alone
+  BIZRA_CLUSTER_DIR      state directory (default $HOME/.cache/bizra/cluster/run)
+  BIZRA_CLUSTER_BIN      directory of the binaries from build.sh (default: the directory of this binary)
+  BIZRA_CLUSTER_FAMILY   set to ipv6 to create an IPv6-only cluster
 `
 
 func main() {
-	// What the caller left open (a lock of a script, the pipes of make) must not stay open in programs that outlive it.
-	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) // older kernels than 5.11 cannot; then nothing is lost but that
+	// Daemons outlive the caller, so they must not inherit its file descriptors (a script's lock, make's pipes).
+	_ = unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) // best effort: needs Linux 5.11
 	if len(os.Args) > 1 && os.Args[1] == node.InitCommand {
 		fail(node.Init(os.Args[2:]))
 	}
@@ -55,11 +55,11 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-// command is one sub-command.
+// command is one subcommand.
 type command struct {
-	// arguments is the exact number; -1 means a node and a command line.
+	// arguments is the exact argument count, or -1 for a node followed by a command line.
 	arguments int
-	// running says that there must be a cluster; changing, that nobody else may work on it meanwhile.
+	// running means that the command needs an existing cluster. changing means that it takes the cluster's lock.
 	running, changing bool
 	run               func(ctx context.Context, cluster *lifecycle.Cluster, arguments []string, out io.Writer) error
 }
@@ -104,7 +104,7 @@ func withNode(run func(context.Context, *lifecycle.Cluster, int, []string) error
 	return func(ctx context.Context, cluster *lifecycle.Cluster, arguments []string, _ io.Writer) error {
 		index, err := strconv.Atoi(arguments[0])
 		if err != nil {
-			return fmt.Errorf("%q is not the number of a node (0 to %d)", arguments[0], layout.NodeCount-1)
+			return fmt.Errorf("%q is not a node index (0 to %d)", arguments[0], layout.NodeCount-1)
 		}
 		return run(ctx, cluster, index, arguments[1:])
 	}
@@ -118,7 +118,7 @@ func run(ctx context.Context, arguments []string, out io.Writer) error {
 	chosen, ok := commands[arguments[0]]
 	rest := arguments[1:]
 	if !ok || (chosen.arguments >= 0 && len(rest) != chosen.arguments) || (chosen.arguments < 0 && len(rest) < 2) {
-		return fmt.Errorf("not understood: %q\n\n%s", arguments, usage)
+		return fmt.Errorf("unknown command or wrong arguments: %q\n\n%s", arguments, usage)
 	}
 	cluster, err := lifecycle.New(out)
 	if errors.Is(err, layout.ErrNoState) && chosen.running {

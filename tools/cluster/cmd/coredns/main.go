@@ -1,5 +1,5 @@
-// Command coredns is the cluster's DNS server: CoreDNS with only the plugins that the test cluster needs, which makes it half as
-// large and quicker to build than the upstream program.
+// Command coredns is the cluster's DNS server in the source build. It has only the CoreDNS plugins that the test
+// cluster needs, so it is half the size of the upstream binary and builds faster.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	// The order in which a query passes the plugins.
+	// The order in which the plugins handle a query.
 	dnsserver.Directives = []string{"bind", "errors", "template", "kubernetes"}
 	coremain.Run()
 }

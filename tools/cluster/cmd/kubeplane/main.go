@@ -1,5 +1,5 @@
-// Command kubeplane is every Kubernetes server in one binary, for machines that cannot download them. They share almost all of their
-// code, so one link step serves for all. The name of the file selects the server.
+// Command kubeplane is every Kubernetes server in one binary, for machines that cannot download them. They share almost
+// all of their code, so one link step serves for all. The file name selects the server.
 package main
 
 import (

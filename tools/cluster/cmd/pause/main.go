@@ -1,4 +1,5 @@
-// Command pause is the only content of the sandbox image: it holds a Pod's namespaces open and reaps what containers leave behind.
+// Command pause is the only content of the sandbox image. It holds a Pod's namespaces open and reaps orphaned
+// processes.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Package apiclient asks the API server the few things that starting and watching the cluster needs. It is plain HTTP: the full
-// client library would make this program twenty times larger.
+// Package apiclient sends the few API requests that are needed to start and monitor the cluster. It uses net/http
+// directly, because the full client library would make this binary twenty times larger.
 package apiclient
 
 import (
@@ -19,18 +19,18 @@ import (
 	"bizra.io/cluster/internal/layout"
 )
 
-// Client speaks to the API server as the administrator.
+// Client is an API client with the administrator's credentials.
 type Client struct {
 	server string
 	http   *http.Client
 }
 
-// New uses the certificates in the state folder.
+// New creates a client with the certificates in the state directory.
 func New(place layout.Layout, addresses layout.Addresses) (*Client, error) {
 	return as(place, addresses, "admin")
 }
 
-// ForNode speaks as a node: all it needs is to learn whether the API server is ready.
+// ForNode creates a client with a node's credentials, which is used only to check that the API server is ready.
 func ForNode(node layout.Node, addresses layout.Addresses) (*Client, error) {
 	return as(node.Layout, addresses, node.Name())
 }
@@ -42,11 +42,11 @@ func as(place layout.Layout, addresses layout.Addresses, identity string) (*Clie
 	}
 	authority, err := os.ReadFile(place.Certificate("ca"))
 	if err != nil {
-		return nil, fmt.Errorf("loading the cluster's authority: %w", err)
+		return nil, fmt.Errorf("loading the cluster's CA: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(authority) {
-		return nil, fmt.Errorf("%s holds no certificate", place.Certificate("ca"))
+		return nil, fmt.Errorf("%s contains no certificate", place.Certificate("ca"))
 	}
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}}
 	return &Client{server: addresses.APIServer(), http: &http.Client{Transport: transport, Timeout: 10 * time.Second}}, nil
@@ -75,37 +75,38 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body []byte)
 	return answer, nil
 }
 
-// Ready says whether all of the API server's own checks pass.
+// Ready checks that all of the API server's readiness checks pass.
 func (c *Client) Ready(ctx context.Context) error {
 	_, err := c.do(ctx, http.MethodGet, "/readyz", "", nil)
 	return err
 }
 
-// Apply makes an object be as the manifest says.
+// Apply creates or updates an object from a manifest.
 func (c *Client) Apply(ctx context.Context, path string, manifest []byte) error {
 	_, err := c.do(ctx, http.MethodPatch, path+"?fieldManager=bizra-test-cluster&force=true", "application/apply-patch+yaml", manifest)
 	return err
 }
 
-// Exists says whether an object is there.
+// Exists checks that an object exists.
 func (c *Client) Exists(ctx context.Context, path string) error {
 	_, err := c.do(ctx, http.MethodGet, path, "", nil)
 	return err
 }
 
-// Node is what matters of a Node and its CSINode.
+// Node holds the relevant fields of a Node and its CSINode.
 type Node struct {
 	Name string
-	// Ready is the kubelet's own word; Reason and Message say why not.
+	// Ready is the condition that the kubelet reports. Reason and Message explain why it is false.
 	Ready   bool
 	Message string
-	// Heartbeat is when the kubelet last said so, to the second; what it said before the node lost its power still stands for a while.
+	// Heartbeat is the time of the kubelet's last report, to the second. A report remains for a while after the node is
+	// powered off.
 	Heartbeat time.Time
-	// Storage says that the node's kubelet knows the CSI driver.
+	// Storage is true if the CSI driver is registered with the node's kubelet.
 	Storage bool
 }
 
-// Nodes lists the nodes that registered themselves.
+// Nodes lists the registered nodes.
 func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
 	nodeList, err := c.do(ctx, http.MethodGet, "/api/v1/nodes?resourceVersion=0", "", nil)
 	if err != nil {
@@ -138,7 +139,7 @@ func decodeNodes(nodeList, storageList []byte) ([]Node, error) {
 		}
 	}
 	if err := errors.Join(json.Unmarshal(nodeList, &nodes), json.Unmarshal(storageList, &storage)); err != nil {
-		return nil, fmt.Errorf("reading the API server's answer: %w", err)
+		return nil, fmt.Errorf("reading the API server's response: %w", err)
 	}
 	withDriver := map[string]bool{}
 	for _, item := range storage.Items {

@@ -23,6 +23,6 @@ func TestNodesAreReadyByTheirOwnWord(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	if _, err := decodeNodes([]byte("<html>"), []byte("{}")); err == nil {
-		t.Error("an answer that is not JSON was accepted")
+		t.Error("a response that is not JSON was accepted")
 	}
 }

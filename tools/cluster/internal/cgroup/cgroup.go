@@ -1,5 +1,5 @@
-// Package cgroup makes and removes the control groups of the cluster, on machines with version 1 controllers (one hierarchy each),
-// and on machines with the single version 2 hierarchy.
+// Package cgroup creates and removes the cluster's control groups. It supports cgroup v1 (one hierarchy for each
+// controller) and the single cgroup v2 hierarchy.
 package cgroup
 
 import (
@@ -17,7 +17,7 @@ import (
 type Hierarchy struct {
 	Mount   string
 	Version int
-	// Cpuset says that a new group takes no process before its cpus and memory nodes are set.
+	// Cpuset is true if a new group needs its CPUs and memory nodes set before it accepts processes.
 	Cpuset bool
 }
 
@@ -34,8 +34,8 @@ func Discover() ([]Hierarchy, error) {
 	return hierarchies, nil
 }
 
-// Parse reads a mount table. Beside version 1 hierarchies there may be a version 2 tree without controllers (hybrid mode); runc makes
-// groups there too, so it belongs to the hierarchies that are swept.
+// Parse reads a mount table. In hybrid mode, a v2 hierarchy without controllers exists alongside the v1 hierarchies.
+// runc creates groups there too, so it is included for cleanup.
 func Parse(table string) []Hierarchy {
 	var first, second []Hierarchy
 	for _, line := range strings.Split(table, "\n") {
@@ -58,7 +58,7 @@ func Parse(table string) []Hierarchy {
 	return append(first, second[:min(1, len(second))]...)
 }
 
-// Create makes a group, and its parents, ready to take processes.
+// Create creates a group and its parents, ready to accept processes.
 func Create(hierarchies []Hierarchy, group string) error {
 	for _, hierarchy := range hierarchies {
 		current := hierarchy.Mount
@@ -71,7 +71,7 @@ func Create(hierarchies []Hierarchy, group string) error {
 				}
 			}
 			if err := os.Mkdir(current, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("making cgroup %s (is this root, and is the tree writable?): %w", current, err)
+				return fmt.Errorf("creating cgroup %s (needs root and a writable hierarchy): %w", current, err)
 			}
 			if hierarchy.Cpuset {
 				for _, file := range []string{"cpuset.cpus", "cpuset.mems"} {
@@ -100,13 +100,13 @@ func delegate(group string) error {
 		return err
 	}
 	for _, controller := range strings.Fields(string(controllers)) {
-		// Some controllers refuse (cpu with real-time tasks); containers only need those that do not.
+		// Some controllers cannot be enabled (cpu with real-time tasks). Containers need only the others.
 		_ = os.WriteFile(filepath.Join(group, "cgroup.subtree_control"), []byte("+"+controller), 0o644)
 	}
 	return nil
 }
 
-// Join moves a process, and so all it will start, into a group.
+// Join moves a process, and therefore its future children, into a group.
 func Join(hierarchies []Hierarchy, group string, pid int) error {
 	for _, hierarchy := range hierarchies {
 		file := filepath.Join(hierarchy.Mount, group, "cgroup.procs")
@@ -123,7 +123,7 @@ func Processes(hierarchies []Hierarchy, group string) []int {
 	var pids []int
 	for _, hierarchy := range hierarchies {
 		root := filepath.Join(hierarchy.Mount, group)
-		// A group may vanish while it is looked at; what is gone holds no process.
+		// A group may be removed during the walk, in which case it has no processes.
 		_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.Name() != "cgroup.procs" {
 				return nil
@@ -141,7 +141,7 @@ func Processes(hierarchies []Hierarchy, group string) []int {
 	return pids
 }
 
-// Remove deletes a group with all below it, waiting for the kernel to let go of processes that have just ended.
+// Remove deletes a group and its descendants. It waits for the kernel to release processes that have just exited.
 func Remove(hierarchies []Hierarchy, group string, patience time.Duration) error {
 	deadline := time.Now().Add(patience)
 	for {
@@ -153,7 +153,7 @@ func Remove(hierarchies []Hierarchy, group string, patience time.Duration) error
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("these cgroups stay busy: %s", strings.Join(left, " "))
+			return fmt.Errorf("these cgroups are still busy: %s", strings.Join(left, " "))
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -169,11 +169,11 @@ func removeTree(group string) {
 			removeTree(filepath.Join(group, entry.Name()))
 		}
 	}
-	// Only rmdir works on a cgroup; while it is busy the caller tries again.
+	// A cgroup can be removed only with rmdir. The caller retries while it is busy.
 	_ = os.Remove(group)
 }
 
-// Existing lists the folders of a group that are there.
+// Existing lists the directories of a group that exist.
 func Existing(hierarchies []Hierarchy, group string) []string {
 	var found []string
 	for _, hierarchy := range hierarchies {

@@ -1,4 +1,4 @@
-// Package cleanup removes a cluster, whole or half-made, and then looks whether anything is left.
+// Package cleanup removes a complete or partly created cluster, and then checks for leftovers.
 package cleanup
 
 import (
@@ -18,10 +18,10 @@ import (
 	"bizra.io/cluster/internal/process"
 )
 
-// patience bounds the wait for the kernel to let go of something.
+// patience is the timeout for the kernel to release a resource.
 const patience = 20 * time.Second
 
-// Sweep removes everything: it goes on after a failure, so that as little as possible stays, and reports all of them.
+// Sweep removes everything. It continues after an error, to remove as much as possible, and returns all errors.
 func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) error {
 	var failures []error
 	attempt := func(what string, err error) {
@@ -44,20 +44,20 @@ func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarc
 	attempt("releasing loop devices", releaseLoopDevices(place))
 	attempt("restoring the machine", machine.Restore(state))
 	if len(failures) > 0 {
-		// The state is needed to try again.
+		// Keep the state, which a retry needs.
 		return errors.Join(failures...)
 	}
 	if err := machine.RemoveDisk(place); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(place.Dir); err != nil {
-		return fmt.Errorf("removing the state folder: %w", err)
+		return fmt.Errorf("removing the state directory: %w", err)
 	}
 	process.WaitReaped(ended, patience/2)
 	return nil
 }
 
-// killAll repeats, as a process may have started another just before it was ended.
+// killAll repeats, because a process may have started another just before it was killed.
 func killAll(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) (ended []process.Record, err error) {
 	for range 5 {
 		records := processesOf(state, hierarchies)
@@ -82,7 +82,7 @@ func killAll(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 	return ended, errors.New("new processes keep appearing")
 }
 
-// processesOf finds the cluster's processes without their records: by the id in their environment and by control group.
+// processesOf finds the cluster's processes without their records: by the ID in their environment and by cgroup.
 func processesOf(state layout.State, hierarchies []cgroup.Hierarchy) []process.Record {
 	records := process.Marked(state.Instance)
 	known := map[int]bool{}
@@ -104,7 +104,7 @@ func unmount(place layout.Layout) error {
 	}
 	points := MountsBelow(string(table), place.Dir)
 	var failures []error
-	// Later mounts may lie upon earlier ones.
+	// Later mounts may be stacked on earlier ones.
 	for i := len(points) - 1; i >= 0; i-- {
 		if err := unix.Unmount(points[i], unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 			failures = append(failures, fmt.Errorf("%s: %w", points[i], err))
@@ -125,9 +125,9 @@ func releaseLoopDevices(place layout.Layout) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s stays attached to %s", left[0].Path, left[0].Backing)
+			return fmt.Errorf("%s is still attached to %s", left[0].Path, left[0].Backing)
 		}
-		// Usually the kernel is only just about to give them back by itself.
+		// The kernel is usually about to detach them automatically.
 		if time.Until(deadline) < patience/2 {
 			for _, device := range left {
 				if err := loopdevice.Detach(device.Path); err != nil {

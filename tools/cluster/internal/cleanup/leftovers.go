@@ -17,11 +17,11 @@ import (
 	"bizra.io/cluster/internal/process"
 )
 
-// Finding is what one check found.
+// Finding is the result of one check.
 type Finding struct {
-	// Kind is what was looked for.
+	// Kind is the type of resource that was checked.
 	Kind string
-	// Left names what is still there.
+	// Left lists the resources that still exist.
 	Left []string
 }
 
@@ -70,12 +70,12 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 	}, nil
 }
 
-// MountsBelow picks the mount points below a folder out of a mount table.
+// MountsBelow returns the mount points under a directory, from a mount table.
 func MountsBelow(table, folder string) []string {
 	var found []string
 	for _, line := range strings.Split(table, "\n") {
 		if fields := strings.Fields(line); len(fields) > 4 {
-			// Blanks and the like are written as octal escapes.
+			// Whitespace and backslashes are written as octal escapes.
 			point := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(fields[4])
 			if strings.HasPrefix(point, strings.TrimSuffix(folder, "/")+"/") {
 				found = append(found, point)
@@ -85,8 +85,8 @@ func MountsBelow(table, folder string) []string {
 	return found
 }
 
-// Namespaces finds process namespaces that are still held by a process whose root is not this one's, and that carries the
-// cluster's id; the namespaces of a node live exactly as long as its processes.
+// Namespaces finds the namespaces, other than this process's, that are still held by processes with the cluster's ID. A
+// node's namespaces exist exactly as long as its processes.
 func Namespaces(state layout.State) []string {
 	own, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {

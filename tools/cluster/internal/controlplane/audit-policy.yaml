@@ -1,4 +1,4 @@
-# What the operator does with its rights, and nothing else: `make audit-rbac` compares the two.
+# Logs only the operator's requests. `make audit-rbac` compares them with its RBAC permissions.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]

@@ -1,6 +1,6 @@
-// Package controlplane runs etcd, the API server, the controller manager, the scheduler and the DNS server as processes in the
-// root network namespace. etcd listens on Unix sockets in the state folder, the others on the bridge's address, so that no port of
-// the machine is taken.
+// Package controlplane runs etcd, the API server, the controller manager, the scheduler and the DNS server as processes
+// in the root network namespace. etcd listens on Unix sockets in the state directory and the others on the bridge
+// address, so that they use no port on the machine's own addresses.
 package controlplane
 
 import (
@@ -23,7 +23,7 @@ var Names = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-
 // Cgroup holds the control plane's processes.
 const Cgroup = layout.Cgroup + "/control-plane"
 
-// patience is for a loaded machine; the usual time is a few seconds.
+// patience is the startup timeout, sized for a loaded machine. Startup usually takes a few seconds.
 const patience = 2 * time.Minute
 
 // ControlPlane is the control plane of one cluster.
@@ -38,8 +38,9 @@ func (c ControlPlane) arguments(name string) []string {
 	bridge := addresses.Bridge().String()
 	switch name {
 	case "etcd":
-		// These are sockets named "localhost:2379" and "localhost:2380" in the state folder, not ports: etcd wants the form of a
-		// host and port, and the kernel allows only 107 bytes for an absolute path.
+		// These are not ports, but sockets named "localhost:2379" and "localhost:2380" in the state directory. etcd
+		// requires the host:port form, and the kernel limits a socket path to 107 bytes, which an absolute path could
+		// exceed.
 		return []string{place.Binary("etcd"), "--data-dir=etcd", "--unsafe-no-fsync", "--log-level=warn",
 			"--listen-client-urls=unix://localhost:2379", "--advertise-client-urls=unix://localhost:2379",
 			"--listen-peer-urls=unix://localhost:2380", "--initial-advertise-peer-urls=unix://localhost:2380",
@@ -56,7 +57,7 @@ func (c ControlPlane) arguments(name string) []string {
 			"--service-account-key-file=" + place.Certificate("service-account"),
 			"--service-account-signing-key-file=" + place.Key("service-account"),
 			"--authorization-mode=Node,RBAC", "--allow-privileged=true",
-			// The second, as on OpenShift, is the strictest on what an owner reference needs.
+			// The second plugin, which OpenShift enables, enforces the strictest permissions for owner references.
 			"--enable-admission-plugins=NodeRestriction,OwnerReferencesPermissionEnforcement",
 			"--audit-policy-file=" + place.Path("audit-policy.yaml"), "--audit-log-path=" + place.Log("audit"),
 			"--kubelet-client-certificate=" + place.Certificate("apiserver-kubelet-client"),
@@ -78,9 +79,10 @@ func (c ControlPlane) arguments(name string) []string {
 			"--service-account-private-key-file=" + place.Key("service-account"), "--root-ca-file=" + place.Certificate("ca"),
 			"--cluster-signing-cert-file=" + place.Certificate("ca"), "--cluster-signing-key-file=" + place.Key("ca"),
 			"--use-service-account-credentials", "--leader-elect=false",
-			// It starts with some hundred requests; by default they take seconds.
+			// It sends a few hundred requests at startup, which take seconds at the default rate limit.
 			"--kube-api-qps=400", "--kube-api-burst=800",
-			// The ranges are fixed in each node's CNI file; handed out here they would follow the order of registration.
+			// Each node's CNI file fixes its Pod range. Ranges allocated here would depend on the order of
+			// registration.
 			"--allocate-node-cidrs=false",
 			"--node-monitor-period=1s", "--node-monitor-grace-period=8s",
 			// A small cluster must not stop evicting because two of its five nodes are down.
@@ -99,7 +101,7 @@ func (c ControlPlane) Record(name string) (process.Record, error) {
 	return process.Read(c.Layout.Record(name))
 }
 
-// Ensure starts a process that does not run, and says whether it had to.
+// Ensure starts a process unless it is running, and reports whether it started it.
 func (c ControlPlane) Ensure(name string) (bool, error) {
 	record, err := c.Record(name)
 	if err == nil && record.Alive() {
@@ -126,7 +128,7 @@ func (c ControlPlane) Ensure(name string) (bool, error) {
 	}
 	if err := cgroup.Join(c.Hierarchies, Cgroup, record.Pid); err != nil {
 		if !record.Alive() {
-			return false, fmt.Errorf("%s ended at once; see %s", name, c.Layout.Log(name))
+			return false, fmt.Errorf("%s exited immediately; see %s", name, c.Layout.Log(name))
 		}
 		return false, err
 	}
@@ -144,7 +146,7 @@ func (c ControlPlane) WaitReady(ctx context.Context, client *apiclient.Client) e
 		}
 		for _, name := range []string{"etcd", "kube-apiserver"} {
 			if record, readErr := c.Record(name); readErr != nil || !record.Alive() {
-				return fmt.Errorf("%s ended; see %s", name, c.Layout.Log(name))
+				return fmt.Errorf("%s exited; see %s", name, c.Layout.Log(name))
 			}
 		}
 		select {
@@ -199,7 +201,7 @@ func (c ControlPlane) WriteFiles() error {
 	return layout.WriteFile(c.Layout.Path("resolv.conf"), resolver, 0o644)
 }
 
-// handOver gives a file to the user for whom sudo runs this.
+// handOver changes a file's owner to the user who invoked sudo.
 func handOver(path string) error {
 	user, group := os.Getenv("SUDO_UID"), os.Getenv("SUDO_GID")
 	if user == "" || group == "" {

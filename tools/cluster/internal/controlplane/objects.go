@@ -14,7 +14,7 @@ var objects embed.FS
 //go:embed audit-policy.yaml
 var auditPolicy []byte
 
-// paths says where in the API each file of objects/ belongs.
+// paths maps each file in objects/ to its API path.
 var paths = map[string]string{
 	"dns-role.yaml":        "/apis/rbac.authorization.k8s.io/v1/clusterroles/bizra:dns",
 	"dns-binding.yaml":     "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/bizra:dns",
@@ -26,7 +26,8 @@ var paths = map[string]string{
 	"storageclass.yaml":    "/apis/storage.k8s.io/v1/storageclasses/bizra-local",
 }
 
-// ApplyObjects gives the DNS server, the storage driver and the policy agents their rights, and the cluster its default StorageClass.
+// ApplyObjects creates the RBAC objects for the DNS server, the storage driver and the policy agents, and the default
+// StorageClass.
 func ApplyObjects(ctx context.Context, client *apiclient.Client) error {
 	for file, path := range paths {
 		manifest, err := objects.ReadFile("objects/" + file)

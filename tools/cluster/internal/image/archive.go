@@ -18,10 +18,10 @@ const nameAnnotation = "io.containerd.image.name"
 // referenceAnnotation is where other tools keep it; some only write the tag.
 const referenceAnnotation = "org.opencontainers.image.ref.name"
 
-// Archive is a file with images.
+// Archive is a file that contains images.
 type Archive struct {
 	Path string
-	// Digest is of the whole file.
+	// Digest is the digest of the whole file.
 	Digest string
 	Names  []string
 }
@@ -42,7 +42,7 @@ func Open(path string) (Archive, error) {
 		return Archive{}, fmt.Errorf("reading %s: %w", path, err)
 	}
 	if len(names) == 0 {
-		return Archive{}, fmt.Errorf("%s holds no image with a full name; give it one, such as localhost/bizra:dev", path)
+		return Archive{}, fmt.Errorf("%s contains no image with a full name; tag the image, for example as localhost/bizra:dev", path)
 	}
 	return Archive{Path: path, Digest: hex.EncodeToString(hash.Sum(nil)), Names: names}, nil
 }
@@ -86,7 +86,7 @@ func imageNames(stream io.Reader) ([]string, error) {
 		}
 	}
 	if !known {
-		return nil, errors.New("neither index.json nor manifest.json is in it")
+		return nil, errors.New("it contains neither index.json nor manifest.json")
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil

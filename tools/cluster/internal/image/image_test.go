@@ -57,7 +57,7 @@ func TestWhatIsNoArchiveIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if archive, err := Open(path); err == nil {
-			t.Errorf("%s was taken for %+v", name, archive)
+			t.Errorf("%s was accepted as %+v", name, archive)
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"bizra.io/cluster/internal/process"
 )
 
-// Keep copies an archive into the state folder, so that a node that is off now gets it when it is on again. Older archives of the
-// same images go.
+// Keep copies an archive into the state directory, so that a powered-off node can load it when it starts again. It
+// removes older archives of the same images.
 func Keep(place layout.Layout, archive Archive) (Archive, error) {
 	kept, err := Kept(place)
 	if err != nil {
@@ -45,7 +45,7 @@ func Keep(place layout.Layout, archive Archive) (Archive, error) {
 	return archive, nil
 }
 
-// Kept lists the archives in the state folder, oldest first.
+// Kept lists the archives in the state directory, oldest first.
 func Kept(place layout.Layout) ([]Archive, error) {
 	paths, err := filepath.Glob(place.Path("images", "*.tar"))
 	if err != nil {
@@ -93,7 +93,8 @@ func copyFile(source, target string) error {
 	return os.Rename(target+".new", target)
 }
 
-// Load imports an archive into one node and says whether it was needed: a node that has these very images is left alone.
+// Load imports an archive into one node and reports whether that was necessary. It skips a node that already has these
+// exact images.
 func Load(ctx context.Context, target node.Node, archive Archive) (bool, error) {
 	loaded, err := loadedImages(target.Path("images.json"))
 	if err != nil {
@@ -112,7 +113,7 @@ func Load(ctx context.Context, target node.Node, archive Archive) (bool, error) 
 	}
 	command := exec.CommandContext(ctx, target.Layout.Binary("ctr"), "--address", socket, "--namespace", "k8s.io",
 		"images", "import", "--snapshotter", "overlayfs", archive.Path)
-	// With the cluster's mark, so that it is found if this program is killed before it ends.
+	// Set the cluster's ID, so that cleanup finds the process if this program is killed first.
 	command.Env = process.Environment(target.Layout, target.State.Instance)
 	if output, err := command.CombinedOutput(); err != nil {
 		return false, fmt.Errorf("loading %s into %s (see %s): %w: %s", archive.Path, target.Name(), target.Log("containerd"), err,

@@ -1,4 +1,4 @@
-// Package image makes the one image the cluster itself needs, and loads archives into the nodes: there is no registry.
+// Package image builds the sandbox image and loads archives into the nodes, because the cluster has no registry.
 package image
 
 import (
@@ -18,7 +18,7 @@ type descriptor struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-// SingleProgram makes an OCI archive of an image whose only content is one static program.
+// SingleProgram builds an OCI archive of an image that contains only one static binary.
 func SingleProgram(name, path string, program []byte) ([]byte, error) {
 	layer, err := archive([]member{{path, program, 0o755}})
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package layout names everything the test cluster puts on a machine: folders, links, cgroups and addresses. It does no work of
-// its own, so that starting, healing and removing the cluster cannot disagree about where a thing is.
+// Package layout defines the directories, links, cgroups and addresses that the test cluster uses on a machine.
+// Starting, repairing and removing the cluster all use these definitions, so they cannot disagree.
 package layout
 
 import (
@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// NodeCount is the number of Kubernetes nodes: four hard-spread validators and a spare.
+	// NodeCount is the number of Kubernetes nodes: one for each of four validators, and a spare.
 	NodeCount = 5
-	// Bridge is the link in the root network namespace that all nodes are plugged into.
+	// Bridge is the link in the root network namespace that connects all nodes.
 	Bridge = "bizra-br0"
-	// LinkPrefix starts the name of every link the cluster makes in the root network namespace.
+	// LinkPrefix is the name prefix of every link that the cluster creates in the root network namespace.
 	LinkPrefix = "bizra-"
-	// Cgroup is the folder below every cgroup hierarchy that holds the cluster's processes.
+	// Cgroup is the directory in every cgroup hierarchy that holds the cluster's processes.
 	Cgroup = "bizra"
-	// InstanceVariable marks the environment of every process of a cluster with the cluster's random id.
+	// InstanceVariable is the environment variable that marks every process of a cluster with the cluster's random ID.
 	InstanceVariable = "BIZRA_CLUSTER_INSTANCE"
 	// ContainerdSocket is containerd's address inside a node.
 	ContainerdSocket = "/run/containerd/containerd.sock"
@@ -31,32 +31,32 @@ const (
 	APIServerPort = 6443
 )
 
-// Hidden lists the folders that a node covers with its own; nothing the cluster needs may lie below them.
+// Hidden lists the directories that each node mounts over. No file that the cluster needs may be under them.
 var Hidden = []string{"/run", "/var/run", "/var/log", "/var/lib/kubelet", "/var/lib/cni", "/proc"}
 
-// Layout is the state folder and the folder of binaries of one cluster.
+// Layout holds the state directory and the binary directory of one cluster.
 type Layout struct {
 	// Dir holds all state; it is removed by `down`.
 	Dir string
-	// Bin holds the binaries made by build.sh.
+	// Bin holds the binaries from build.sh.
 	Bin string
 }
 
-// FromEnvironment reads BIZRA_CLUSTER_DIR and BIZRA_CLUSTER_BIN; the defaults are the user's cache folder and the folder of the
-// running program.
+// FromEnvironment reads BIZRA_CLUSTER_DIR and BIZRA_CLUSTER_BIN. The defaults are the user's cache directory and the
+// directory of the running binary.
 func FromEnvironment() (Layout, error) {
 	dir, bin := os.Getenv("BIZRA_CLUSTER_DIR"), os.Getenv("BIZRA_CLUSTER_BIN")
 	if dir == "" {
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return Layout{}, fmt.Errorf("no place for the cluster's state: set HOME or BIZRA_CLUSTER_DIR: %w", err)
+			return Layout{}, fmt.Errorf("cannot determine the state directory; set HOME or BIZRA_CLUSTER_DIR: %w", err)
 		}
 		dir = filepath.Join(home, ".cache", "bizra", "cluster", "run")
 	}
 	if bin == "" {
 		self, err := os.Executable()
 		if err != nil {
-			return Layout{}, fmt.Errorf("finding this program's own folder (set BIZRA_CLUSTER_BIN): %w", err)
+			return Layout{}, fmt.Errorf("finding the directory of this binary (set BIZRA_CLUSTER_BIN): %w", err)
 		}
 		bin = filepath.Dir(self)
 	}
@@ -71,7 +71,7 @@ func FromEnvironment() (Layout, error) {
 		}
 		for _, hidden := range Hidden {
 			if absolute == hidden || strings.HasPrefix(absolute, hidden+"/") {
-				return Layout{}, fmt.Errorf("%s=%s: every node hides %s behind a folder of its own; choose another place",
+				return Layout{}, fmt.Errorf("%s=%s: every node mounts over %s; choose another directory",
 					folder.name, absolute, hidden)
 			}
 		}
@@ -80,12 +80,12 @@ func FromEnvironment() (Layout, error) {
 	return layout, nil
 }
 
-// Path joins parts to the state folder.
+// Path joins parts to the state directory.
 func (l Layout) Path(parts ...string) string {
 	return filepath.Join(append([]string{l.Dir}, parts...)...)
 }
 
-// Binary is the path of one of the built programs.
+// Binary returns the path of one of the cluster's binaries.
 func (l Layout) Binary(name string) string { return filepath.Join(l.Bin, name) }
 
 // Kubeconfig is the administrator's kubeconfig.
@@ -103,22 +103,22 @@ func (l Layout) Certificate(name string) string { return l.Path("pki", name+".cr
 // Key is the private key that belongs to Certificate.
 func (l Layout) Key(name string) string { return l.Path("pki", name+".key") }
 
-// Lock is beside the state folder, so that it outlives its removal.
+// Lock is the lock file. It is outside the state directory, so that it survives the directory's removal.
 func (l Layout) Lock() string { return l.Dir + ".lock" }
 
-// Disk is the file with the state folder's own file system, where it needs one.
+// Disk is the image file for the state directory's dedicated file system, if one is needed.
 func (l Layout) Disk() string { return l.Dir + ".disk" }
 
-// Node is one node's share of the layout.
+// Node is the layout of one node.
 type Node struct {
 	Layout Layout
 	Index  int
 }
 
-// Node gives the layout of node `index`.
+// Node returns the layout of node `index`.
 func (l Layout) Node(index int) Node { return Node{Layout: l, Index: index} }
 
-// Nodes gives the layouts of all nodes.
+// Nodes returns the layouts of all nodes.
 func (l Layout) Nodes() []Node {
 	nodes := make([]Node, NodeCount)
 	for i := range nodes {
@@ -136,13 +136,13 @@ func (n Node) Zone() string { return "zone-" + string(rune('a'+n.Index%3)) }
 // Link is the node's link in the root network namespace.
 func (n Node) Link() string { return fmt.Sprintf("%sv%d", LinkPrefix, n.Index) }
 
-// HardwareAddress is fixed, so that neighbours need not learn a new one when the node was off and on.
+// HardwareAddress is fixed, so that neighbor caches stay valid when the node is powered off and on.
 func (n Node) HardwareAddress() string { return fmt.Sprintf("02:b1:2a:00:00:%02x", 0x10+n.Index) }
 
 // Cgroup is the parent of the node's processes and Pods.
 func (n Node) Cgroup() string { return filepath.Join(Cgroup, n.Name()) }
 
-// Path joins parts to the node's own folder.
+// Path joins parts to the node's directory.
 func (n Node) Path(parts ...string) string {
 	return n.Layout.Path(append([]string{"nodes", n.Name()}, parts...)...)
 }
@@ -150,20 +150,20 @@ func (n Node) Path(parts ...string) string {
 // Log is a log file of the node.
 func (n Node) Log(process string) string { return n.Path("logs", process+".log") }
 
-// Volumes is the folder of the node's volume images.
+// Volumes is the directory of the node's volume images.
 func (n Node) Volumes() string { return n.Path("volumes") }
 
-// Addresses is the plan of the cluster's networks.
+// Addresses is the address plan of the cluster's networks.
 type Addresses struct {
 	Nodes    netip.Prefix `json:"nodes"`
 	Services netip.Prefix `json:"services"`
 	Pods     netip.Prefix `json:"pods"`
 }
 
-// FamilyVariable asks for a cluster that knows IPv6 alone, if it is "ipv6".
+// FamilyVariable is the environment variable that selects an IPv6-only cluster if it is "ipv6".
 const FamilyVariable = "BIZRA_CLUSTER_FAMILY"
 
-// ChooseAddresses takes the first plan of a family that touches none of the prefixes already in use.
+// ChooseAddresses returns the first plan of an address family that overlaps none of the prefixes in use.
 func ChooseAddresses(family string, inUse []netip.Prefix) (Addresses, error) {
 	var plans []Addresses
 	for shift := range 6 {
@@ -175,7 +175,7 @@ func ChooseAddresses(family string, inUse []netip.Prefix) (Addresses, error) {
 				Pods:     netip.MustParsePrefix(fmt.Sprintf("10.%d.0.0/16", 245-shift)),
 			})
 		case "ipv6":
-			// The API server takes no larger range of Services.
+			// This is the largest Service range that the API server accepts.
 			plans = append(plans, Addresses{
 				Nodes:    netip.MustParsePrefix(fmt.Sprintf("fd%02x:b12a:0:1::/64", shift)),
 				Services: netip.MustParsePrefix(fmt.Sprintf("fd%02x:b12a:0:2::/108", shift)),
@@ -190,11 +190,11 @@ func ChooseAddresses(family string, inUse []netip.Prefix) (Addresses, error) {
 			return plan, nil
 		}
 	}
-	return Addresses{}, fmt.Errorf("every address range the cluster can use, from %v to %v, is routed on this machine already; "+
+	return Addresses{}, fmt.Errorf("every address range the cluster can use, from %v to %v, is already routed on this machine; "+
 		"remove one of these routes (`ip route`)", plans[0], plans[len(plans)-1])
 }
 
-// IsOf says whether the plan is one of this family.
+// IsOf reports whether the plan uses this address family.
 func (a Addresses) IsOf(family string) bool { return a.Nodes.Addr().Is6() == (family == "ipv6") }
 
 // Everywhere is the range of all addresses of the family.
@@ -207,7 +207,7 @@ func (a Addresses) Everywhere() netip.Prefix {
 
 func (a Addresses) overlaps(others []netip.Prefix) bool {
 	for _, other := range others {
-		// A default route overlaps everything and takes nothing.
+		// A default route overlaps everything but does not occupy a range.
 		if other.Bits() > 0 && (a.Nodes.Overlaps(other) || a.Services.Overlaps(other) || a.Pods.Overlaps(other)) {
 			return true
 		}
@@ -228,7 +228,7 @@ func (a Addresses) PodsOf(index int) netip.Prefix {
 	return netip.PrefixFrom(with(a.Pods.Addr(), a.Pods.Bits()/8, byte(index)), a.Pods.Bits()+8)
 }
 
-// with is the address with another byte in one place.
+// with returns the address with one byte replaced.
 func with(address netip.Addr, place int, value byte) netip.Addr {
 	bytes := address.AsSlice()
 	bytes[place] = value

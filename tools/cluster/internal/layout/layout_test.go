@@ -11,7 +11,7 @@ import (
 func TestAddressesAvoidWhatTheMachineUses(t *testing.T) {
 	free, err := ChooseAddresses("", []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("192.0.2.0/24")})
 	if err != nil || free.Nodes.String() != "10.89.0.0/24" {
-		t.Fatalf("a default route takes nothing, got %v, %v", free, err)
+		t.Fatalf("a default route must not occupy a range, got %v, %v", free, err)
 	}
 	for _, taken := range []string{"10.89.0.0/16", "10.97.3.0/24", "10.245.0.0/16"} {
 		plan, err := ChooseAddresses("", []netip.Prefix{netip.MustParsePrefix(taken)})
@@ -20,7 +20,7 @@ func TestAddressesAvoidWhatTheMachineUses(t *testing.T) {
 		}
 	}
 	if _, err := ChooseAddresses("", []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}); err == nil {
-		t.Error("with all of 10.0.0.0/8 in use there is no plan")
+		t.Error("got a plan although all of 10.0.0.0/8 is in use")
 	}
 }
 
@@ -59,21 +59,21 @@ func TestAddressesOfAPlanForIPv6(t *testing.T) {
 		}
 	}
 	if plan.IsOf("") || !plan.IsOf("ipv6") {
-		t.Errorf("%v is of another family", plan)
+		t.Errorf("%v has the wrong address family", plan)
 	}
 	if _, err := ChooseAddresses("ipx", nil); err == nil {
-		t.Error("there is no such family")
+		t.Error("an unknown address family was accepted")
 	}
 }
 
 func TestNamesFitTheKernel(t *testing.T) {
 	for _, node := range (Layout{Dir: "/state"}).Nodes() {
 		if len(node.Link()) > 15 || !strings.HasPrefix(node.Link(), LinkPrefix) {
-			t.Errorf("%s is no name for a link of the cluster", node.Link())
+			t.Errorf("%s is not a valid link name", node.Link())
 		}
 	}
 	if len(Bridge) > 15 || !strings.HasPrefix(Bridge, LinkPrefix) {
-		t.Errorf("%s is no name for the bridge of the cluster", Bridge)
+		t.Errorf("%s is not a valid bridge name", Bridge)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestStateFolderMustBeVisibleInNodes(t *testing.T) {
 	for _, hidden := range []string{"/run/cluster", "/var/log", "/var/lib/kubelet/x"} {
 		t.Setenv("BIZRA_CLUSTER_DIR", hidden)
 		if _, err := FromEnvironment(); err == nil {
-			t.Errorf("%s is hidden in every node and must be refused", hidden)
+			t.Errorf("%s is hidden in every node and must be rejected", hidden)
 		}
 	}
 	t.Setenv("BIZRA_CLUSTER_DIR", "/running/is/fine")
@@ -107,7 +107,7 @@ func TestWhoeverStartedTheClusterWithSudoMayReadItsState(t *testing.T) {
 func TestStateIsReadBackAsWritten(t *testing.T) {
 	place := Layout{Dir: t.TempDir()}
 	if _, err := place.Load(); !errors.Is(err, ErrNoState) {
-		t.Fatalf("an empty folder holds no state, got %v", err)
+		t.Fatalf("an empty directory must have no state, got %v", err)
 	}
 	addresses, err := ChooseAddresses("", nil)
 	if err != nil {

@@ -11,37 +11,37 @@ import (
 	"path/filepath"
 )
 
-// State is what must be known to heal or remove a cluster that another run of the program started.
+// State holds what a later run needs to repair or remove the cluster.
 type State struct {
-	// Instance is the random id in the environment of every process of this cluster.
+	// Instance is the random ID in the environment of every process of this cluster.
 	Instance string `json:"instance"`
-	// Bin is the folder of binaries that the cluster was started from.
+	// Bin is the directory of the binaries that the cluster was started with.
 	Bin string `json:"bin"`
-	// Boot is the machine's boot id: after a reboot nothing of the cluster runs any more.
+	// Boot is the machine's boot ID. If it has changed, none of the cluster's processes is running.
 	Boot string `json:"boot"`
-	// Complete is false until the first `up` has come to its end.
+	// Complete is false until the first `up` has finished.
 	Complete  bool      `json:"complete"`
 	Addresses Addresses `json:"addresses"`
 	// CreatedFolders are mount points that did not exist on the machine before.
 	CreatedFolders []string `json:"createdFolders"`
-	// Sysctls are the machine's own values of settings that a kubelet changes.
+	// Sysctls are the original values of the kernel settings that a kubelet changes.
 	Sysctls map[string]string `json:"sysctls"`
-	// LoopDevices existed before the cluster did.
+	// LoopDevices are the loop devices that existed before the cluster.
 	LoopDevices []string `json:"loopDevices"`
-	// FirewallChains are those of iptables that got a rule for the nodes' packets.
+	// FirewallChains are the iptables chains in which the cluster added a rule for the nodes' traffic.
 	FirewallChains []string `json:"firewallChains"`
-	// FirewallRules named the cluster's links before it did: whoever made them keeps them.
+	// FirewallRules are rules that mentioned the cluster's links before it was created. They are never removed.
 	FirewallRules []string `json:"firewallRules"`
 }
 
-// NewInstance is a fresh random id.
+// NewInstance returns a new random ID.
 func NewInstance() string {
 	id := make([]byte, 12)
-	rand.Read(id) //nolint:errcheck // never fails, by its documentation
+	rand.Read(id) //nolint:errcheck // documented to never fail
 	return hex.EncodeToString(id)
 }
 
-// ErrNoState says that no cluster is recorded in the state folder.
+// ErrNoState means that no cluster is recorded in the state directory.
 var ErrNoState = errors.New("no cluster is recorded")
 
 // Load reads the state of the cluster.
@@ -60,17 +60,18 @@ func (l Layout) Load() (State, error) {
 	return state, nil
 }
 
-// Save replaces the state in one step, so that an interrupted run leaves the old or the new one.
+// Save replaces the state atomically, so that an interrupted run leaves either the old or the new state.
 func (l Layout) Save(state State) error {
 	data, err := json.MarshalIndent(state, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encoding the cluster's state: %w", err)
 	}
-	// It holds no secret, and whoever started the cluster with sudo asks for its kubeconfig without.
+	// The state holds no secret. A user who started the cluster with sudo must be able to run `cluster kubeconfig`
+	// without it.
 	return WriteFile(l.Path("state.json"), append(data, '\n'), 0o644)
 }
 
-// WriteFile replaces a file in one step and makes its folder.
+// WriteFile replaces a file atomically and creates its directory.
 func WriteFile(path string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

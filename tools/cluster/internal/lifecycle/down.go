@@ -14,7 +14,7 @@ import (
 	"bizra.io/cluster/internal/image"
 )
 
-// Down removes the cluster and everything it left on the machine, and says what it looked for.
+// Down removes the cluster and all of its resources from the machine, and prints what it checked.
 func (c *Cluster) Down() error {
 	if os.Geteuid() != 0 {
 		return errors.New("removing the cluster needs root: run this with sudo")
@@ -35,13 +35,13 @@ func (c *Cluster) Down() error {
 		}
 	}
 	if swept != nil || len(left) > 0 {
-		return errors.Join(swept, fmt.Errorf("left on the machine:\n  %s", strings.Join(left, "\n  ")))
+		return errors.Join(swept, fmt.Errorf("these resources could not be removed:\n  %s", strings.Join(left, "\n  ")))
 	}
-	c.progress.say("the cluster is down; nothing left among: %s", strings.Join(kinds, ", "))
+	c.progress.say("the cluster is down; verified that none of these remain: %s", strings.Join(kinds, ", "))
 	return nil
 }
 
-// NodeOff takes a node's power.
+// NodeOff powers off a node.
 func (c *Cluster) NodeOff(index int) error {
 	target, err := c.Node(index)
 	if err != nil {
@@ -54,7 +54,7 @@ func (c *Cluster) NodeOff(index int) error {
 	return nil
 }
 
-// NodeOn gives a node its power back.
+// NodeOn powers on a node.
 func (c *Cluster) NodeOn(ctx context.Context, index int) error {
 	target, err := c.Node(index)
 	if err != nil {
@@ -71,12 +71,12 @@ func (c *Cluster) NodeOn(ctx context.Context, index int) error {
 	if fresh {
 		c.progress.say("%s is on", target.Name())
 	} else {
-		c.progress.say("%s was on already", target.Name())
+		c.progress.say("%s is already on", target.Name())
 	}
 	return nil
 }
 
-// NodeExec replaces this program by a command inside a node.
+// NodeExec replaces this process with a command that runs inside a node.
 func (c *Cluster) NodeExec(index int, command []string) error {
 	target, err := c.Node(index)
 	if err != nil {
@@ -87,11 +87,11 @@ func (c *Cluster) NodeExec(index int, command []string) error {
 		return err
 	}
 	if !record.Alive() {
-		return fmt.Errorf("%s is off; `cluster node-on %d` gives it power", target.Name(), index)
+		return fmt.Errorf("%s is off; start it with `cluster node-on %d`", target.Name(), index)
 	}
 	nsenter, err := exec.LookPath("nsenter")
 	if err != nil {
-		return fmt.Errorf("entering a node needs nsenter, of the package util-linux: %w", err)
+		return fmt.Errorf("entering a node needs nsenter; install util-linux: %w", err)
 	}
 	arguments := append([]string{nsenter, "--target", fmt.Sprint(record.Pid), "--mount", "--uts", "--ipc", "--net", "--pid", "--"},
 		command...)

@@ -1,4 +1,4 @@
-// Package lifecycle is what the commands do: it puts the parts of the cluster together in the right order.
+// Package lifecycle implements the commands. It starts and stops the cluster's components in the right order.
 package lifecycle
 
 import (
@@ -31,7 +31,7 @@ type Cluster struct {
 	progress    progress
 }
 
-// progress prints one line a step, with the seconds since the start.
+// progress prints one line for each step, with the seconds since the start.
 type progress struct {
 	out   io.Writer
 	start time.Time
@@ -44,8 +44,8 @@ func (p progress) say(format string, arguments ...any) {
 	fmt.Fprintf(p.out, "[%5.1fs] %s\n", time.Since(p.start).Seconds(), fmt.Sprintf(format, arguments...))
 }
 
-// New reads the environment and what is recorded of a cluster. Without a record the error is layout.ErrNoState, and the cluster
-// is still good for Up and Down.
+// New reads the environment and the cluster's recorded state. If there is no state, the error is layout.ErrNoState, and
+// the returned cluster can still be used for Up and Down.
 func New(out io.Writer) (*Cluster, error) {
 	place, err := layout.FromEnvironment()
 	if err != nil {
@@ -66,14 +66,14 @@ func (c *Cluster) load() error {
 		return err
 	}
 	c.State = state
-	// A running cluster goes on with the binaries it was started with, as long as they exist.
+	// A running cluster keeps using the binaries it was started with, as long as they exist.
 	if _, err := os.Stat(filepath.Join(state.Bin, "agent")); err == nil {
 		c.Layout.Bin = state.Bin
 	}
 	return nil
 }
 
-// Lock keeps two runs from working on one cluster; the second waits. The kernel frees the lock whatever way a run ends.
+// Lock waits for exclusive access to the cluster. The kernel releases the lock however the process exits.
 func (c *Cluster) Lock() (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(c.Layout.Lock()), 0o755); err != nil {
 		return nil, err
@@ -84,29 +84,29 @@ func (c *Cluster) Lock() (unlock func(), err error) {
 	}
 	err = unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		c.progress.say("another run works on this cluster; waiting for it")
+		c.progress.say("waiting for another command that is changing this cluster")
 		err = unix.Flock(int(file.Fd()), unix.LOCK_EX)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("locking %s: %w", c.Layout.Lock(), err)
 	}
-	// What the other run did must be seen.
+	// Reload the state, which the other command may have changed.
 	if err := c.load(); err != nil && !errors.Is(err, layout.ErrNoState) {
 		c.progress.say("%v", err)
 	}
 	return func() { file.Close() }, nil
 }
 
-// refuseOther protects a cluster of another state folder: names of links and control groups exist once on a machine.
+// refuseOther protects a cluster with another state directory, because link and cgroup names are global to the machine.
 func (c *Cluster) refuseOther() error {
 	owner := network.Owner()
 	if owner == "" || owner == c.Layout.Dir {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(owner, "state.json")); err != nil {
-		return nil // only remains
+		return nil // only leftovers
 	}
-	return fmt.Errorf("a cluster with its state in %s runs on this machine; remove it with `BIZRA_CLUSTER_DIR=%s cluster down`, "+
+	return fmt.Errorf("a cluster with its state in %s is running on this machine; remove it with `BIZRA_CLUSTER_DIR=%s cluster down`, "+
 		"or set BIZRA_CLUSTER_DIR to use it", owner, owner)
 }
 
@@ -114,7 +114,7 @@ func (c *Cluster) controlPlane() controlplane.ControlPlane {
 	return controlplane.ControlPlane{Layout: c.Layout, State: c.State, Hierarchies: c.Hierarchies}
 }
 
-// Node gives control over one node.
+// Node returns a handle to control one node.
 func (c *Cluster) Node(index int) (node.Node, error) {
 	if index < 0 || index >= layout.NodeCount {
 		return node.Node{}, fmt.Errorf("there is no node %d: nodes are 0 to %d", index, layout.NodeCount-1)
@@ -135,7 +135,7 @@ func (c *Cluster) Node(index int) (node.Node, error) {
 	}, nil
 }
 
-// eachNode works on all nodes at once.
+// eachNode runs a function for all nodes concurrently.
 func (c *Cluster) eachNode(work func(node.Node) error) error {
 	failures := make([]error, layout.NodeCount)
 	var group sync.WaitGroup
@@ -163,7 +163,7 @@ func wait(ctx context.Context, patience, pause time.Duration, check func(context
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("after %s: %w", patience, err)
+			return fmt.Errorf("timed out after %s: %w", patience, err)
 		case <-time.After(pause):
 		}
 	}

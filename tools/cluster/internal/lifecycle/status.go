@@ -14,10 +14,10 @@ import (
 	"bizra.io/cluster/internal/node"
 )
 
-// ErrUnhealthy says that a part of the cluster does not work; the report has said which.
-var ErrUnhealthy = errors.New("the cluster is not healthy; `cluster up` heals it")
+// ErrUnhealthy means that a component of the cluster is not working. The status report shows which one.
+var ErrUnhealthy = errors.New("the cluster is not healthy; run `cluster up` to repair it")
 
-// Status prints every part of the cluster and fails if one of them is not well.
+// Status prints every component of the cluster and fails if one is unhealthy.
 func (c *Cluster) Status(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -58,7 +58,7 @@ func (c *Cluster) Status(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if err != nil {
-		fmt.Fprintf(out, "\nthe API server does not answer: %v\n", err)
+		fmt.Fprintf(out, "\nthe API server does not respond: %v\n", err)
 		return ErrUnhealthy
 	}
 	fmt.Fprintf(out, "\nAPI server %s, export KUBECONFIG=%s\n", c.State.Addresses.APIServer(), c.Layout.Kubeconfig())

@@ -23,17 +23,18 @@ import (
 	"bizra.io/cluster/internal/pki"
 )
 
-// Up starts the cluster, or heals what is missing of a running one. A first start that is interrupted leaves nothing.
+// Up starts the cluster, or restarts the stopped components of a running one. If the first start is interrupted, it
+// removes everything that it created.
 func (c *Cluster) Up(ctx context.Context) error {
 	err := c.up(ctx)
 	switch {
 	case err == nil || c.State.Complete || c.State.Instance == "":
 		return err
 	case ctx.Err() != nil:
-		c.progress.say("interrupted: removing what was started")
+		c.progress.say("interrupted; removing the partly started cluster")
 		return errors.Join(err, cleanup.Sweep(c.Layout, c.State, c.Hierarchies))
 	default:
-		c.progress.say("what was started stays, so that its logs can be read; `make demo-down` removes it")
+		c.progress.say("keeping the partly started cluster so that you can read its logs; remove it with `make demo-down`")
 		return err
 	}
 }
@@ -72,7 +73,7 @@ func (c *Cluster) up(ctx context.Context) error {
 	if err := ensure("etcd", "kube-apiserver"); err != nil {
 		return err
 	}
-	// The nodes' containerds start and take their images while the API server comes up; their kubelets wait for it.
+	// The nodes start containerd and load their images while the API server starts. Their kubelets wait for it.
 	archives, err := image.Kept(c.Layout)
 	if err != nil {
 		return err
@@ -125,7 +126,7 @@ func (c *Cluster) up(ctx context.Context) error {
 		}
 	}
 	if started.Load() == 0 {
-		c.progress.say("the cluster was running already")
+		c.progress.say("the cluster is already running")
 	} else {
 		c.progress.say("the cluster is up: %d nodes, DNS and volumes work", layout.NodeCount)
 	}
@@ -133,7 +134,7 @@ func (c *Cluster) up(ctx context.Context) error {
 	return nil
 }
 
-// clearRemains removes what an interrupted run, or a reboot, left.
+// clearRemains removes the leftovers of an interrupted run or a reboot.
 func (c *Cluster) clearRemains() error {
 	reason := ""
 	switch {
@@ -148,7 +149,7 @@ func (c *Cluster) clearRemains() error {
 		}
 		for _, finding := range findings {
 			if len(finding.Left) > 0 {
-				reason = fmt.Sprintf("%s of an earlier cluster are left (%s)", finding.Kind, strings.Join(finding.Left, ", "))
+				reason = fmt.Sprintf("found %s of an earlier cluster (%s)", finding.Kind, strings.Join(finding.Left, ", "))
 				break
 			}
 		}
@@ -156,15 +157,15 @@ func (c *Cluster) clearRemains() error {
 	if reason == "" {
 		return nil
 	}
-	c.progress.say("%s: removing its remains", reason)
+	c.progress.say("%s: removing the leftovers", reason)
 	if err := cleanup.Sweep(c.Layout, c.State, c.Hierarchies); err != nil {
-		return fmt.Errorf("removing the remains of an earlier cluster: %w", err)
+		return fmt.Errorf("removing the leftovers of an earlier cluster: %w", err)
 	}
 	c.State = layout.State{}
 	return nil
 }
 
-// prepare makes everything that is not a process.
+// prepare creates everything except the processes.
 func (c *Cluster) prepare() error {
 	if c.State.Instance == "" {
 		inUse, err := network.InUse()
@@ -179,7 +180,7 @@ func (c *Cluster) prepare() error {
 		if err := machine.Observe(&c.State); err != nil {
 			return err
 		}
-		// Before the first change, so that an interrupted run can be undone.
+		// Record the state before the first change, so that an interrupted run can be undone.
 		if err := os.MkdirAll(c.Layout.Dir, 0o755); err != nil {
 			return err
 		}
@@ -189,24 +190,24 @@ func (c *Cluster) prepare() error {
 		if err := c.Layout.Save(c.State); err != nil {
 			return err
 		}
-		c.progress.say("a new cluster in %s: nodes %s, pods %s, services %s", c.Layout.Dir, addresses.Nodes, addresses.Pods,
+		c.progress.say("creating a cluster in %s: nodes %s, pods %s, services %s", c.Layout.Dir, addresses.Nodes, addresses.Pods,
 			addresses.Services)
 	}
 	if family := os.Getenv(layout.FamilyVariable); family != "" && !c.State.Addresses.IsOf(family) {
-		return fmt.Errorf("the cluster that runs has addresses of another family than %s=%s; remove it first: make demo-down",
+		return fmt.Errorf("the address family of the running cluster does not match %s=%s; remove it first: make demo-down",
 			layout.FamilyVariable, family)
 	}
 	if err := machine.Prepare(c.State); err != nil {
 		return err
 	}
 	if err := pki.WriteCluster(c.Layout, c.State.Addresses); err != nil {
-		return fmt.Errorf("making certificates: %w", err)
+		return fmt.Errorf("creating certificates: %w", err)
 	}
 	if err := c.controlPlane().WriteFiles(); err != nil {
 		return fmt.Errorf("writing configuration: %w", err)
 	}
 	if err := c.keepPauseImage(); err != nil {
-		return fmt.Errorf("making the sandbox image: %w", err)
+		return fmt.Errorf("building the sandbox image: %w", err)
 	}
 	return network.EnsureBridge(c.State.Addresses, c.Layout.Dir)
 }
@@ -227,7 +228,7 @@ func (c *Cluster) keepPauseImage() error {
 	return layout.WriteFile(path, archive, 0o644)
 }
 
-// ensureNode starts a node without power and gives it the images it lacks.
+// ensureNode starts a node if it is off, and loads the images that it lacks.
 func (c *Cluster) ensureNode(ctx context.Context, target node.Node, archives []image.Archive) (fresh bool, err error) {
 	linked := false
 	if target.On() {
@@ -252,8 +253,8 @@ func (c *Cluster) ensureNode(ctx context.Context, target node.Node, archives []i
 	return fresh, nil
 }
 
-// waitForNodes waits until every node is Ready and knows the storage driver, and Pods can be made. For a node that was started by
-// this run (at the time in powered) only a newer word counts.
+// waitForNodes waits until every node is Ready with the storage driver registered, and Pods can be created. For a node
+// that this run started, only a heartbeat after its time in powered counts.
 func (c *Cluster) waitForNodes(ctx context.Context, client *apiclient.Client, powered [layout.NodeCount]time.Time) error {
 	return wait(ctx, 2*time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		nodes, err := client.Nodes(ctx)
@@ -274,15 +275,15 @@ func (c *Cluster) waitForNodes(ctx context.Context, client *apiclient.Client, po
 			case known.Heartbeat.Before(powered[place.Index].Truncate(time.Second)):
 				return fmt.Errorf("%s has not reported since it was started; see %s", place.Name(), place.Log("kubelet"))
 			case !known.Storage:
-				return fmt.Errorf("%s does not know its storage driver; see %s", place.Name(), place.Log("csi-driver"))
+				return fmt.Errorf("the storage driver has not registered on %s; see %s", place.Name(), place.Log("csi-driver"))
 			}
 		}
-		// Without it no Pod is admitted; the controller manager makes it.
+		// No Pod is admitted until the controller manager has created the default ServiceAccount.
 		return client.Exists(ctx, "/api/v1/namespaces/default/serviceaccounts/default")
 	})
 }
 
-// waitForNames asks the cluster's DNS server for the one name that is always there.
+// waitForNames queries the cluster's DNS server for a name that always exists.
 func (c *Cluster) waitForNames(ctx context.Context) error {
 	server := net.JoinHostPort(c.State.Addresses.Bridge().String(), "53")
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -293,12 +294,12 @@ func (c *Cluster) waitForNames(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("the DNS server at %s does not answer (see %s) %w", server, c.Layout.Log("coredns"), err)
+		return fmt.Errorf("the DNS server at %s does not respond (see %s): %w", server, c.Layout.Log("coredns"), err)
 	}
 	return nil
 }
 
-// LoadImage keeps an archive and loads it into every node that has power.
+// LoadImage stores an archive and loads it into every node that is powered on.
 func (c *Cluster) LoadImage(ctx context.Context, path string) error {
 	archive, err := image.Open(path)
 	if err != nil {
@@ -322,12 +323,12 @@ func (c *Cluster) LoadImage(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	c.progress.say("%s: loaded into %d nodes, %d had it, %d are off and get it with their power", strings.Join(archive.Names, ", "),
+	c.progress.say("%s: loaded into %d nodes, %d already had it, %d are off and will load it when they start", strings.Join(archive.Names, ", "),
 		loaded.Load(), layout.NodeCount-loaded.Load()-off.Load(), off.Load())
 	return nil
 }
 
-// LogFolders says where logs are.
+// LogFolders returns the log directories.
 func (c *Cluster) LogFolders() []string {
 	folders := []string{c.Layout.Path("logs")}
 	for _, place := range c.Layout.Nodes() {

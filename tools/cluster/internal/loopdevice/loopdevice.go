@@ -1,5 +1,5 @@
-// Package loopdevice ties volume images to block devices. Every device is attached with the kernel's autoclear flag: it is given
-// back when its last user goes, whether that is an unmount or a whole node that loses its power.
+// Package loopdevice attaches volume images to block devices. Every device has the kernel's autoclear flag, so it is
+// detached when its last user is gone, whether through an unmount or because its node is powered off.
 package loopdevice
 
 import (
@@ -12,19 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Device is a loop device with a file behind it.
+// Device is a loop device with a backing file.
 type Device struct {
 	// Path is /dev/loop<n>.
 	Path string
-	// Backing is the file, as the kernel names it; " (deleted)" is cut off.
+	// Backing is the file's path as the kernel reports it, without the " (deleted)" suffix.
 	Backing string
 }
 
-// attempts bounds the race with others who also ask for a free device.
+// attempts limits the retries when other processes compete for a free device.
 const attempts = 64
 
-// Attach ties the file to a free device. The device stays attached only as long as somebody holds it, so the caller mounts it
-// before closing what it gets.
+// Attach attaches the file to a free device. The device stays attached only while it is in use, so the caller must
+// mount it before closing the returned file.
 func Attach(image string) (*os.File, error) {
 	file, err := os.OpenFile(image, os.O_RDWR, 0)
 	if err != nil {
@@ -33,13 +33,13 @@ func Attach(image string) (*os.File, error) {
 	defer file.Close()
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
-		return nil, fmt.Errorf("this kernel or container offers no loop devices: %w", err)
+		return nil, fmt.Errorf("this kernel or container provides no loop devices: %w", err)
 	}
 	defer control.Close()
 	for range attempts {
 		number, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
 		if err != nil {
-			return nil, fmt.Errorf("asking for a free loop device: %w", err)
+			return nil, fmt.Errorf("requesting a free loop device: %w", err)
 		}
 		device, err := open(number)
 		if err != nil {
@@ -52,15 +52,15 @@ func Attach(image string) (*os.File, error) {
 			return device, nil
 		}
 		device.Close()
-		// Another node was quicker.
+		// Another node took the device first.
 		if !errors.Is(err, unix.EBUSY) {
-			return nil, fmt.Errorf("tying %s to /dev/loop%d: %w", image, number, err)
+			return nil, fmt.Errorf("attaching %s to /dev/loop%d: %w", image, number, err)
 		}
 	}
-	return nil, fmt.Errorf("no loop device for %s: others took every one of %d that were free", image, attempts)
+	return nil, fmt.Errorf("no loop device for %s: other processes took the free device in all %d attempts", image, attempts)
 }
 
-// open also works in a container, whose /dev does not get the devices that the kernel makes on demand.
+// open also works in a container, whose /dev lacks the devices that the kernel creates on demand.
 func open(number int) (*os.File, error) {
 	const major = 7
 	path := fmt.Sprintf("/dev/loop%d", number)
@@ -69,12 +69,12 @@ func open(number int) (*os.File, error) {
 		return device, err
 	}
 	if err := unix.Mknod(path, unix.S_IFBLK|0o660, int(unix.Mkdev(major, uint32(number)))); err != nil && !errors.Is(err, unix.EEXIST) {
-		return nil, fmt.Errorf("making %s: %w", path, err)
+		return nil, fmt.Errorf("creating %s: %w", path, err)
 	}
 	return os.OpenFile(path, os.O_RDWR, 0)
 }
 
-// Refresh makes a device as large as its file has become.
+// Refresh updates a device's size to that of its backing file.
 func Refresh(device string) error {
 	file, err := os.OpenFile(device, os.O_RDWR, 0)
 	if err != nil {
@@ -82,12 +82,12 @@ func Refresh(device string) error {
 	}
 	defer file.Close()
 	if err := unix.IoctlSetInt(int(file.Fd()), unix.LOOP_SET_CAPACITY, 0); err != nil {
-		return fmt.Errorf("growing %s: %w", device, err)
+		return fmt.Errorf("expanding %s: %w", device, err)
 	}
 	return nil
 }
 
-// Detach gives back a device that lost its user without the kernel noticing.
+// Detach detaches an unused device that the kernel did not detach automatically.
 func Detach(device string) error {
 	file, err := os.OpenFile(device, os.O_RDWR, 0)
 	if err != nil {
@@ -120,7 +120,7 @@ func List() ([]Device, error) {
 	return devices, nil
 }
 
-// Below picks the devices whose file lies below a folder.
+// Below returns the devices whose backing file is under a directory.
 func Below(devices []Device, folder string) []Device {
 	var found []Device
 	for _, device := range devices {
@@ -131,7 +131,7 @@ func Below(devices []Device, folder string) []Device {
 	return found
 }
 
-// Nodes names all loop devices of the machine, attached or not.
+// Nodes lists all loop devices of the machine, attached or not.
 func Nodes() []string {
 	paths, _ := filepath.Glob("/sys/block/loop*")
 	names := make([]string, len(paths))
@@ -141,7 +141,7 @@ func Nodes() []string {
 	return names
 }
 
-// Delete removes an unattached device that the kernel made on demand.
+// Delete removes an unattached device that the kernel created on demand.
 func Delete(name string) error {
 	var number uintptr
 	if _, err := fmt.Sscanf(name, "loop%d", &number); err != nil {

@@ -12,15 +12,15 @@ import (
 	"bizra.io/cluster/internal/loopdevice"
 )
 
-// diskBytes is how large the state may grow; the file is sparse.
+// diskBytes is the maximum size of the state. The file is sparse.
 const diskBytes = 64 << 30
 
-// MountDisk puts the state folder on a disk of its own where it would be on an overlay, as in most containers: containerd's images are
-// overlays, and those cannot be upon another one.
+// MountDisk mounts a dedicated file system on the state directory if it is on overlayfs, as in most containers.
+// containerd's images are overlays, which cannot be stacked on another overlay.
 func MountDisk(place layout.Layout) error {
 	var system unix.Statfs_t
 	if err := unix.Statfs(place.Dir, &system); err != nil {
-		return fmt.Errorf("looking at the file system of %s: %w", place.Dir, err)
+		return fmt.Errorf("inspecting the file system of %s: %w", place.Dir, err)
 	}
 	if system.Type != unix.OVERLAYFS_SUPER_MAGIC {
 		return nil
@@ -31,10 +31,10 @@ func MountDisk(place layout.Layout) error {
 	}
 	defer disk.Close()
 	if err := disk.Truncate(diskBytes); err != nil {
-		return fmt.Errorf("making %s: %w", place.Disk(), err)
+		return fmt.Errorf("creating %s: %w", place.Disk(), err)
 	}
 	if output, err := exec.Command("mkfs.xfs", "-q", place.Disk()).CombinedOutput(); err != nil {
-		return fmt.Errorf("making a file system in %s: %w: %s", place.Disk(), err, output)
+		return fmt.Errorf("creating a file system in %s: %w: %s", place.Disk(), err, output)
 	}
 	device, err := loopdevice.Attach(place.Disk())
 	if err != nil {
@@ -47,7 +47,7 @@ func MountDisk(place layout.Layout) error {
 	return nil
 }
 
-// RemoveDisk undoes MountDisk. Without such a disk, what is mounted there is somebody else's.
+// RemoveDisk undoes MountDisk. If the disk image does not exist, any mount there is not the cluster's and is kept.
 func RemoveDisk(place layout.Layout) error {
 	if _, err := os.Stat(place.Disk()); errors.Is(err, os.ErrNotExist) {
 		return nil

@@ -1,5 +1,5 @@
-// Package machine keeps track of what the cluster changes on the machine around it, so that `down` can undo it: mount points,
-// kernel settings, loop devices and firewall rules.
+// Package machine records the cluster's changes to the host machine, so that `down` can undo them: mount points, kernel
+// settings, loop devices and firewall rules.
 package machine
 
 import (
@@ -20,7 +20,7 @@ import (
 	"bizra.io/cluster/internal/loopdevice"
 )
 
-// programs are needed from the machine; packages.txt says which Debian packages bring them.
+// programs must be installed on the machine. packages.txt lists the Debian packages that provide them.
 var programs = []string{"runc", "nft", "iptables", "conntrack", "mkfs.xfs", "xfs_growfs"}
 
 // binaries come from build.sh.
@@ -29,25 +29,26 @@ var binaries = []string{
 	"containerd", "containerd-shim-runc-v2", "ctr", "bridge", "host-local", "loopback", "agent", "pause",
 }
 
-// settings are not per namespace, and a kubelet sets them, or Prepare does.
+// settings are the machine-wide kernel settings that a kubelet or Prepare changes.
 var settings = []string{
 	"vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops", "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes",
 	inotifyInstances,
 }
 
-// inotifyInstances bounds how many watchers a user has, and all nodes' daemons are one user's. Many machines allow 128.
+// inotifyInstances is the per-user limit on inotify instances. The daemons of all nodes run as one user, and many
+// machines allow only 128.
 const (
 	inotifyInstances       = "fs/inotify/max_user_instances"
 	inotifyInstancesNeeded = 1024
 )
 
-// mountPoints are covered in every node.
+// mountPoints are the directories that every node mounts over.
 var mountPoints = []string{"/var/lib/kubelet", "/var/lib/cni", "/var/log"}
 
-// Check says what is missing before anything is started.
+// Check reports missing prerequisites before anything is started.
 func Check(place layout.Layout) error {
 	if os.Geteuid() != 0 {
-		return errors.New("the cluster makes namespaces, links and mounts, and so needs root: run this with sudo")
+		return errors.New("the cluster needs root to create namespaces, links and mounts; run this with sudo")
 	}
 	var missing []string
 	for _, program := range programs {
@@ -56,19 +57,19 @@ func Check(place layout.Layout) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("this machine lacks %s: install the packages named in tools/cluster/packages.txt",
+		return fmt.Errorf("missing programs: %s; install the packages listed in tools/cluster/packages.txt",
 			strings.Join(missing, ", "))
 	}
 	for _, binary := range binaries {
 		if _, err := os.Stat(place.Binary(binary)); err != nil {
-			return fmt.Errorf("no %s in %s: run tools/cluster/build.sh and set BIZRA_CLUSTER_BIN to the folder it prints",
+			return fmt.Errorf("no %s in %s: run tools/cluster/build.sh and set BIZRA_CLUSTER_BIN to the directory it prints",
 				binary, place.Bin)
 		}
 	}
 	return nil
 }
 
-// BootID changes with every start of the machine.
+// BootID returns an ID that changes with every boot.
 func BootID() string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -77,7 +78,7 @@ func BootID() string {
 	return strings.TrimSpace(string(id))
 }
 
-// Observe notes the machine as it is, before the cluster changes it.
+// Observe records the machine's state before the cluster changes it.
 func Observe(state *layout.State) error {
 	state.Boot = BootID()
 	state.Sysctls = map[string]string{}
@@ -105,7 +106,7 @@ func Observe(state *layout.State) error {
 func FirewallRules() []string {
 	var found []string
 	for _, command := range [][]string{{"iptables-save"}, {"nft", "list", "ruleset"}} {
-		// Where the program is missing nobody can have made a rule with it.
+		// If the program is not installed, it cannot have created any rules.
 		text, _ := exec.Command(command[0], command[1:]...).Output()
 		found = append(found, linesWith(string(text), layout.LinkPrefix)...)
 	}
@@ -122,31 +123,32 @@ func linesWith(text, name string) []string {
 	return found
 }
 
-// Prepare makes the changes that Observe foresaw.
+// Prepare makes the changes that Observe planned.
 func Prepare(state layout.State) error {
 	for _, folder := range mountPoints {
 		if err := os.MkdirAll(folder, 0o755); err != nil {
-			return fmt.Errorf("making the mount point %s: %w", folder, err)
+			return fmt.Errorf("creating the mount point %s: %w", folder, err)
 		}
 	}
 	for _, rule := range rules {
 		if slices.Contains(state.FirewallChains, rule.chain) && !rule.exists() {
 			if output, err := rule.iptables("-I").CombinedOutput(); err != nil {
-				return fmt.Errorf("letting packets of the nodes pass the firewall: %w: %s", err, bytes.TrimSpace(output))
+				return fmt.Errorf("adding a firewall rule for the nodes: %w: %s", err, bytes.TrimSpace(output))
 			}
 		}
 	}
 	path := filepath.Join("/proc/sys", inotifyInstances)
 	if allowed, err := strconv.Atoi(state.Sysctls[inotifyInstances]); err == nil && allowed < inotifyInstancesNeeded {
 		if err := os.WriteFile(path, []byte(strconv.Itoa(inotifyInstancesNeeded)), 0o644); err != nil {
-			return fmt.Errorf("allowing more watchers of files: %w", err)
+			return fmt.Errorf("raising the inotify instance limit: %w", err)
 		}
 	}
 	return nil
 }
 
-// rule lets the nodes' packets pass a chain of the machine's firewall: between them, as Docker's rules see bridged packets, and to the
-// control plane, which is on the machine itself.
+// rule allows the nodes' traffic in one chain of the machine's firewall. Traffic between nodes needs a rule because
+// Docker's rules also apply to bridged packets. Traffic to the control plane needs one because it runs on the machine
+// itself.
 type rule struct {
 	chain     string
 	arguments []string
@@ -166,7 +168,7 @@ func (r rule) needed() bool {
 	return err == nil && r.mayDrop(string(output))
 }
 
-// mayDrop reads the chain as `iptables -S` lists it.
+// mayDrop reports whether a chain, in the format of `iptables -S`, can drop packets.
 func (r rule) mayDrop(listed string) bool {
 	return strings.TrimSpace(listed) != "-P "+r.chain+" ACCEPT"
 }
@@ -183,7 +185,7 @@ func Restore(state layout.State) error {
 		}
 	}
 	for _, folder := range state.CreatedFolders {
-		// Not empty means that somebody else uses it by now.
+		// A directory that is not empty is now used by something else.
 		if err := unix.Rmdir(folder); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTEMPTY) {
 			failures = append(failures, fmt.Errorf("removing the mount point %s: %w", folder, err))
 		}
@@ -217,15 +219,15 @@ func deleteLoopDevices(before []string) error {
 	return errors.Join(failures...)
 }
 
-// Size is the number of processors and the memory in MiB.
+// Size returns the number of CPUs and the memory in MiB.
 func Size() (cores, mebibytes int, err error) {
 	var information unix.Sysinfo_t
 	if err := unix.Sysinfo(&information); err != nil {
-		return 0, 0, fmt.Errorf("asking for the machine's memory: %w", err)
+		return 0, 0, fmt.Errorf("reading the machine's memory size: %w", err)
 	}
 	var set unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &set); err != nil {
-		return 0, 0, fmt.Errorf("asking for the machine's processors: %w", err)
+		return 0, 0, fmt.Errorf("reading the machine's CPU count: %w", err)
 	}
 	return set.Count(), int(uint64(information.Totalram) * uint64(information.Unit) >> 20), nil
 }

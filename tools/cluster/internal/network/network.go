@@ -1,5 +1,5 @@
-// Package network builds the cluster's network: a bridge in the root network namespace, a link from it into each node, and the
-// routes to the Pods. Nothing is masqueraded, so every Pod keeps its address wherever it calls.
+// Package network builds the cluster's network: a bridge in the root network namespace, a link from it into each node,
+// and the routes to the Pods. Nothing is masqueraded, so a Pod's source address is always preserved.
 package network
 
 import (
@@ -46,14 +46,14 @@ func InUse() ([]netip.Prefix, error) {
 	return prefixes, nil
 }
 
-// EnsureBridge makes the bridge, with the owner's state folder as its alias.
+// EnsureBridge creates the bridge, with the cluster's state directory as its alias.
 func EnsureBridge(addresses layout.Addresses, owner string) error {
 	bridge, err := netlink.LinkByName(layout.Bridge)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
 		attributes := netlink.NewLinkAttrs()
 		attributes.Name = layout.Bridge
 		if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attributes}); err != nil {
-			return fmt.Errorf("making the bridge %s: %w", layout.Bridge, err)
+			return fmt.Errorf("creating the bridge %s: %w", layout.Bridge, err)
 		}
 		bridge, err = netlink.LinkByName(layout.Bridge)
 	}
@@ -61,13 +61,13 @@ func EnsureBridge(addresses layout.Addresses, owner string) error {
 		return fmt.Errorf("finding the bridge %s: %w", layout.Bridge, err)
 	}
 	if err := netlink.LinkSetAlias(bridge, owner); err != nil {
-		return fmt.Errorf("naming the owner of %s: %w", layout.Bridge, err)
+		return fmt.Errorf("setting the alias of %s: %w", layout.Bridge, err)
 	}
 	return open(bridge, addresses.Bridge(), addresses)
 }
 
-// open brings up a link and gives it an address. IPv6 would otherwise ask for a second whether another has that address, which is not
-// used meanwhile.
+// open brings up a link and assigns an address. It disables IPv6 duplicate address detection, which would make the
+// address unusable for a second.
 func open(link netlink.Link, own netip.Addr, addresses layout.Addresses) error {
 	name := link.Attrs().Name
 	if err := netlink.LinkSetUp(link); err != nil {
@@ -78,12 +78,12 @@ func open(link netlink.Link, own netip.Addr, addresses layout.Addresses) error {
 		address.Flags = unix.IFA_F_NODAD
 	}
 	if err := netlink.AddrReplace(link, address); err != nil {
-		return fmt.Errorf("giving %s the address %s: %w", name, address, err)
+		return fmt.Errorf("assigning %s the address %s: %w", name, address, err)
 	}
 	return nil
 }
 
-// Owner is the state folder of the cluster that has the bridge, or empty if there is no bridge.
+// Owner returns the state directory of the cluster that owns the bridge, or an empty string if there is no bridge.
 func Owner() string {
 	bridge, err := netlink.LinkByName(layout.Bridge)
 	if err != nil {
@@ -92,7 +92,7 @@ func Owner() string {
 	return bridge.Attrs().Alias
 }
 
-// ConnectNode plugs the network namespace of process `pid` into the bridge and routes the node's Pods there.
+// ConnectNode connects the network namespace of process `pid` to the bridge and adds the route to the node's Pods.
 func ConnectNode(node layout.Node, addresses layout.Addresses, pid int) error {
 	bridge, err := netlink.LinkByName(layout.Bridge)
 	if err != nil {
@@ -117,7 +117,7 @@ func ConnectNode(node layout.Node, addresses layout.Addresses, pid int) error {
 	return route(addresses.PodsOf(node.Index), addresses.Node(node.Index))
 }
 
-// Repair plugs the link of a node that has power in again, and says whether there still is one.
+// Repair reconnects the link of a running node, and reports whether the link still exists.
 func Repair(node layout.Node, addresses layout.Addresses) (bool, error) {
 	link, err := netlink.LinkByName(node.Link())
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
@@ -144,7 +144,7 @@ func Repair(node layout.Node, addresses layout.Addresses) (bool, error) {
 func route(destination netip.Prefix, gateway netip.Addr) error {
 	entry := &netlink.Route{Dst: network(destination), Gw: gateway.AsSlice()}
 	if err := netlink.RouteReplace(entry); err != nil {
-		return fmt.Errorf("routing %s by %s: %w", destination, gateway, err)
+		return fmt.Errorf("routing %s via %s: %w", destination, gateway, err)
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func DisconnectNode(node layout.Node, addresses layout.Addresses) error {
 	return RemoveLink(node.Link())
 }
 
-// RemoveLink deletes a link of the root namespace, if it is there.
+// RemoveLink deletes a link in the root namespace, if it exists.
 func RemoveLink(name string) error {
 	link, err := netlink.LinkByName(name)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
@@ -169,14 +169,14 @@ func RemoveLink(name string) error {
 	if err != nil {
 		return fmt.Errorf("finding link %s: %w", name, err)
 	}
-	// A link into a namespace that is just going away may vanish in between.
+	// The link may disappear in the meantime if its peer's namespace is being destroyed.
 	if err := netlink.LinkDel(link); err != nil && !errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("removing link %s: %w", name, err)
 	}
 	return nil
 }
 
-// Links names the cluster's links in the root namespace.
+// Links lists the cluster's links in the root namespace.
 func Links() ([]string, error) {
 	links, err := netlink.LinkList()
 	if err != nil {
@@ -222,9 +222,10 @@ func ConfigureNode(index int, addresses layout.Addresses) error {
 		forwarding, translation = "ipv6/conf/all/forwarding", "ip6tables"
 	}
 	if err := os.WriteFile("/proc/sys/net/"+forwarding, []byte("1"), 0o644); err != nil {
-		return fmt.Errorf("letting the node forward its Pods' packets: %w", err)
+		return fmt.Errorf("enabling IP forwarding on the node: %w", err)
 	}
-	// Without this a reply between two Pods of one node would not be translated back; absent where the kernel has no br_netfilter.
+	// Without this setting, NAT is not reversed for replies between two Pods on one node. It does not exist if the
+	// kernel lacks br_netfilter.
 	_ = os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+translation, []byte("1"), 0o644)
 	return nil
 }

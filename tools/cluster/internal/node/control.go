@@ -19,7 +19,7 @@ import (
 	"bizra.io/cluster/internal/render"
 )
 
-// patience bounds every wait for the kernel or a daemon.
+// patience is the timeout for every wait for the kernel or a daemon.
 const patience = 30 * time.Second
 
 // Node controls one node from outside its namespaces.
@@ -35,13 +35,14 @@ func (n Node) record() string { return n.Layout.Record(n.Name()) }
 // Init is the record of the node's pid 1, as the root namespace sees it.
 func (n Node) Init() (process.Record, error) { return process.Read(n.record()) }
 
-// On says whether the node has power.
+// On reports whether the node is powered on.
 func (n Node) On() bool {
 	record, err := n.Init()
 	return err == nil && record.Alive()
 }
 
-// Start gives the node power: new namespaces, a link, and its daemons. What is left of an earlier life is cleared first.
+// Start powers on the node: it creates new namespaces and a link, and starts the daemons. It first removes the
+// leftovers of the previous run.
 func (n Node) Start() error {
 	if err := n.Stop(); err != nil {
 		return err
@@ -84,13 +85,13 @@ func (n Node) Start() error {
 		return err
 	}
 	if _, err := write.WriteString(startSignal); err != nil {
-		return fmt.Errorf("%s did not wait for its start; see %s: %w", n.Name(), n.Log("init"), err)
+		return fmt.Errorf("%s exited before it received the start signal; see %s: %w", n.Name(), n.Log("init"), err)
 	}
 	return nil
 }
 
-// Stop takes the node's power away: the kernel ends every process, and with them go mounts, network and loop devices. Its disk
-// stays: images, volumes, the kubelet's folder.
+// Stop powers off the node. The kernel kills every process, which releases the mounts, the network and the loop
+// devices. The node's disk is kept: images, volumes and the kubelet's directory.
 func (n Node) Stop() error {
 	record, err := n.Init()
 	if err != nil {
@@ -103,12 +104,12 @@ func (n Node) Stop() error {
 		}
 	}
 	if err := process.KillAll(processes, patience); err != nil {
-		return fmt.Errorf("taking the power of %s: %w", n.Name(), err)
+		return fmt.Errorf("powering off %s: %w", n.Name(), err)
 	}
 	if err := network.DisconnectNode(n.Node.Node, n.State.Addresses); err != nil {
 		return err
 	}
-	// Pod groups of an earlier life would hold up the next kubelet by seconds each.
+	// Each Pod cgroup from the previous run would delay the next kubelet by seconds.
 	if err := cgroup.Remove(n.Hierarchies, n.Cgroup(), patience); err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (n Node) Stop() error {
 	return nil
 }
 
-// releaseVolumes waits for the kernel to give back the loop devices of the unmounted volumes.
+// releaseVolumes waits for the kernel to detach the loop devices of the unmounted volumes.
 func (n Node) releaseVolumes() error {
 	deadline := time.Now().Add(patience)
 	for {
@@ -134,7 +135,7 @@ func (n Node) releaseVolumes() error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s still holds %s after %s; `losetup --list` shows who else uses it", n.Name(), busy[0].Path, patience)
+			return fmt.Errorf("%s still holds %s after %s; `losetup --list` shows what else uses it", n.Name(), busy[0].Path, patience)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -147,7 +148,7 @@ func (n Node) Socket() (string, error) {
 		return "", err
 	}
 	if !record.Alive() {
-		return "", fmt.Errorf("%s is off; `cluster node-on %d` gives it power", n.Name(), n.Index)
+		return "", fmt.Errorf("%s is off; start it with `cluster node-on %d`", n.Name(), n.Index)
 	}
 	return fmt.Sprintf("/proc/%d/root%s", record.Pid, layout.ContainerdSocket), nil
 }
@@ -159,7 +160,7 @@ func (n Node) WaitForContainerd(ctx context.Context) error {
 	for {
 		socket, err := n.Socket()
 		if err != nil {
-			return fmt.Errorf("%s ended while it was being set up; see %s", n.Name(), n.Log("init"))
+			return fmt.Errorf("%s exited during setup; see %s", n.Name(), n.Log("init"))
 		}
 		connection, err := net.Dial("unix", socket)
 		if err == nil {
@@ -167,7 +168,7 @@ func (n Node) WaitForContainerd(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("containerd of %s does not listen after %s; see %s and %s", n.Name(), patience, n.Log("init"), n.Log("containerd"))
+			return fmt.Errorf("containerd on %s is not listening after %s; see %s and %s", n.Name(), patience, n.Log("init"), n.Log("containerd"))
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

@@ -1,6 +1,6 @@
-// Package node runs one Kubernetes node: a set of namespaces of its own (mounts, host name, IPC, network, processes) on the
-// machine's file system. Pid 1 of the node is this program again, as `cluster node-init`: it prepares the mounts and the network,
-// starts the node's daemons, starts them again when they end, and reaps orphans.
+// Package node runs one Kubernetes node as a set of namespaces (mount, UTS, IPC, network and PID) on the machine's file
+// system. PID 1 of the node is this binary, run as `cluster node-init`. It prepares the mounts and the network, starts
+// the node's daemons, restarts them when they exit, and reaps orphans.
 package node
 
 import (
@@ -24,12 +24,12 @@ import (
 // InitCommand is the hidden sub-command that a node's pid 1 runs.
 const InitCommand = "node-init"
 
-// startSignal tells pid 1 that its link and control groups are in place. A closed pipe without it means that whoever started the
-// node has died, and the node ends.
+// startSignal tells PID 1 that its link and cgroups are ready. If the pipe closes without it, the parent process has
+// died, and the node exits.
 const startSignal = "start\n"
 
-// apiServerPatience bounds how long a kubelet is held back while there is no API server: it would only use processor time that the
-// API server needs for its own start.
+// apiServerPatience limits how long the kubelet's start is delayed while the API server is not ready. Starting earlier
+// would only take CPU time from the API server's own startup.
 const apiServerPatience = time.Minute
 
 // Init is pid 1 of a node; it returns only if the node cannot be set up.
@@ -44,7 +44,7 @@ func Init(arguments []string) error {
 	node := layout.Layout{Dir: arguments[0], Bin: arguments[1]}.Node(index)
 	signal, err := io.ReadAll(os.NewFile(3, "start"))
 	if err != nil || string(signal) != startSignal {
-		return errors.New("the program that started this node ended before the node was connected")
+		return errors.New("the process that started this node exited before the node was connected")
 	}
 	state, err := node.Layout.Load()
 	if err != nil {
@@ -67,10 +67,10 @@ func Init(arguments []string) error {
 	return nil
 }
 
-// mount gives the node its own view of the folders in which every kubelet and containerd keep their things, so that all nodes can
-// use the usual paths. All of it vanishes with the namespace.
+// mount gives the node private copies of the kubelet and containerd directories, so that all nodes can use the standard
+// paths. The mounts disappear with the namespace.
 func mount(node layout.Node) error {
-	// Whatever the machine's propagation is, nothing mounted here may be seen outside.
+	// Mounts must not propagate out of the node, whatever the machine's propagation setting is.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("separating the node's mounts: %w", err)
 	}
@@ -92,7 +92,7 @@ func mount(node layout.Node) error {
 			return err
 		}
 		if err := unix.Mount(own, target, "", unix.MS_BIND, ""); err != nil {
-			return fmt.Errorf("putting %s over %s: %w", own, target, err)
+			return fmt.Errorf("mounting %s over %s: %w", own, target, err)
 		}
 	}
 	// The kubelet's mounts must reach the containers.
@@ -102,7 +102,8 @@ func mount(node layout.Node) error {
 	return nil
 }
 
-// removeStaleSockets clears what a node that lost its power left behind: the kubelet would wait for plugins that are not there.
+// removeStaleSockets removes the sockets left by a power-off. Otherwise the kubelet would wait for plugins that are not
+// running.
 func removeStaleSockets() {
 	for _, pattern := range []string{"/var/lib/kubelet/plugins_registry/*", "/var/lib/kubelet/plugins/*/*.sock"} {
 		stale, _ := filepath.Glob(pattern)
@@ -155,5 +156,5 @@ func waitForAPIServer(node layout.Node, state layout.State) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	fmt.Printf("going on without an API server: %v\n", errors.Join(err, ctx.Err()))
+	fmt.Printf("continuing without an API server: %v\n", errors.Join(err, ctx.Err()))
 }

@@ -14,14 +14,14 @@ import (
 	"bizra.io/cluster/internal/layout"
 )
 
-// restartDelay is what a service manager would wait.
+// restartDelay is the delay before a daemon is restarted, as under a service manager.
 const restartDelay = time.Second
 
-// supervisor starts daemons and reaps every child: its own, and the orphans that the kernel hands to pid 1, such as the shims of
-// containers.
+// supervisor starts daemons and reaps every child, including the orphans that the kernel reparents to PID 1, such as
+// container shims.
 type supervisor struct {
 	node layout.Node
-	// mutex is held while a child is made, so that its end cannot be seen before it is known.
+	// mutex is held while a child starts, so that the reaper cannot see it exit before it is recorded.
 	mutex   sync.Mutex
 	running map[int]daemon
 }
@@ -67,7 +67,7 @@ func (s *supervisor) fork(d daemon) (int, error) {
 		return 0, err
 	}
 	defer null.Close()
-	// Not os/exec: its own wait for the child would race with the reaper's.
+	// Avoid os/exec, whose wait for the child would race with the reaper's.
 	process, err := os.StartProcess(d.arguments[0], d.arguments, &os.ProcAttr{
 		Dir: "/", Env: os.Environ(), Files: []*os.File{null, log, log}, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
@@ -94,7 +94,7 @@ func (s *supervisor) reap() {
 		delete(s.running, pid)
 		s.mutex.Unlock()
 		if known {
-			fmt.Printf("%s (process %d of the node) ended with status %d, signal %d; starting it again\n",
+			fmt.Printf("%s (process %d of the node) exited with status %d, signal %d; restarting it\n",
 				d.name, pid, status.ExitStatus(), status.Signal())
 			time.AfterFunc(restartDelay, func() { s.launch(d) })
 		}

@@ -7,10 +7,10 @@ import (
 	"bizra.io/cluster/internal/layout"
 )
 
-// WriteCluster makes every key and certificate the cluster needs, once: with them on disk it does nothing, since a running
-// cluster trusts the old ones.
+// WriteCluster creates every key and certificate that the cluster needs. It does nothing if they exist, because a
+// running cluster trusts them.
 func WriteCluster(place layout.Layout, addresses layout.Addresses) error {
-	// Written last, so its presence says that all the others are there.
+	// This file is written last, so if it exists, all the others do.
 	if _, err := os.Stat(place.Certificate("ca")); err == nil {
 		return nil
 	}

@@ -1,5 +1,5 @@
-// Package pki makes the certificates of the test cluster: one authority for clients and servers, one for the API server's
-// front-proxy requests, and the key that signs service-account tokens.
+// Package pki creates the certificates of the test cluster: one CA for clients and servers, one CA for the API server's
+// front-proxy requests, and the key that signs service account tokens.
 package pki
 
 import (
@@ -24,14 +24,14 @@ type Pair struct {
 	Certificate, Key []byte
 }
 
-// Authority signs certificates.
+// Authority is a CA that signs certificates.
 type Authority struct {
 	Pair
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
 
-// NewAuthority makes a self-signed authority.
+// NewAuthority creates a self-signed CA.
 func NewAuthority(name string) (*Authority, error) {
 	template, err := template(pkix.Name{CommonName: name})
 	if err != nil {
@@ -42,15 +42,15 @@ func NewAuthority(name string) (*Authority, error) {
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign | x509.KeyUsageDigitalSignature
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("making a key for the authority %s: %w", name, err)
+		return nil, fmt.Errorf("generating a key for the CA %s: %w", name, err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("signing the authority %s: %w", name, err)
+		return nil, fmt.Errorf("signing the CA %s: %w", name, err)
 	}
 	certificate, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("reading back the authority %s: %w", name, err)
+		return nil, fmt.Errorf("reading back the CA %s: %w", name, err)
 	}
 	pair, err := encode(der, key)
 	if err != nil {
@@ -59,15 +59,15 @@ func NewAuthority(name string) (*Authority, error) {
 	return &Authority{Pair: pair, certificate: certificate, key: key}, nil
 }
 
-// Request is what a certificate shall say.
+// Request describes the certificate to issue.
 type Request struct {
-	// User becomes the common name and Group the organisation: the user and group of Kubernetes' authorizers.
+	// User becomes the common name and Group the organization. Kubernetes authorizes them as the user and the group.
 	User, Group string
 	Names       []string
 	Addresses   []netip.Addr
 }
 
-// Issue makes a certificate good for clients, and for servers if it has names or addresses.
+// Issue creates a client certificate, which is also a server certificate if it has names or addresses.
 func (a *Authority) Issue(request Request) (Pair, error) {
 	subject := pkix.Name{CommonName: request.User}
 	if request.Group != "" {
@@ -88,7 +88,7 @@ func (a *Authority) Issue(request Request) (Pair, error) {
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return Pair{}, fmt.Errorf("making a key for %s: %w", request.User, err)
+		return Pair{}, fmt.Errorf("generating a key for %s: %w", request.User, err)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, key.Public(), a.key)
 	if err != nil {
@@ -97,11 +97,11 @@ func (a *Authority) Issue(request Request) (Pair, error) {
 	return encode(der, key)
 }
 
-// NewSigner makes a bare key pair: Certificate is the public key.
+// NewSigner creates a key pair without a certificate. The Certificate field holds the public key.
 func NewSigner() (Pair, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return Pair{}, fmt.Errorf("making a signing key: %w", err)
+		return Pair{}, fmt.Errorf("generating a signing key: %w", err)
 	}
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
@@ -118,13 +118,13 @@ func NewSigner() (Pair, error) {
 func template(subject pkix.Name) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, fmt.Errorf("making a serial number: %w", err)
+		return nil, fmt.Errorf("generating a serial number: %w", err)
 	}
 	now := time.Now()
 	return &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      subject,
-		// A clock that is set back by a little must not make the cluster's certificates invalid.
+		// Backdate the certificate, so that a small clock correction does not invalidate it.
 		NotBefore: now.Add(-time.Hour),
 		NotAfter:  now.Add(lifetime),
 	}, nil

@@ -52,10 +52,10 @@ func TestClusterCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(readFile(t, place.Certificate("ca"))) != string(authority) {
-		t.Error("the authority was made anew")
+		t.Error("the CA was regenerated")
 	}
 	if information, err := os.Stat(place.Key("admin")); err != nil || information.Mode().Perm() != 0o600 {
-		t.Errorf("private keys are for root only: %v, %v", information.Mode(), err)
+		t.Errorf("private keys must be readable only by root: %v, %v", information.Mode(), err)
 	}
 }
 

@@ -32,20 +32,20 @@ func TestARecycledPidIsNeverKilled(t *testing.T) {
 	}
 	other := Record{Pid: record.Pid, Started: record.Started + 1}
 	if other.Alive() {
-		t.Error("another start time is another process")
+		t.Error("a record with a different start time must not match")
 	}
 	if err := other.Kill(); err != nil {
 		t.Error(err)
 	}
 	time.Sleep(20 * time.Millisecond)
 	if !record.Alive() {
-		t.Fatal("the process was killed by a record that is not its own")
+		t.Fatal("the process was killed through another process's record")
 	}
 	if err := KillAll([]Record{record, {}}, time.Second); err != nil {
 		t.Error(err)
 	}
 	if record.Alive() {
-		t.Error("the process lives on")
+		t.Error("the process is still running")
 	}
 	_ = child.Wait()
 }
@@ -53,7 +53,7 @@ func TestARecycledPidIsNeverKilled(t *testing.T) {
 func TestRecordsAreReadBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "folder", "record")
 	if record, err := Read(path); err != nil || record.Alive() {
-		t.Errorf("no file is no process: %v, %v", record, err)
+		t.Errorf("a missing file must give an empty record: %v, %v", record, err)
 	}
 	own, err := RecordOf(os.Getpid())
 	if err != nil {
@@ -66,7 +66,7 @@ func TestRecordsAreReadBack(t *testing.T) {
 		t.Errorf("wrote %v, read %v, %v", own, read, err)
 	}
 	if err := own.Kill(); err != nil {
-		t.Errorf("a process does not kill itself: %v", err)
+		t.Errorf("a process must not kill itself: %v", err)
 	}
 }
 
@@ -81,6 +81,6 @@ func TestTheMarkIsAWholeVariable(t *testing.T) {
 		}
 	}
 	if Marked("") != nil {
-		t.Error("without an id nothing is marked")
+		t.Error("an empty ID must match no process")
 	}
 }

@@ -1,5 +1,5 @@
-// Package process starts the long-running programs of the cluster, remembers them, and ends exactly those. A pid alone may belong
-// to somebody else after a while, so a record is the pid and the time at which the kernel started that process.
+// Package process starts the cluster's daemons, records them, and kills exactly those. PIDs are reused, so a record
+// holds both the PID and the process's start time.
 package process
 
 import (
@@ -16,7 +16,7 @@ import (
 	"bizra.io/cluster/internal/layout"
 )
 
-// Record names one process for as long as the machine is up.
+// Record identifies one process until the machine reboots.
 type Record struct {
 	Pid int
 	// Started is in clock ticks since boot, field 22 of /proc/<pid>/stat.
@@ -31,7 +31,8 @@ type Status struct {
 	Started uint64
 }
 
-// ParseStatus reads a line of /proc/<pid>/stat. The name stands in parentheses and may itself hold parentheses and blanks.
+// ParseStatus parses a line of /proc/<pid>/stat. The name is in parentheses and may itself contain parentheses and
+// spaces.
 func ParseStatus(line string) (Status, error) {
 	open, closed := strings.IndexByte(line, '('), strings.LastIndexByte(line, ')')
 	if open < 0 || closed < open {
@@ -61,11 +62,11 @@ func StatusOf(pid int) (Status, error) {
 	return ParseStatus(string(data))
 }
 
-// RecordOf makes a record of a living process.
+// RecordOf returns the record of a running process.
 func RecordOf(pid int) (Record, error) {
 	status, err := StatusOf(pid)
 	if err != nil {
-		return Record{}, fmt.Errorf("process %d is gone: %w", pid, err)
+		return Record{}, fmt.Errorf("process %d has exited: %w", pid, err)
 	}
 	return Record{Pid: pid, Started: status.Started}, nil
 }
@@ -86,12 +87,12 @@ func Read(path string) (Record, error) {
 	return record, nil
 }
 
-// Write keeps the record in a file.
+// Write saves the record to a file.
 func (r Record) Write(path string) error {
 	return layout.WriteFile(path, fmt.Appendf(nil, "%d %d\n", r.Pid, r.Started), 0o644)
 }
 
-// Alive says whether the very process still runs; one that is only waiting to be reaped does not.
+// Alive reports whether this exact process is still running. A zombie is not alive.
 func (r Record) Alive() bool {
 	if r.Pid <= 1 {
 		return false
@@ -100,8 +101,8 @@ func (r Record) Alive() bool {
 	return err == nil && status.Started == r.Started && status.State != 'Z' && status.State != 'X'
 }
 
-// WaitReaped waits until ended processes have also left the process table. That is up to their parent, by now the machine's init,
-// and some look for dead children only every few seconds; so running out of patience is no failure.
+// WaitReaped waits until exited processes have left the process table. That depends on their parent, which is now the
+// machine's init. Some init programs reap only every few seconds, so a timeout is not an error.
 func WaitReaped(records []Record, patience time.Duration) {
 	deadline := time.Now().Add(patience)
 	for _, record := range records {
@@ -115,8 +116,8 @@ func WaitReaped(records []Record, patience time.Duration) {
 	}
 }
 
-// Kill ends the process at once. The pidfd is opened before the start time is compared, so that the pid cannot change hands
-// between the check and the signal.
+// Kill kills the process immediately. It opens the pidfd before it compares the start time, so that the PID cannot be
+// reused between the check and the signal.
 func (r Record) Kill() error {
 	if r.Pid <= 1 || r.Pid == os.Getpid() {
 		return nil
@@ -133,12 +134,12 @@ func (r Record) Kill() error {
 		return nil
 	}
 	if err := unix.PidfdSendSignal(descriptor, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("ending process %d: %w", r.Pid, err)
+		return fmt.Errorf("killing process %d: %w", r.Pid, err)
 	}
 	return nil
 }
 
-// KillAll ends processes together and waits until they are gone.
+// KillAll kills all the processes and waits until they have exited.
 func KillAll(records []Record, patience time.Duration) error {
 	var failures []error
 	for _, record := range records {
@@ -148,7 +149,7 @@ func KillAll(records []Record, patience time.Duration) error {
 	for _, record := range records {
 		for record.Alive() {
 			if time.Now().After(deadline) {
-				failures = append(failures, fmt.Errorf("process %d does not end; `cat /proc/%d/stack` may say what it waits for",
+				failures = append(failures, fmt.Errorf("process %d did not exit; `cat /proc/%d/stack` may show what it is waiting for",
 					record.Pid, record.Pid))
 				break
 			}

@@ -24,7 +24,7 @@ type Command struct {
 	Inherited []*os.File
 }
 
-// Start runs the command in a session of its own and returns its record; the caller keeps it.
+// Start runs the command in a new session and returns its record, which the caller must save.
 func Start(command Command) (Record, error) {
 	if err := os.MkdirAll(filepath.Dir(command.Log), 0o755); err != nil {
 		return Record{}, err
@@ -45,12 +45,13 @@ func Start(command Command) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	// Reaped here if it ends while this program still runs; otherwise init does it.
-	go process.Wait() //nolint:errcheck // its log says why it ended
+	// Reap the process if it exits while this program is still running. Otherwise init reaps it.
+	go process.Wait() //nolint:errcheck // its log shows why it exited
 	return record, nil
 }
 
-// Environment is what every process of the cluster gets; nothing of the caller's leaks in, above all no proxy settings.
+// Environment returns the environment of every cluster process. Nothing is inherited from the caller, in particular no
+// proxy settings.
 func Environment(place layout.Layout, instance string) []string {
 	return []string{
 		"PATH=" + place.Bin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
@@ -59,8 +60,8 @@ func Environment(place layout.Layout, instance string) []string {
 	}
 }
 
-// Marked finds every living process that carries the id of a cluster in its environment: also those that an interrupted run
-// started and had no time to record.
+// Marked finds every running process that has a cluster's ID in its environment, including those that an interrupted
+// run started but did not record.
 func Marked(instance string) []Record {
 	if instance == "" {
 		return nil
@@ -79,7 +80,7 @@ func Marked(instance string) []Record {
 	return found
 }
 
-// HasVariable looks for an assignment in a block of NUL-ended ones.
+// HasVariable searches a block of NUL-terminated assignments for one assignment.
 func HasVariable(environment, assignment []byte) bool {
 	for _, entry := range bytes.Split(environment, []byte{0}) {
 		if bytes.Equal(entry, assignment) {
@@ -104,8 +105,8 @@ func All() []int {
 	return pids
 }
 
-// Children lists the processes whose parent is `parent`, by program name; the last field of a multi-call program's command line
-// that is not a flag is not looked at, so callers compare arguments.
+// Children returns the command lines of the processes whose parent is `parent`, by PID. It does not interpret the
+// subcommand of a multi-call binary, so callers compare the arguments.
 func Children(parent int) map[int][]string {
 	children := map[int][]string{}
 	for _, pid := range All() {

@@ -1,4 +1,4 @@
-// Package render writes the configuration files of the cluster's programs from the layout. It only computes text.
+// Package render generates the configuration files of the cluster's components from the layout.
 package render
 
 import (
@@ -16,13 +16,14 @@ var files embed.FS
 
 var templates = template.Must(template.New("").Option("missingkey=error").ParseFS(files, "templates/*"))
 
-// Node is what the files of a node are made from.
+// Node holds the template inputs for one node's files.
 type Node struct {
 	layout.Node
 	Addresses layout.Addresses
-	// Runc is the path of the program that makes containers.
+	// Runc is the path of the container runtime.
 	Runc string
-	// ReservedMillicores and ReservedMebibytes are kept from the scheduler, so that five nodes do not promise the machine five times.
+	// ReservedMillicores and ReservedMebibytes are withheld from the scheduler, so that the five nodes do not each
+	// offer the whole machine.
 	ReservedMillicores, ReservedMebibytes int
 }
 
@@ -55,7 +56,7 @@ func (n Node) PodRange() string { return n.Addresses.PodsOf(n.Index).String() }
 // Address is the node's own address.
 func (n Node) Address() string { return n.Addresses.Node(n.Index).String() }
 
-// Write renders all files of the node into its folder.
+// Write renders all files of the node into its directory.
 func (n Node) Write() error {
 	for path, make := range map[string]func() ([]byte, error){
 		n.Path("containerd.toml"):      n.Containerd,
@@ -81,7 +82,7 @@ func Corefile(place layout.Layout, addresses layout.Addresses) ([]byte, error) {
 	})
 }
 
-// Kubeconfig renders a kubeconfig with everything inside.
+// Kubeconfig renders a kubeconfig with embedded certificates and key.
 func Kubeconfig(server string, authority, certificate, key []byte) ([]byte, error) {
 	encode := base64.StdEncoding.EncodeToString
 	return execute("kubeconfig", map[string]string{
@@ -89,10 +90,10 @@ func Kubeconfig(server string, authority, certificate, key []byte) ([]byte, erro
 	})
 }
 
-// Reserve computes what a node must keep back of a machine, so that the nodes together promise about as much as there is: a
-// core to each (tests ask for more processor time than they use), and an equal share of the memory after 3 GiB for the cluster's
-// own processes. Each offers what a validator asks for, even where they then promise more than there is: a small network uses a
-// quarter of it.
+// Reserve computes the resources that each node withholds, so that the nodes together offer about the machine's
+// capacity. Each node offers one core (tests request more CPU than they use) and an equal share of the memory that
+// remains after 3 GiB for the cluster's own processes. Each offers at least a validator's memory request, even if that
+// overcommits the machine, because a small network uses a quarter of its request.
 func Reserve(cores, mebibytes int) (millicoresKept, mebibytesKept int) {
 	const ownMebibytes, validatorMebibytes = 3072, 1536
 	share := max(validatorMebibytes, (mebibytes-ownMebibytes)/layout.NodeCount)
