@@ -37,8 +37,8 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         pairs.push(pair);
     }
     let line = |what: &str, figure: fn(&Run) -> f64| {
-        let figures: Vec<_> = pairs.iter().map(|pair| pair.each_ref().map(figure)).collect();
-        println!("  {what}: {}", difference(&figures));
+        let results: Vec<_> = pairs.iter().map(|pair| pair.each_ref().map(figure)).collect();
+        println!("  {what}: {}", difference(&results));
     };
     line("processor time of validators", Run::cpu_per_transaction);
     line("bytes written", Run::bytes_per_transaction);
@@ -49,9 +49,9 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
 /// Measures one run of each build, on new networks.
 fn measure(arguments: &Arguments, mode: Mode, nodes: [&Path; 2]) -> Result<[Run; 2], BenchError> {
     let &Arguments { accounts, base_port, rate, duration, .. } = arguments;
-    let folder = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error));
-    let folders = [folder()?, folder()?];
-    let start = |side: usize, port| Devnet::start(nodes[side], accounts, port, mode, folders[side].path());
+    let directory = || tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error));
+    let directories = [directory()?, directory()?];
+    let start = |side: usize, port| Devnet::start(nodes[side], accounts, port, mode, directories[side].path());
     let networks = [start(0, base_port)?, start(1, base_port + PORTS_APART)?];
     let both = |rate, seconds| {
         let run = |side: usize| Run::measure(&arguments.node, &networks[side], accounts, rate, seconds);

@@ -18,7 +18,7 @@ const GRPC: u16 = 1;
 const MONITORING: u16 = 4;
 
 /// Timeout for the validators to become ready.
-const START: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running devnet; stopped when dropped.
 pub(crate) struct Devnet {
@@ -32,7 +32,7 @@ impl Devnet {
         accounts: u32,
         base_port: u16,
         mode: Mode,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Self, BenchError> {
         let mut command = Command::new(node);
         command.args(["devnet", "--validators", &VALIDATORS.to_string(), "--accounts", &accounts.to_string()]);
@@ -41,7 +41,7 @@ impl Devnet {
         }
         let child = command
             .args(["--stop-on-stdin-close", "--base-port", &base_port.to_string(), "--dir"])
-            .arg(folder)
+            .arg(directory)
             // The pipe closes when this process exits for any reason, which stops the devnet.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -49,10 +49,10 @@ impl Devnet {
             .spawn()
             .map_err(|error| BenchError::Io(node.display().to_string(), error))?;
         let mut network = Self { child, base_port };
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         while !network.is_ready() {
             if Instant::now() > deadline || network.child.try_wait().is_ok_and(|status| status.is_some()) {
-                let log = std::fs::read_to_string(folder.join("v0").join("node.log")).unwrap_or_default();
+                let log = std::fs::read_to_string(directory.join("v0").join("node.log")).unwrap_or_default();
                 return Err(BenchError::Network(format!("the validators did not become ready\n{log}")));
             }
             std::thread::sleep(Duration::from_millis(200));

@@ -13,11 +13,11 @@ use crate::devnet::{Devnet, VALIDATORS};
 use crate::usage::{Usage, Watch};
 
 /// Prefix of the line that `load` prints when it has finished signing and starts its clock.
-const STARTS: &str = "submitting";
+const START_MARKER: &str = "submitting";
 
 /// Prefix of the line that `peer-load` prints when no more responses are due. It then reads the blocks, which is not
 /// part of the run.
-const ENDS: &str = "drained";
+const END_MARKER: &str = "drained";
 
 /// Maximum seconds of load that are signed in advance: 150 MiB at 10,000 transactions per second.
 const SIGNED_AHEAD_MAX: u32 = 60;
@@ -28,23 +28,23 @@ pub(crate) const APPLIED_SHARE_MIN: f64 = 0.999;
 /// The results and resource usage of one run.
 pub(crate) struct Run {
     pub(crate) rate: u32,
-    pub(crate) figures: Value,
+    pub(crate) results: Value,
     pub(crate) usage: Usage,
     /// CPU seconds used by the load generator, or `None` if they were not measured.
     pub(crate) load_cpu_seconds: Option<f64>,
 }
 
 /// A child process that is killed when dropped.
-pub(crate) struct Stopped(pub(crate) Child);
+pub(crate) struct KillOnDrop(pub(crate) Child);
 
-impl Stopped {
+impl KillOnDrop {
     /// Waits for the process to exit.
     pub(crate) fn wait(mut self) -> std::io::Result<ExitStatus> {
         self.0.wait()
     }
 }
 
-impl Drop for Stopped {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // Both calls fail if the process has already exited.
         let _ = self.0.kill();
@@ -80,37 +80,37 @@ impl Run {
     ) -> Result<Self, BenchError> {
         let name = command.get_program().display().to_string();
         let failed = |error| BenchError::Io(name.clone(), error);
-        let mut load = Stopped(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?);
-        let mut complaints = String::new();
-        let mut words =
+        let mut load = KillOnDrop(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?);
+        let mut stderr_text = String::new();
+        let mut stderr_reader =
             BufReader::new(load.0.stderr.take().ok_or_else(|| BenchError::Load("stderr is not piped".to_owned()))?);
         // Reading accounts and signing is not part of the run.
-        let mut until = |said: &str| {
-            while !complaints.lines().last().is_some_and(|line| line.starts_with(said)) {
-                if words.read_line(&mut complaints)? == 0 {
+        let mut until = |prefix: &str| {
+            while !stderr_text.lines().last().is_some_and(|line| line.starts_with(prefix)) {
+                if stderr_reader.read_line(&mut stderr_text)? == 0 {
                     break;
                 }
             }
             Ok(())
         };
-        until(STARTS).map_err(failed)?;
+        until(START_MARKER).map_err(failed)?;
         let load_cpu = || cpu_seconds(load.0.id());
         let (watch, load_cpu_before) = (watch()?, load_cpu());
-        until(ENDS).map_err(failed)?;
+        until(END_MARKER).map_err(failed)?;
         let (usage, load_cpu_seconds) =
             (watch.finish()?, load_cpu().zip(load_cpu_before).map(|(after, before)| after - before));
-        words.read_to_string(&mut complaints).map_err(failed)?;
+        stderr_reader.read_to_string(&mut stderr_text).map_err(failed)?;
         let mut output = String::new();
         if let Some(mut printed) = load.0.stdout.take() {
             printed.read_to_string(&mut output).map_err(failed)?;
         }
         load.wait().map_err(failed)?;
-        let figures = serde_json::from_str(&output).map_err(|_| BenchError::Load(complaints))?;
-        Ok(Self { rate, figures, usage, load_cpu_seconds })
+        let results = serde_json::from_str(&output).map_err(|_| BenchError::Load(stderr_text))?;
+        Ok(Self { rate, results, usage, load_cpu_seconds })
     }
 
     pub(crate) fn number(&self, pointer: &str) -> f64 {
-        self.figures.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
+        self.results.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
     /// Share of the offered transactions that changed the ledger.
@@ -166,7 +166,7 @@ impl Run {
             "rate": self.rate,
             "keptUp": self.kept_up(),
             "appliedShare": self.applied_share(),
-            "load": self.figures,
+            "load": self.results,
             "loadCpuMicrosecondsPerTransaction": self.load_cpu_per_transaction(),
             "validators": {
                 "cpuSeconds": self.usage.cpu_seconds,

@@ -147,11 +147,12 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     print_header();
     let (mut runs, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for index in 1..=arguments.runs {
-        let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
+        let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
         if mode == Mode::Signed {
             checks.push(bizra_signature_cost::measure().map_err(BenchError::Signatures)?);
         }
-        let mut network = Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, folder.path())?;
+        let mut network =
+            Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, directory.path())?;
         let measure = |rate, seconds| Run::measure(&arguments.node, &network, arguments.accounts, rate, seconds);
         // Warm up caches and connections. This run is not reported.
         measure(arguments.rate.min(1_000), 5)?;
@@ -233,10 +234,10 @@ fn spreads(runs: &[Run]) -> Value {
     })
 }
 
-fn write(folder: &Path, name: &str, document: &Value) -> Result<(), BenchError> {
-    let path = folder.join(format!("{name}.json"));
+fn write(directory: &Path, name: &str, document: &Value) -> Result<(), BenchError> {
+    let path = directory.join(format!("{name}.json"));
     let text = format!("{document:#}\n");
-    std::fs::create_dir_all(folder)
+    std::fs::create_dir_all(directory)
         .and_then(|()| std::fs::write(&path, text))
         .map_err(|error| BenchError::Io(path.display().to_string(), error))?;
     println!("  written to {}", path.display());

@@ -50,7 +50,7 @@ pub(crate) fn spread(runs: &[Run], figure: impl Fn(&Run) -> f64) -> (f64, f64) {
 /// Compares the worst run with the targets. `check` is `None` if signatures are not verified.
 pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     let line = |met: bool, what: &str, (least, most): (f64, f64), unit: &str, aim: &str| {
-        println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", word(met), runs.len());
+        println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", label(met), runs.len());
     };
     let share = spread(runs, |run| run.applied_share() * 100.0);
     line(share.0 >= APPLIED_SHARE_MIN * 100.0, "finalised", share, " %", "at least 99.9 %");
@@ -88,11 +88,11 @@ pub(crate) fn print_cost_near_saturation(run: &Run, check: CheckCost) {
     let [checks, own] = [check.zebra, check.node].map(|unit| run.cpu_per_transaction() / unit);
     println!(
         "  {} the same at {} a second: {checks:.2}, aim at most {CHECKS_NEAR_SATURATION_MAX}; in the node's own checks {own:.2}",
-        word(checks <= CHECKS_NEAR_SATURATION_MAX),
+        label(checks <= CHECKS_NEAR_SATURATION_MAX),
         run.rate
     );
 }
 
-fn word(met: bool) -> &'static str {
+fn label(met: bool) -> &'static str {
     if met { "met   " } else { "missed" }
 }

@@ -11,7 +11,7 @@ use bizra_test_support::processor::{cpu_seconds, name_and_cpu_seconds};
 use crate::BenchError;
 
 /// Interval between memory samples.
-const SAMPLE: Duration = Duration::from_millis(500);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Counts the syncs of all validators since they started. Returns `None` if a validator does not respond.
 pub(crate) type Syncs = Box<dyn Fn() -> Option<f64>>;
@@ -58,7 +58,7 @@ impl Watch {
             let mut most = 0.0_f64;
             while !stopped.load(Ordering::Relaxed) {
                 most = watched.iter().filter_map(|process| resident_bytes(*process)).fold(most, f64::max);
-                std::thread::sleep(SAMPLE);
+                std::thread::sleep(SAMPLE_INTERVAL);
             }
             most
         });
@@ -115,8 +115,8 @@ pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
 
 /// Adds each thread's CPU time to the total for its name. Numeric suffixes of names are ignored.
 fn add_threads(process: u32, threads: &mut BTreeMap<String, f64>) {
-    let Ok(folder) = std::fs::read_dir(format!("/proc/{process}/task")) else { return };
-    for thread in folder.flatten() {
+    let Ok(directory) = std::fs::read_dir(format!("/proc/{process}/task")) else { return };
+    for thread in directory.flatten() {
         // The thread may have exited.
         let Ok(text) = std::fs::read_to_string(thread.path().join("stat")) else { continue };
         if let Some((name, seconds)) = name_and_cpu_seconds(&text) {

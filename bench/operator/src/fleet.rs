@@ -26,7 +26,7 @@ use crate::{kubelet, nodes, nodes::Nodes};
 /// Number of concurrent create requests, the same as in the measurements of other operators.
 const CREATORS: usize = 4;
 /// Time added to the readiness timeout for each node.
-const PATIENCE_PER_NODE: Duration = Duration::from_millis(500);
+const TIMEOUT_PER_NODE: Duration = Duration::from_millis(500);
 
 /// Returns a resource kind of the Go operator.
 pub(crate) fn peer_kind(kind: &str) -> ApiResource {
@@ -79,7 +79,7 @@ impl Progress {
     /// Waits until all expected objects are ready, calling `check` repeatedly.
     pub(crate) async fn all_ready(&self, mut check: impl FnMut()) -> Duration {
         let started = Instant::now();
-        let patience = Duration::from_mins(2) + PATIENCE_PER_NODE * u32::try_from(self.wanted).unwrap();
+        let timeout = Duration::from_mins(2) + TIMEOUT_PER_NODE * u32::try_from(self.wanted).unwrap();
         let mut told = Instant::now();
         loop {
             let ready = self.ready();
@@ -87,7 +87,7 @@ impl Progress {
                 return started.elapsed();
             }
             assert!(
-                started.elapsed() < patience,
+                started.elapsed() < timeout,
                 "{ready} of {} ready after {} s",
                 self.wanted,
                 started.elapsed().as_secs()

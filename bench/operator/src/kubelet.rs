@@ -99,7 +99,7 @@ impl Kubelet {
     }
 
     /// Returns the number of pods started so far.
-    pub(crate) fn have_run(&self) -> usize {
+    pub(crate) fn started_count(&self) -> usize {
         self.state.lock().unwrap().running.len()
     }
 
@@ -190,7 +190,7 @@ impl Kubelet {
         let genesis = Genesis::parse(ready.genesis.as_bytes()).unwrap();
         let name = pod.name_any();
         let votes = genesis.validators.iter().any(|validator| validator.name == name);
-        let said = NodeStatus {
+        let node_status = NodeStatus {
             node_name: name,
             version: "0.1.0".to_owned(),
             chain_id: genesis.chain_id.clone(),
@@ -202,7 +202,7 @@ impl Kubelet {
             total_power: genesis.validators.len() as u64,
             ..NodeStatus::default()
         };
-        self.nodes.run(said, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
+        self.nodes.run(node_status, &volume.key, &ready.certificate, &volume.tls_key, &ready.operator_ca);
         let init = pod.status.as_ref().and_then(|status| status.init_container_statuses.clone());
         let mut init = serde_json::to_value(init).unwrap();
         init[1]["state"] = done();

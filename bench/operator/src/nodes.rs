@@ -53,7 +53,7 @@ pub(crate) struct Nodes {
 /// A simulated node.
 struct Node {
     tls: Arc<ServerConfig>,
-    said: NodeStatus,
+    status: NodeStatus,
     key: SigningKey,
 }
 
@@ -81,7 +81,7 @@ impl Nodes {
     /// Starts a node. It accepts only client certificates signed by `operator_ca`.
     pub(crate) fn run(
         &self,
-        said: NodeStatus,
+        status: NodeStatus,
         key: &SigningKey,
         certificate: &str,
         tls_key: &rcgen::KeyPair,
@@ -97,8 +97,8 @@ impl Nodes {
         tls.alpn_protocols = vec![b"h2".to_vec()];
         tls.session_storage = Arc::new(NoServerSessionStorage {});
         tls.send_tls13_tickets = 0;
-        let name = said.node_name.clone();
-        self.by_name.write().unwrap().insert(name, Arc::new(Node { tls: Arc::new(tls), said, key: *key }));
+        let name = status.node_name.clone();
+        self.by_name.write().unwrap().insert(name, Arc::new(Node { tls: Arc::new(tls), status, key: *key }));
     }
 
     fn named(&self, name: &str) -> Option<Arc<Node>> {
@@ -115,7 +115,7 @@ pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
         while let Ok((socket, _)) = listener.accept().await {
             let (nodes, sender) = (Arc::clone(&accepting), sender.clone());
             tokio::spawn(async move {
-                if let Some(connection) = shake_hands(&nodes, socket).await {
+                if let Some(connection) = handshake(&nodes, socket).await {
                     let _ = sender.send(connection).await;
                 }
             });
@@ -124,13 +124,13 @@ pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
     let incoming = stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) });
     let incoming = incoming.map(Ok::<_, std::io::Error>);
     tokio::spawn(async move {
-        let server = Server::builder().add_service(AdminServer::new(Answers { nodes }));
+        let server = Server::builder().add_service(AdminServer::new(AdminService { nodes }));
         server.serve_with_incoming(incoming).await.unwrap();
     });
 }
 
 /// Returns `None` if the client is not the operator or names a node that is not running.
-async fn shake_hands(nodes: &Nodes, socket: TcpStream) -> Option<Connection> {
+async fn handshake(nodes: &Nodes, socket: TcpStream) -> Option<Connection> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), socket).await.ok()?;
     let node = nodes.named(hello.client_hello().server_name()?)?;
     let stream = hello.into_stream(Arc::clone(&node.tls)).await.ok()?;
@@ -144,16 +144,16 @@ struct Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = Asked;
+    type ConnectInfo = TargetNode;
 
-    fn connect_info(&self) -> Asked {
-        Asked(Arc::clone(&self.node))
+    fn connect_info(&self) -> TargetNode {
+        TargetNode(Arc::clone(&self.node))
     }
 }
 
 /// The node a request is for.
 #[derive(Clone)]
-struct Asked(Arc<Node>);
+struct TargetNode(Arc<Node>);
 
 impl AsyncRead for Connection {
     fn poll_read(
@@ -180,34 +180,34 @@ impl AsyncWrite for Connection {
 }
 
 /// The admin service, which responds for the node that the connection selected.
-struct Answers {
+struct AdminService {
     nodes: Arc<Nodes>,
 }
 
 #[tonic::async_trait]
-impl Admin for Answers {
+impl Admin for AdminService {
     async fn get_status(
         &self,
         request: tonic::Request<GetStatusRequest>,
     ) -> Result<tonic::Response<GetStatusResponse>, tonic::Status> {
-        let asked = request.extensions().get::<Asked>().expect("every connection is to a node");
+        let target = request.extensions().get::<TargetNode>().expect("every connection is to a node");
         self.nodes.answered.fetch_add(1, Ordering::Relaxed);
         let height = self.nodes.height.load(Ordering::Relaxed);
-        let votes = asked.0.said.power > 0;
-        let said = NodeStatus {
+        let votes = target.0.status.power > 0;
+        let status = NodeStatus {
             finalized_height: height,
             network_height: height,
             last_voted_height: if votes { height } else { 0 },
-            ..asked.0.said.clone()
+            ..target.0.status.clone()
         };
-        Ok(tonic::Response::new(GetStatusResponse { status: Some(said) }))
+        Ok(tonic::Response::new(GetStatusResponse { status: Some(status) }))
     }
 
     async fn prove_key(
         &self,
         request: tonic::Request<ProveKeyRequest>,
     ) -> Result<tonic::Response<ProveKeyResponse>, tonic::Status> {
-        let Asked(node) = request.extensions().get::<Asked>().expect("every connection is to a node").clone();
+        let TargetNode(node) = request.extensions().get::<TargetNode>().expect("every connection is to a node").clone();
         let owner = Address(request.into_inner().owner.try_into().expect("operators send an address"));
         let signature = node.key.sign(&KeyProof::message(owner, 0, Digest::default()));
         Ok(tonic::Response::new(ProveKeyResponse {

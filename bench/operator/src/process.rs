@@ -74,7 +74,7 @@ impl Operator {
     }
 
     /// Peak resident memory, in MiB.
-    pub(crate) fn resident_most(&self) -> f64 {
+    pub(crate) fn resident_peak(&self) -> f64 {
         self.memory("VmHWM:")
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::run::{Outcome, Stretch};
+use crate::run::{Interval, Outcome};
 
 /// The node count at which the targets apply.
 const AIMED_NODES: usize = 5_000;
@@ -19,7 +19,7 @@ pub(crate) fn json(outcome: &Outcome) -> Value {
         nodes,
         ceiling: (ceiling_before, ceiling_after),
         resident_idle,
-        resident_most,
+        resident_peak,
         ready_seconds,
         api_server_seconds,
         ramp,
@@ -27,7 +27,7 @@ pub(crate) fn json(outcome: &Outcome) -> Value {
         network_p99,
         rest,
         moving,
-        looked_seconds,
+        reconciled_seconds,
         recovered_seconds,
     } = outcome;
     json!({
@@ -45,27 +45,27 @@ pub(crate) fn json(outcome: &Outcome) -> Value {
         "cpuMillisecondsPerWrite": ramp.cpu_seconds * 1000.0 / ramp.writes().max(1) as f64,
         "reconcileSecondsP99": { "node": node_p99, "network": network_p99 },
         "residentMebibytes": {
-            "idle": resident_idle, "ready": ramp.resident, "rest": rest.resident, "most": resident_most,
+            "idle": resident_idle, "ready": ramp.resident, "rest": rest.resident, "most": resident_peak,
         },
-        "ramp": stretch(ramp),
-        "rest": stretch(rest),
-        "growing": moving.as_ref().map(stretch),
-        "restart": { "secondsToLookAtAll": looked_seconds, "secondsToDeletedPodsRunning": recovered_seconds },
+        "ramp": interval(ramp),
+        "rest": interval(rest),
+        "growing": moving.as_ref().map(interval),
+        "restart": { "secondsToLookAtAll": reconciled_seconds, "secondsToDeletedPodsRunning": recovered_seconds },
     })
 }
 
-fn stretch(stretch: &Stretch) -> Value {
+fn interval(interval: &Interval) -> Value {
     json!({
-        "seconds": stretch.seconds,
-        "cpuSeconds": stretch.cpu_seconds,
-        "cores": stretch.cpu_seconds / stretch.seconds,
-        "writes": stretch.writes(),
-        "leaseWrites": stretch.requests.lease_writes(),
-        "reads": stretch.requests.reads(),
-        "reconciles": stretch.reconciles,
-        "answersOfNodes": stretch.answers,
-        "residentMebibytes": stretch.resident,
-        "requests": stretch.requests.table(),
+        "seconds": interval.seconds,
+        "cpuSeconds": interval.cpu_seconds,
+        "cores": interval.cpu_seconds / interval.seconds,
+        "writes": interval.writes(),
+        "leaseWrites": interval.requests.lease_writes(),
+        "reads": interval.requests.reads(),
+        "reconciles": interval.reconciles,
+        "answersOfNodes": interval.answers,
+        "residentMebibytes": interval.resident,
+        "requests": interval.requests.table(),
     })
 }
 
@@ -170,11 +170,11 @@ fn details(outcome: &Outcome) {
     }
     println!(
         "  memory: {:.0} MiB idle, {:.0} when ready, {:.0} at rest, {:.0} at most",
-        outcome.resident_idle, ramp.resident, rest.resident, outcome.resident_most
+        outcome.resident_idle, ramp.resident, rest.resident, outcome.resident_peak
     );
     println!(
         "  killed and started again: as many looks at nodes as there are nodes after {:.1} s, deleted pods running after {:.1} s",
-        outcome.looked_seconds, outcome.recovered_seconds
+        outcome.reconciled_seconds, outcome.recovered_seconds
     );
 }
 
@@ -186,7 +186,7 @@ fn verdicts(ours: &Outcome, peer: Option<&Outcome>) {
     let others = [
         ("writes a node", writes_per_node(ours), 6.0),
         ("reads a node", ramp.requests.reads() as f64 / *nodes as f64, 1.0),
-        ("MiB", ours.resident_most, 150.0),
+        ("MiB", ours.resident_peak, 150.0),
         ("cores at rest", rest.cpu_seconds / rest.seconds, 0.05),
         ("writes at rest", rest.writes() as f64, 0.0),
     ];

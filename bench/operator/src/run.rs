@@ -55,7 +55,7 @@ pub(crate) struct Size {
 }
 
 /// The operator's activity during one measurement interval.
-pub(crate) struct Stretch {
+pub(crate) struct Interval {
     pub(crate) seconds: f64,
     pub(crate) cpu_seconds: f64,
     pub(crate) requests: Requests,
@@ -66,7 +66,7 @@ pub(crate) struct Stretch {
     pub(crate) resident: f64,
 }
 
-impl Stretch {
+impl Interval {
     pub(crate) fn writes(&self) -> u64 {
         self.requests.writes()
     }
@@ -81,21 +81,21 @@ pub(crate) struct Outcome {
     /// Resident memory before any resource was created, in MiB.
     pub(crate) resident_idle: f64,
     /// Peak resident memory before the restart, in MiB.
-    pub(crate) resident_most: f64,
+    pub(crate) resident_peak: f64,
     /// Seconds until every node was ready.
     pub(crate) ready_seconds: f64,
     /// CPU seconds that the API server spent until then, on requests of both the operator and the kubelets.
     pub(crate) api_server_seconds: f64,
     /// The interval from the first object to the end of the settling delay.
-    pub(crate) ramp: Stretch,
+    pub(crate) ramp: Interval,
     /// P99 duration of a node reconcile and of a network reconcile, in seconds.
     pub(crate) node_p99: f64,
     pub(crate) network_p99: f64,
-    pub(crate) rest: Stretch,
-    pub(crate) moving: Option<Stretch>,
+    pub(crate) rest: Interval,
+    pub(crate) moving: Option<Interval>,
     /// Seconds from the start of the replacement operator until it had run as many node reconciles as there are nodes,
     /// and until the deleted pods were running again.
-    pub(crate) looked_seconds: f64,
+    pub(crate) reconciled_seconds: f64,
     pub(crate) recovered_seconds: f64,
 }
 
@@ -173,8 +173,8 @@ impl<'a> Bench<'a> {
         let started = Instant::now();
         let progress = if self.is_ours() {
             let progress = Progress::of_nodes(&self.admin, nodes);
-            let (admin, played) = (self.admin.clone(), Arc::clone(&self.nodes));
-            tokio::spawn(async move { fleet::create_networks(&admin, &played, nodes, of_network).await });
+            let (admin, simulated) = (self.admin.clone(), Arc::clone(&self.nodes));
+            tokio::spawn(async move { fleet::create_networks(&admin, &simulated, nodes, of_network).await });
             progress
         } else {
             let progress = Progress::of_members(&self.admin, nodes);
@@ -185,7 +185,7 @@ impl<'a> Bench<'a> {
         let ready_seconds = started.elapsed().as_secs_f64();
         let api_server_seconds = self.api_server_seconds().await - api_server_before;
         tokio::time::sleep(SETTLE).await;
-        let ramp = self.stretch(&operator, &before);
+        let ramp = self.interval(&operator, &before);
         let metrics = operator.metrics();
         let p99 = |kind: &str, controller: &str| {
             let (name, label) = if self.is_ours() {
@@ -200,34 +200,34 @@ impl<'a> Bench<'a> {
         eprintln!("{word}, {nodes} nodes: at rest");
         let before = self.mark(&operator);
         tokio::time::sleep(Duration::from_secs(rest)).await;
-        let rest = self.stretch(&operator, &before);
+        let rest = self.interval(&operator, &before);
         let moving = if moving > 0 && self.is_ours() {
             eprintln!("{word}, {nodes} nodes: chains grow");
             self.nodes.moving.store(true, Ordering::Relaxed);
             let before = self.mark(&operator);
             tokio::time::sleep(Duration::from_secs(moving)).await;
-            let moving = self.stretch(&operator, &before);
+            let moving = self.interval(&operator, &before);
             self.nodes.moving.store(false, Ordering::Relaxed);
             Some(moving)
         } else {
             None
         };
         operator.check();
-        let resident_most = operator.resident_most();
+        let resident_peak = operator.resident_peak();
 
         eprintln!("{word}, {nodes} nodes: a new operator");
         // Kill the operator instead of stopping it, so that its lease has to expire.
         drop(operator);
         let infix = if self.is_ours() { "-f" } else { "p" };
         let deleted = fleet::delete_pods(&self.admin, (nodes / DELETED_SHARE).max(1), infix).await;
-        let (looked_seconds, recovered_seconds) = self.restart(&progress, deleted).await;
+        let (reconciled_seconds, recovered_seconds) = self.restart(&progress, deleted).await;
         let ceiling_after = ceiling::measure(|| self.cluster.admin(), "after", window).await;
         Outcome {
             is_ours: self.is_ours(),
             nodes,
             ceiling: (ceiling_before, ceiling_after),
             resident_idle,
-            resident_most,
+            resident_peak,
             ready_seconds,
             api_server_seconds,
             ramp,
@@ -235,7 +235,7 @@ impl<'a> Bench<'a> {
             network_p99,
             rest,
             moving,
-            looked_seconds,
+            reconciled_seconds,
             recovered_seconds,
         }
     }
@@ -255,24 +255,24 @@ impl<'a> Bench<'a> {
     /// Starts the replacement operator. Returns the seconds until it had run as many node reconciles as there are nodes
     /// (its metrics do not identify the nodes), and the seconds until the deleted pods were running again.
     async fn restart(&self, progress: &Progress, deleted: usize) -> (f64, f64) {
-        let wanted = self.kubelet.have_run() + deleted;
+        let wanted = self.kubelet.started_count() + deleted;
         let mut operator = self.start();
-        let mut looked = None;
+        let mut reconciled = None;
         let mut recovered = None;
-        while looked.is_none() || recovered.is_none() {
+        while reconciled.is_none() || recovered.is_none() {
             operator.check();
             let seconds = operator.age().as_secs_f64();
             assert!(seconds < 900.0, "the replacement operator did not recover within 15 minutes");
-            if looked.is_none() && reconciliations(&operator.metrics()).0 >= self.size.nodes as f64 {
-                looked = Some(seconds);
+            if reconciled.is_none() && reconciliations(&operator.metrics()).0 >= self.size.nodes as f64 {
+                reconciled = Some(seconds);
             }
-            if recovered.is_none() && self.kubelet.have_run() >= wanted {
+            if recovered.is_none() && self.kubelet.started_count() >= wanted {
                 recovered = Some(seconds);
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         progress.all_ready(|| operator.check()).await;
-        (looked.unwrap_or_default(), recovered.unwrap_or_default())
+        (reconciled.unwrap_or_default(), recovered.unwrap_or_default())
     }
 
     /// Marks the start of an interval.
@@ -287,9 +287,9 @@ impl<'a> Bench<'a> {
         }
     }
 
-    fn stretch(&mut self, operator: &Operator, since: &Mark) -> Stretch {
+    fn interval(&mut self, operator: &Operator, since: &Mark) -> Interval {
         let (of_nodes, of_others) = reconciliations(&operator.metrics());
-        Stretch {
+        Interval {
             seconds: since.at.elapsed().as_secs_f64(),
             cpu_seconds: operator.cpu_seconds() - since.cpu_seconds,
             requests: self.audit.since(),

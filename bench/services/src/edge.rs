@@ -121,8 +121,8 @@ fn measure(arguments: &Arguments, stack: &Stack, way: &str, targets: &[String], 
     let before = used();
     let output = load.output().unwrap();
     let after = used();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{way}: {said}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{way}: {stderr_text}");
     let figures: Value = serde_json::from_slice(&output.stdout).unwrap();
     let number = |pointer: &str| figures.pointer(pointer).and_then(Value::as_f64).unwrap();
     let microseconds: serde_json::Map<String, Value> = before

@@ -63,15 +63,15 @@ fn plain(server: &Postgres) -> String {
 async fn read(url: String, stopped: Arc<AtomicBool>) -> u64 {
     let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
     tokio::spawn(connection);
-    let mut looks = 0;
+    let mut queries = 0;
     while !stopped.load(Ordering::Relaxed) {
         let whole = "SELECT count(*), (SELECT height FROM bizra.watermark) FROM bizra.blocks";
         let row = client.query_one(whole, &[]).await.unwrap();
         assert_eq!(row.get::<_, i64>(0), row.get::<_, i64>(1));
-        looks += 1;
+        queries += 1;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    looks
+    queries
 }
 
 /// Rebuilds the PostgreSQL projection from the first block, then copies the same rows into empty tables with the same

@@ -27,7 +27,7 @@ const TURN: Duration = Duration::from_millis(25);
 /// A chain with its load.
 struct Run {
     load: Child,
-    complaints: BufReader<ChildStderr>,
+    stderr_reader: BufReader<ChildStderr>,
     nodes: Vec<u32>,
     /// Total duration of its time slices.
     time: Duration,
@@ -39,12 +39,12 @@ impl Run {
         let mut load = chain.load_command(rate, 2_000, 1);
         load.args(["--drain", "120"]).env("TRACEPARENT", format!("00-{trace}-b7ad6b7169203331-01"));
         let mut load = load.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut complaints = BufReader::new(load.stderr.take().unwrap());
-        let begins = (&mut complaints).lines().any(|line| line.unwrap().starts_with("submitting"));
+        let mut stderr_reader = BufReader::new(load.stderr.take().unwrap());
+        let begins = (&mut stderr_reader).lines().any(|line| line.unwrap().starts_with("submitting"));
         // Give it time to start its clock.
         std::thread::sleep(Duration::from_millis(10));
         send(load.id(), Signal::STOP);
-        let run = Self { load, complaints, nodes: chain.processes(), time: Duration::ZERO };
+        let run = Self { load, stderr_reader, nodes: chain.processes(), time: Duration::ZERO };
         assert!(begins, "the load did not start");
         run
     }
@@ -58,7 +58,7 @@ impl Run {
     /// Runs the chain for one time slice. Returns `false` if all transactions are final.
     fn take_turn(&mut self) -> bool {
         if let Some(status) = self.load.try_wait().unwrap() {
-            assert!(status.success(), "{}", std::io::read_to_string(&mut self.complaints).unwrap());
+            assert!(status.success(), "{}", std::io::read_to_string(&mut self.stderr_reader).unwrap());
             return false;
         }
         let begun = Instant::now();

@@ -34,26 +34,26 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     plan::{Mode, Plan},
-    proxy::{Former, Proxy},
+    proxy::{Proxy, StaleView},
     reference::Reference,
     run::{DELAY, Run},
     watchdog,
     workload::Workload,
-    world::{self, Leaves, World},
+    world::{self, ClusterState, Leaves},
 };
 
 /// The operator is idle after this long without a write.
 const QUIET: Duration = Duration::from_millis(700);
 /// The idle period at the end of a reference run. It is longer than the operator's delay before it reconciles a changed
 /// object again.
-const REST: Duration = Duration::from_secs(3);
+const FINAL_QUIET: Duration = Duration::from_secs(3);
 /// Interval between reads of the namespace.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for the operator to reach a target state without a fault.
-const PATIENCE: Duration = Duration::from_mins(6);
+const TIMEOUT: Duration = Duration::from_mins(6);
 
 /// The trace and final state of one run without a fault.
-pub(crate) struct Passage {
+pub(crate) struct Recording {
     pub leaves: Leaves,
     pub created: BTreeMap<String, usize>,
     pub deleted: BTreeMap<String, usize>,
@@ -71,7 +71,7 @@ pub(crate) enum Outcome {
     Failed(Vec<String>, Vec<String>),
 }
 
-struct Bed<'a> {
+struct TestBed<'a> {
     workload: &'a Workload,
     run: Arc<Run>,
     kubelet: Arc<Kubelet>,
@@ -83,13 +83,13 @@ struct Bed<'a> {
 }
 
 /// Runs a workload without a fault.
-pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
-    let mut bed = Bed::new(workload, Mode::Calm, None).await?;
+pub(crate) async fn record(workload: &Workload) -> Result<Recording, String> {
+    let mut bed = TestBed::new(workload, Mode::Calm, None).await?;
     let before = bed.begin().await?;
-    bed.settle("the final state", REST, |now| (workload.is_end)(&before, now)).await?;
-    if workload.ends_with_start {
+    bed.settle("the final state", FINAL_QUIET, |now| (workload.is_end)(&before, now)).await?;
+    if workload.ends_with_restart {
         bed.restart(None);
-        bed.settle("the final state after a restart", REST, |now| (workload.is_end)(&before, now)).await?;
+        bed.settle("the final state after a restart", FINAL_QUIET, |now| (workload.is_end)(&before, now)).await?;
     }
     bed.check()?;
     let world = bed.read().await?;
@@ -97,19 +97,19 @@ pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
     let passage = {
         let seen = bed.run.seen();
         let (created, deleted) = (seen.created.clone(), seen.deleted.clone());
-        Passage { leaves, created, deleted, writes: seen.writes.clone(), events: seen.events.clone() }
+        Recording { leaves, created, deleted, writes: seen.writes.clone(), events: seen.events.clone() }
     };
     bed.end().await;
     Ok(passage)
 }
 
 /// Runs a plan.
-pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Reference, patience: Duration) -> Outcome {
-    let mut bed = match Bed::new(workload, plan.mode, plan.place.clone()).await {
+pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Reference, timeout: Duration) -> Outcome {
+    let mut bed = match TestBed::new(workload, plan.mode, plan.place.clone()).await {
         Ok(bed) => bed,
         Err(why) => return Outcome::Failed(vec![why], Vec::new()),
     };
-    let outcome = bed.converge(reference, patience).await;
+    let outcome = bed.converge(reference, timeout).await;
     let log = bed.run.seen().log.clone();
     bed.end().await;
     match outcome {
@@ -119,12 +119,12 @@ pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Refere
     }
 }
 
-impl<'a> Bed<'a> {
+impl<'a> TestBed<'a> {
     async fn new(workload: &'a Workload, mode: Mode, place: Option<(String, usize)>) -> Result<Self, String> {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let namespace = format!("campaign-{:05}", NUMBER.fetch_add(1, Ordering::SeqCst));
         let admin = tokio::task::spawn_blocking(|| cluster().admin()).await.unwrap();
-        make_namespace(&admin, &namespace).await.map_err(|error| format!("cannot create the namespace: {error}"))?;
+        create_namespace(&admin, &namespace).await.map_err(|error| format!("cannot create the namespace: {error}"))?;
         let run = Arc::new(Run::new(admin.clone(), namespace.clone(), (mode, place), workload.may_delete_volumes));
         let (kubelet, kubelet_task) = Kubelet::start(admin, &namespace);
         let counts_voters = Arc::new(AtomicBool::new(false));
@@ -133,7 +133,7 @@ impl<'a> Bed<'a> {
         Ok(Self { workload, run, kubelet, kubelet_task, watchdog, counts_voters, proxy, operator })
     }
 
-    async fn read(&self) -> Result<World, String> {
+    async fn read(&self) -> Result<ClusterState, String> {
         let mut tries = 0;
         loop {
             match world::read(&self.run.admin, &self.run.namespace).await {
@@ -142,50 +142,50 @@ impl<'a> Bed<'a> {
                 Err(_) if tries < 20 => tries += 1,
                 Err(error) => return Err(format!("cannot read the namespace: {error}")),
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Sets up the initial state and applies the change. Returns the state before the change.
-    async fn begin(&self) -> Result<World, String> {
+    async fn begin(&self) -> Result<ClusterState, String> {
         let (run, kubelet) = (&self.run, &self.kubelet);
         let failed = |error: kube::Error| format!("the user's change failed: {error}");
         for change in &self.workload.initial {
-            change.carry_out(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
+            change.execute(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
             self.settle("the initial state", QUIET, world::is_settled).await?;
         }
         let before = self.read().await?;
         run.arm().await.map_err(failed)?;
         self.counts_voters.store(self.workload.voters_stay, Ordering::SeqCst);
-        self.workload.change.carry_out(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
+        self.workload.change.execute(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
         Ok(before)
     }
 
     /// Waits until the predicate holds and the operator has stopped writing.
-    async fn settle(&self, what: &str, quiet: Duration, is_so: impl Fn(&World) -> bool) -> Result<(), String> {
+    async fn settle(&self, what: &str, quiet: Duration, holds: impl Fn(&ClusterState) -> bool) -> Result<(), String> {
         let started = Instant::now();
-        let mut so_since = None;
-        while started.elapsed() < PATIENCE {
-            tokio::time::sleep(LOOK).await;
+        let mut holds_since = None;
+        while started.elapsed() < TIMEOUT {
+            tokio::time::sleep(POLL_INTERVAL).await;
             self.check()?;
-            if !is_so(&self.read().await?) {
-                so_since = None;
+            if !holds(&self.read().await?) {
+                holds_since = None;
                 continue;
             }
-            let since = *so_since.get_or_insert_with(Instant::now);
+            let since = *holds_since.get_or_insert_with(Instant::now);
             if since.elapsed() >= quiet && self.is_quiet(quiet) {
                 return Ok(());
             }
         }
         let world = self.read().await?;
-        let told: Vec<String> = ["networks", "bizranodes", "nodepools"]
+        let conditions: Vec<String> = ["networks", "bizranodes", "nodepools"]
             .iter()
             .flat_map(|plural| world::of(&world, plural))
             .map(|one| format!("{}: {:?}", world::text(one, "/metadata/name"), world::condition(one, "Ready")))
             .collect();
         let seen = self.run.seen();
         let latest = seen.log.iter().rev().take(5).cloned().collect::<Vec<_>>();
-        Err(format!("{what} was not reached within {} s; {told:?}; latest writes: {latest:?}", PATIENCE.as_secs()))
+        Err(format!("{what} was not reached within {} s; {conditions:?}; latest writes: {latest:?}", TIMEOUT.as_secs()))
     }
 
     fn is_quiet(&self, quiet: Duration) -> bool {
@@ -205,36 +205,36 @@ impl<'a> Bed<'a> {
     }
 
     /// Returns the stale view, if any, that the successor of a crashed operator sees at first.
-    fn former(&self) -> Option<Former> {
+    fn stale_view(&self) -> Option<StaleView> {
         let seen = self.run.seen();
         let version = match self.run.mode() {
             Mode::Rewound => seen.version_at_hit.clone(),
             Mode::RewoundFar => seen.version_at_change.clone(),
             _ => return None,
         };
-        Some(Former { version, until: Instant::now() + DELAY })
+        Some(StaleView { version, until: Instant::now() + DELAY })
     }
 
     /// Replaces the operator with a new one.
-    fn restart(&mut self, former: Option<Former>) {
+    fn restart(&mut self, stale_view: Option<StaleView>) {
         self.run.seen().ignores_events = true;
-        (self.proxy, self.operator) = start(&self.run, former);
+        (self.proxy, self.operator) = start(&self.run, stale_view);
     }
 
     /// Waits until the state matches the reference and the operator is idle. Returns `None` if the fault was never
     /// injected.
-    async fn converge(&mut self, reference: &Reference, patience: Duration) -> Result<Option<Duration>, Vec<String>> {
+    async fn converge(&mut self, reference: &Reference, timeout: Duration) -> Result<Option<Duration>, Vec<String>> {
         let before = self.begin().await.map_err(|why| vec![why])?;
-        let mut is_ended = !self.workload.ends_with_start;
-        let mut deadline = Instant::now() + patience;
+        let mut is_ended = !self.workload.ends_with_restart;
+        let mut deadline = Instant::now() + timeout;
         let mut reached: Option<Instant> = None;
         let mut fault_over: Option<Instant> = None;
         loop {
             if self.proxy.died.notified().now_or_never().is_some() {
-                let former = self.former();
-                self.restart(former);
+                let stale_view = self.stale_view();
+                self.restart(stale_view);
                 fault_over = Some(Instant::now());
-                deadline = Instant::now() + patience;
+                deadline = Instant::now() + timeout;
             }
             self.check().map_err(|why| vec![why])?;
             let world = self.read().await.map_err(|why| vec![why])?;
@@ -246,8 +246,8 @@ impl<'a> Bed<'a> {
                 world::differences(&reference.leaves, &world::masked(&world, &self.run.namespace), &reference.noise);
             {
                 let seen = self.run.seen();
-                wrong.extend(uneven("created", &reference.created, &seen.created));
-                wrong.extend(uneven("deleted", &reference.deleted, &seen.deleted));
+                wrong.extend(count_mismatches("created", &reference.created, &seen.created));
+                wrong.extend(count_mismatches("deleted", &reference.deleted, &seen.deleted));
             }
             if !is_ended {
                 wrong.push("the final state was not reached".to_owned());
@@ -272,7 +272,7 @@ impl<'a> Bed<'a> {
                 }
                 return Err(wrong);
             }
-            if tokio::time::timeout(LOOK, self.proxy.died.notified()).await.is_ok() {
+            if tokio::time::timeout(POLL_INTERVAL, self.proxy.died.notified()).await.is_ok() {
                 // Restore the notification, which the top of the loop handles.
                 self.proxy.died.notify_one();
             }
@@ -300,19 +300,23 @@ impl<'a> Bed<'a> {
     }
 }
 
-fn uneven(what: &str, expected: &BTreeMap<String, Option<usize>>, found: &BTreeMap<String, usize>) -> Vec<String> {
+fn count_mismatches(
+    what: &str,
+    expected: &BTreeMap<String, Option<usize>>,
+    found: &BTreeMap<String, usize>,
+) -> Vec<String> {
     let kinds = expected.keys().chain(found.keys()).collect::<std::collections::BTreeSet<_>>();
-    let uneven = kinds.into_iter().filter_map(|kind| {
+    let count_mismatches = kinds.into_iter().filter_map(|kind| {
         // `None` marks a count that also varies without a fault.
         let wanted = expected.get(kind).copied().unwrap_or(Some(0))?;
         let found = found.get(kind).copied().unwrap_or(0);
         (wanted != found).then(|| format!("{what} {found} {kind} instead of {wanted}"))
     });
-    uneven.collect()
+    count_mismatches.collect()
 }
 
-fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
-    let proxy = Proxy::new(run, cluster().operator(), former);
+fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, Stopper) {
+    let proxy = Proxy::new(run, cluster().operator(), stale_view);
     let settings = Settings {
         // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
         operator_namespace: run.namespace.clone(),
@@ -337,7 +341,7 @@ fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
 
 /// Creates a namespace in which the operator has the same permissions as in its own, and in which volumes can be
 /// expanded.
-async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
+async fn create_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
     let namespace = Namespace {
         metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
         ..Namespace::default()

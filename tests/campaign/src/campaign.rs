@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Timeout for a plan to reach the reference state after its last fault.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Selects the plans to run.
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ pub struct Summary {
     /// Number of plans whose results come from an earlier campaign.
     pub kept: usize,
     /// Plans that failed in an earlier campaign of the same build and converged in a later one.
-    pub unsteady: BTreeSet<String>,
+    pub flaky: BTreeSet<String>,
     /// Duration of the campaign.
     pub elapsed: Duration,
 }
@@ -113,7 +113,7 @@ impl fmt::Display for Summary {
                 writeln!(formatter, "    {}", what.chars().take(240).collect::<String>())?;
             }
         }
-        for plan in &self.unsteady {
+        for plan in &self.flaky {
             writeln!(formatter, "UNSTEADY {plan}: failed once, and converged later; its line is in results.jsonl")?;
         }
         let mut sorted = self.recoveries.clone();
@@ -176,20 +176,20 @@ pub(crate) fn plans_of(workloads: &'static [Workload], references: &HashMap<Stri
 }
 
 /// Runs a plan. A panic counts as a failure of the plan.
-pub(crate) async fn carry_out(
+pub(crate) async fn execute(
     plan: Plan,
     workload: &'static Workload,
     reference: Reference,
-    patience: Duration,
+    timeout: Duration,
 ) -> (Plan, Outcome) {
     let name = plan.clone();
-    let attempted = tokio::spawn(async move { attempt(workload, &plan, &reference, patience).await });
+    let attempted = tokio::spawn(async move { attempt(workload, &plan, &reference, timeout).await });
     let outcome = attempted.await.unwrap_or_else(|error| Outcome::Failed(vec![error.to_string()], Vec::new()));
     (name, outcome)
 }
 
 /// Runs a campaign.
-pub async fn conduct(settings: &Settings) -> Summary {
+pub async fn run_campaign(settings: &Settings) -> Summary {
     let started = Instant::now();
     let workloads = workloads(&settings.workloads);
     let store = settings.folder.as_deref().map(Store::open);
@@ -230,7 +230,7 @@ pub async fn conduct(settings: &Settings) -> Summary {
     };
     let attempts = stream::iter(plans).map(|(_, plan)| {
         let (workload, reference) = (of(&plan), references[plan.workload].clone());
-        carry_out(plan, workload, reference, PATIENCE)
+        execute(plan, workload, reference, TIMEOUT)
     });
     let mut attempts = std::pin::pin!(attempts.buffer_unordered(settings.jobs));
     let mut number = 0;
@@ -248,7 +248,7 @@ pub async fn conduct(settings: &Settings) -> Summary {
         }
         summary.add(&plan, &line);
     }
-    summary.unsteady = store.map(|store| store.unsteady()).unwrap_or_default();
+    summary.flaky = store.map(|store| store.flaky()).unwrap_or_default();
     summary.elapsed = started.elapsed();
     summary
 }
@@ -316,7 +316,7 @@ impl Store {
     }
 
     /// Returns the flaky plans: those that failed and then converged on a retry.
-    fn unsteady(&self) -> BTreeSet<String> {
+    fn flaky(&self) -> BTreeSet<String> {
         let done = self.done();
         let failed = self.lines().into_iter().filter(|line| line.outcome == FAILED).map(|line| line.plan);
         failed.filter(|plan| done.contains_key(plan)).collect()

@@ -10,12 +10,12 @@ use futures::future::join_all;
 
 use crate::{
     bed::Outcome,
-    campaign::{carry_out, plans_of, references, workloads},
+    campaign::{execute, plans_of, references, workloads},
     plan::Plan,
 };
 
 /// Timeout of a plan. A bug shows up as a final state that is never reached.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the name prefixes of the plans that should detect a bug.
 fn plans_for(bug: Bug) -> &'static [&'static str] {
@@ -64,10 +64,10 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let (references, failures) = references(workloads, jobs, std::collections::HashMap::new()).await;
     assert!(failures.is_empty(), "without a bug: {failures:?}");
     let plans = plans_of(workloads, &references);
-    let carried_out = async |some: &[Plan]| {
+    let execute_all = async |some: &[Plan]| {
         let attempts = some.iter().map(|plan| {
             let workload = workloads.iter().find(|workload| workload.name == plan.workload).unwrap();
-            carry_out(plan.clone(), workload, references[plan.workload].clone(), PATIENCE)
+            execute(plan.clone(), workload, references[plan.workload].clone(), TIMEOUT)
         });
         let failed = join_all(attempts).await.into_iter().filter_map(|(plan, outcome)| match outcome {
             Outcome::Failed(found, _) => Some(Finding { plan, how: found.into_iter().next().unwrap_or_default() }),
@@ -86,7 +86,7 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
         plant(Some(*bug));
         for some in mine.chunks(jobs) {
             tried += some.len();
-            finding = carried_out(some).await.into_iter().next();
+            finding = execute_all(some).await.into_iter().next();
             if finding.is_some() {
                 break;
             }
@@ -103,7 +103,7 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let control: Vec<Plan> = plans.into_iter().filter(|plan| suspects.contains(&plan.name())).collect();
     let mut alarms = Vec::new();
     for some in control.chunks(jobs) {
-        alarms.extend(carried_out(some).await);
+        alarms.extend(execute_all(some).await);
     }
     for Finding { plan, how } in &alarms {
         println!("FALSE ALARM {}: {how}", plan.name());

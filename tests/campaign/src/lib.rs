@@ -29,7 +29,7 @@ mod watchdog;
 mod workload;
 mod world;
 
-pub use campaign::{Settings, Summary, conduct};
+pub use campaign::{Settings, Summary, run_campaign};
 #[cfg(feature = "planted")]
 pub use hunt::hunt;
 pub use plan::Mode;

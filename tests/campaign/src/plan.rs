@@ -92,9 +92,9 @@ pub(crate) fn derive(workload: &'static str, writes: &[String], events: &[String
         let modes = [Mode::Seen, Mode::Lost, Mode::Unsent, Mode::Cut, Mode::Refused, Mode::Held];
         // A stale status alone never makes the operator destroy anything, so status writes need no rewind plans.
         let is_status = place.0.ends_with("/status");
-        let of_former_worlds = [Mode::Rewound, Mode::RewoundFar].into_iter().filter(|_| !is_status);
+        let rewinds = [Mode::Rewound, Mode::RewoundFar].into_iter().filter(|_| !is_status);
         let hit = |mode| Plan { workload, mode, place: Some(place.clone()) };
-        plans.extend(modes.into_iter().chain(of_former_worlds).map(hit));
+        plans.extend(modes.into_iter().chain(rewinds).map(hit));
     }
     plans.extend(numbered(events).into_iter().map(|place| Plan { workload, mode: Mode::Missed, place: Some(place) }));
     plans

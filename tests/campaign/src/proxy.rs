@@ -29,7 +29,7 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A past resource version that lists return until a deadline.
 #[derive(Clone)]
-pub(crate) struct Former {
+pub(crate) struct StaleView {
     pub version: String,
     pub until: Instant,
 }
@@ -38,22 +38,22 @@ pub(crate) struct Former {
 pub(crate) struct Proxy {
     run: Arc<Run>,
     server: Client,
-    former: Option<Former>,
+    stale_view: Option<StaleView>,
     is_dead: AtomicBool,
     pub died: Notify,
     acknowledged: Acknowledged,
 }
 
 impl Proxy {
-    pub(crate) fn new(run: &Arc<Run>, server: Client, former: Option<Former>) -> Arc<Self> {
+    pub(crate) fn new(run: &Arc<Run>, server: Client, stale_view: Option<StaleView>) -> Arc<Self> {
         let run = Arc::clone(run);
         let (is_dead, died, acknowledged) = (AtomicBool::new(false), Notify::new(), Acknowledged::default());
-        Arc::new(Self { run, server, former, is_dead, died, acknowledged })
+        Arc::new(Self { run, server, stale_view, is_dead, died, acknowledged })
     }
 
     /// Returns the client for the operator.
     pub(crate) fn client(self: &Arc<Self>) -> Client {
-        Client::new(Way(Arc::clone(self)), "default")
+        Client::new(ProxyService(Arc::clone(self)), "default")
     }
 
     /// Simulates a crash: no further request passes.
@@ -94,7 +94,7 @@ impl Proxy {
             }
             _ => {}
         }
-        self.run.judge(&write).await;
+        self.run.check_invariants(&write).await;
         // A request in flight completes even if the operator crashes in the meantime.
         let this = Arc::clone(&self);
         let sent = tokio::spawn(async move {
@@ -122,14 +122,14 @@ impl Proxy {
         let has = |parameter: &str| query.split('&').any(|pair| pair.starts_with(parameter));
         let is_watch = has("watch=");
         // Only the requests that fill caches can be stale. A read without a resource version is a quorum read.
-        if let Some(former) = self.former.as_ref().filter(|former| Instant::now() < former.until) {
+        if let Some(stale_view) = self.stale_view.as_ref().filter(|stale_view| Instant::now() < stale_view.until) {
             if has("sendInitialEvents=") {
                 return Ok(refusal());
             }
             if is_watch {
-                tokio::time::sleep_until(former.until.into()).await;
+                tokio::time::sleep_until(stale_view.until.into()).await;
             } else if has("limit=") {
-                let uri = format!("{path}?{query}&resourceVersion={}&resourceVersionMatch=Exact", former.version);
+                let uri = format!("{path}?{query}&resourceVersion={}&resourceVersionMatch=Exact", stale_view.version);
                 *request.uri_mut() = uri.parse::<Uri>()?;
             }
         }
@@ -154,9 +154,9 @@ fn refusal() -> Response<Answer> {
     answer.body(Answer::from(status.to_string())).unwrap()
 }
 
-struct Way(Arc<Proxy>);
+struct ProxyService(Arc<Proxy>);
 
-impl Service<Request<Body>> for Way {
+impl Service<Request<Body>> for ProxyService {
     type Response = Response<Answer>;
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
@@ -175,11 +175,11 @@ impl Service<Request<Body>> for Way {
 struct Line {
     #[serde(rename = "type")]
     type_: String,
-    object: Told,
+    object: WatchedObject,
 }
 
 #[derive(Deserialize)]
-struct Told {
+struct WatchedObject {
     #[serde(default)]
     metadata: Metadata,
 }
@@ -196,13 +196,13 @@ struct Watch {
     plural: String,
     stream: BodyDataStream,
     received: Vec<u8>,
-    lists_anew_at: Option<Instant>,
+    relist_at: Option<Instant>,
     has_ended: bool,
 }
 
 impl Watch {
     fn new(run: Arc<Run>, plural: String, stream: BodyDataStream) -> Self {
-        Self { run, plural, stream, received: Vec::new(), lists_anew_at: None, has_ended: false }
+        Self { run, plural, stream, received: Vec::new(), relist_at: None, has_ended: false }
     }
 
     fn into_body(self) -> Answer {
@@ -215,18 +215,18 @@ impl Watch {
                 return None;
             }
             if let Some(line) = self.line() {
-                if self.tells(&line) {
+                if self.forwards(&line) {
                     while let Some(until) = self.run.held_until(&self.plural) {
                         tokio::time::sleep_until(until.into()).await;
                     }
                     return Some(Ok(Bytes::from(line)));
                 }
-                self.lists_anew_at.get_or_insert_with(|| Instant::now() + DELAY);
+                self.relist_at.get_or_insert_with(|| Instant::now() + DELAY);
                 continue;
             }
-            let lists_anew_at = self.lists_anew_at;
+            let relist_at = self.relist_at;
             let expired = async {
-                match lists_anew_at {
+                match relist_at {
                     Some(at) => tokio::time::sleep_until(at.into()).await,
                     None => std::future::pending().await,
                 }
@@ -258,12 +258,12 @@ impl Watch {
         Some(self.received.drain(..=end).collect())
     }
 
-    fn tells(&self, line: &[u8]) -> bool {
+    fn forwards(&self, line: &[u8]) -> bool {
         let Ok(Line { type_, object }) = serde_json::from_slice::<Line>(line) else { return true };
         if !matches!(type_.as_str(), "ADDED" | "MODIFIED" | "DELETED") {
             return true;
         }
         let place = format!("{}/{}", self.plural, object.metadata.name);
-        self.run.tell(&format!("{type_} {place}"), &place)
+        self.run.record_event(&format!("{type_} {place}"), &place)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    bed::{Passage, record},
+    bed::{Recording, record},
     plan::common,
     workload::Workload,
     world::{Leaves, noise},
@@ -31,7 +31,7 @@ impl Reference {
         Ok(Self::of(one, &other))
     }
 
-    fn of(one: Passage, other: &Passage) -> Self {
+    fn of(one: Recording, other: &Recording) -> Self {
         Self {
             noise: noise(&one.leaves, &other.leaves),
             created: both(&one.created, &other.created),

@@ -194,7 +194,7 @@ impl Run {
     }
 
     /// Records a watch event. Returns `false` if the event must be dropped.
-    pub(crate) fn tell(&self, key: &str, place: &str) -> bool {
+    pub(crate) fn record_event(&self, key: &str, place: &str) -> bool {
         let mut seen = self.seen();
         if !seen.is_armed || seen.ignores_events {
             return true;
@@ -221,7 +221,7 @@ impl Run {
     }
 
     /// Checks a write against the invariants that hold regardless of earlier faults.
-    pub(crate) async fn judge(&self, write: &Write) {
+    pub(crate) async fn check_invariants(&self, write: &Write) {
         let Write { key, verb, resource, body, .. } = write;
         let bound = match *verb {
             "delete" => text(body, "/preconditions/uid"),

@@ -22,7 +22,7 @@ use crate::run::Run;
 
 /// The validators of every workload, and how many of them may be down.
 const VALIDATORS: [&str; 4] = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"];
-const AWAY_MAX: usize = 1;
+const DOWN_MAX: usize = 1;
 
 /// Watches until it is dropped; validators are counted once `counts_voters` is set.
 pub(crate) fn watch(run: &Arc<Run>, counts_voters: &Arc<AtomicBool>) -> Stopper {
@@ -66,9 +66,9 @@ fn check_voters(run: &Run, alive: &BTreeMap<String, Pod>) {
         let is_ready = conditions.into_iter().flatten().any(|one| one.type_ == "Ready" && one.status == "True");
         is_ready && container_runs(pod) && pod.metadata.deletion_timestamp.is_none()
     };
-    let is_away = |name: &&str| !alive.values().any(|pod| pod.name_any() == *name && is_up(pod));
-    let away: Vec<&str> = VALIDATORS.into_iter().filter(is_away).collect();
-    if away.len() > AWAY_MAX {
-        run.violated(format!("validators are down at once: {away:?}"));
+    let is_down = |name: &&str| !alive.values().any(|pod| pod.name_any() == *name && is_up(pod));
+    let down: Vec<&str> = VALIDATORS.into_iter().filter(is_down).collect();
+    if down.len() > DOWN_MAX {
+        run.violated(format!("validators are down at once: {down:?}"));
     }
 }

@@ -8,7 +8,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::world::{World, api, condition, is_settled, of, text};
+use crate::world::{ClusterState, api, condition, is_settled, of, text};
 
 /// A user's action.
 pub(crate) enum Change {
@@ -32,24 +32,19 @@ pub(crate) struct Workload {
     /// The change.
     pub change: Change,
     /// Whether the final state is reached. The arguments are the state before the change and the current state.
-    pub is_end: fn(&World, &World) -> bool,
+    pub is_end: fn(&ClusterState, &ClusterState) -> bool,
     /// Whether all validators but one must stay in sync throughout.
     pub voters_stay: bool,
     /// Whether the user has requested the deletion of volumes.
     pub may_delete_volumes: bool,
     /// Whether to restart the operator at the end. An operator removes at startup what a deletion left in its own
     /// namespace.
-    pub ends_with_start: bool,
+    pub ends_with_restart: bool,
 }
 
 impl Change {
     /// Applies the change.
-    pub(crate) async fn carry_out(
-        &self,
-        admin: &Client,
-        namespace: &str,
-        kubelet: &Kubelet,
-    ) -> Result<(), kube::Error> {
+    pub(crate) async fn execute(&self, admin: &Client, namespace: &str, kubelet: &Kubelet) -> Result<(), kube::Error> {
         match self {
             Self::Create(object) => create(admin, namespace, object).await,
             Self::Patch(plural, name, patch) => {
@@ -108,18 +103,18 @@ fn next_image() -> Value {
 }
 
 /// Whether exactly `count` pods with this name prefix run the next image.
-fn run_next(world: &World, prefix: &str, count: usize) -> bool {
+fn run_next(world: &ClusterState, prefix: &str, count: usize) -> bool {
     let pods = of(world, "pods").filter(|pod| text(pod, "/metadata/name").starts_with(prefix));
     pods.filter(|pod| text(pod, "/spec/containers/0/image") == "localhost/bizra:next").count() == count
 }
 
 /// Counts the objects of a kind with this name prefix.
-fn count(world: &World, plural: &str, prefix: &str) -> usize {
+fn count(world: &ClusterState, plural: &str, prefix: &str) -> usize {
     of(world, plural).filter(|object| text(object, "/metadata/name").starts_with(prefix)).count()
 }
 
 /// Counts the PVCs with this name prefix that both request and have this size.
-fn have_size(world: &World, prefix: &str, size: &str) -> usize {
+fn have_size(world: &ClusterState, prefix: &str, size: &str) -> usize {
     let claims = of(world, "persistentvolumeclaims");
     let fits = |claim: &&Value| {
         text(claim, "/metadata/name").starts_with(prefix)
@@ -130,13 +125,13 @@ fn have_size(world: &World, prefix: &str, size: &str) -> usize {
 }
 
 /// Whether only the resources that outlive a network remain.
-fn is_gone(world: &World) -> bool {
+fn is_gone(world: &ClusterState) -> bool {
     let outlives = ["persistentvolumeclaims/", "configmaps/demo-genesis", "secrets/"];
     world.keys().all(|key| outlives.iter().any(|kept| key.starts_with(kept)))
 }
 
 /// Whether every pod, node and other dependent object has an owner that exists.
-fn is_all_owned(world: &World) -> bool {
+fn is_all_owned(world: &ClusterState) -> bool {
     let uids: Vec<&str> = world.values().map(|object| text(object, "/metadata/uid")).collect();
     let kinds = ["pods", "bizranodes", "services", "poddisruptionbudgets", "networkpolicies"];
     kinds.iter().flat_map(|plural| of(world, plural)).all(|object| {
@@ -145,9 +140,14 @@ fn is_all_owned(world: &World) -> bool {
     })
 }
 
-fn base(name: &'static str, initial: Vec<Change>, change: Change, is_end: fn(&World, &World) -> bool) -> Workload {
-    let (voters_stay, may_delete_volumes, ends_with_start) = (true, false, false);
-    Workload { name, initial, change, is_end, voters_stay, may_delete_volumes, ends_with_start }
+fn base(
+    name: &'static str,
+    initial: Vec<Change>,
+    change: Change,
+    is_end: fn(&ClusterState, &ClusterState) -> bool,
+) -> Workload {
+    let (voters_stay, may_delete_volumes, ends_with_restart) = (true, false, false);
+    Workload { name, initial, change, is_end, voters_stay, may_delete_volumes, ends_with_restart }
 }
 
 /// All workloads.
@@ -206,7 +206,7 @@ pub(crate) fn all() -> Vec<Workload> {
             |_, now| have_size(now, "demo-v", "12Gi") == 2 && is_settled(now),
         ),
         base("network-pod-loss", vec![network(&json!({}))], Change::Delete("pods", "demo-v1"), |before, now| {
-            let uid = |world: &World| world.get("pods/demo-v1").map(|pod| text(pod, "/metadata/uid").to_owned());
+            let uid = |world: &ClusterState| world.get("pods/demo-v1").map(|pod| text(pod, "/metadata/uid").to_owned());
             uid(now).is_some() && uid(now) != uid(before) && is_settled(now)
         }),
         down(base(
@@ -216,13 +216,13 @@ pub(crate) fn all() -> Vec<Workload> {
             |_, now| count(now, "pods", "") == 0 && condition(&now["networks/demo"], "Hibernated").0 == "True",
         )),
         Workload {
-            ends_with_start: true,
+            ends_with_restart: true,
             ..down(base("network-deletion", vec![network(&json!({}))], Change::Delete("networks", "demo"), |_, now| {
                 is_gone(now) && count(now, "persistentvolumeclaims", "") == 4
             }))
         },
         Workload {
-            ends_with_start: true,
+            ends_with_restart: true,
             may_delete_volumes: true,
             ..down(base(
                 "network-deletion-of-data",
@@ -232,7 +232,7 @@ pub(crate) fn all() -> Vec<Workload> {
             ))
         },
         Workload {
-            ends_with_start: true,
+            ends_with_restart: true,
             ..down(base(
                 "network-replacement",
                 vec![network(&json!({}))],

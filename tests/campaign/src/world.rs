@@ -19,7 +19,7 @@ use kube::{
 use serde_json::Value;
 
 /// Objects by plural and name, such as `pods/demo-v0`.
-pub(crate) type World = BTreeMap<String, Value>;
+pub(crate) type ClusterState = BTreeMap<String, Value>;
 
 /// Values by path, such as `pods/demo-v0/status/phase`.
 pub(crate) type Leaves = BTreeMap<String, String>;
@@ -47,8 +47,8 @@ pub(crate) fn api(client: &Client, namespace: &str, plural: &str) -> Api<Dynamic
 }
 
 /// Reads all objects in the namespace.
-pub(crate) async fn read(client: &Client, namespace: &str) -> Result<World, kube::Error> {
-    let mut world = World::new();
+pub(crate) async fn read(client: &Client, namespace: &str) -> Result<ClusterState, kube::Error> {
+    let mut world = ClusterState::new();
     for kind in kinds() {
         let list = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind);
         for object in list.list(&ListParams::default()).await? {
@@ -60,7 +60,7 @@ pub(crate) async fn read(client: &Client, namespace: &str) -> Result<World, kube
 }
 
 /// Objects of this plural.
-pub(crate) fn of<'a>(world: &'a World, plural: &str) -> impl Iterator<Item = &'a Value> {
+pub(crate) fn of<'a>(world: &'a ClusterState, plural: &str) -> impl Iterator<Item = &'a Value> {
     let prefix = format!("{plural}/");
     world.iter().filter(move |(key, _)| key.starts_with(&prefix)).map(|(_, object)| object)
 }
@@ -78,7 +78,7 @@ pub(crate) fn condition<'a>(object: &'a Value, type_: &str) -> (&'a str, &'a str
 }
 
 /// Whether every Network, node and pool reports that its current spec is fully reconciled.
-pub(crate) fn is_settled(world: &World) -> bool {
+pub(crate) fn is_settled(world: &ClusterState) -> bool {
     let is = |object: &Value, type_: &str, status: &str| ["", status].contains(&condition(object, type_).0);
     ["networks", "bizranodes", "nodepools"].iter().flat_map(|plural| of(world, plural)).all(|object| {
         object.pointer("/status/observedGeneration") == object.pointer("/metadata/generation")
@@ -91,7 +91,7 @@ pub(crate) fn is_settled(world: &World) -> bool {
 }
 
 /// Field names that are never compared.
-const NEVER: &[&str] = &[
+const IGNORED_FIELDS: &[&str] = &[
     "clusterIP",
     "clusterIPs",
     "creationTimestamp",
@@ -109,7 +109,7 @@ const NEVER: &[&str] = &[
 ];
 
 /// Returns the comparable values of a state.
-pub(crate) fn masked(world: &World, namespace: &str) -> Leaves {
+pub(crate) fn masked(world: &ClusterState, namespace: &str) -> Leaves {
     let uids = world.iter().map(|(key, object)| (text(object, "/metadata/uid").to_owned(), key.clone())).collect();
     let mask = Mask { namespace, uids };
     let mut leaves = Leaves::new();
@@ -145,7 +145,7 @@ impl Mask<'_> {
     fn walk(&self, path: &str, value: &Value, leaves: &mut Leaves) {
         match value {
             Value::Object(fields) => {
-                for (key, value) in fields.iter().filter(|(key, _)| !NEVER.contains(&key.as_str())) {
+                for (key, value) in fields.iter().filter(|(key, _)| !IGNORED_FIELDS.contains(&key.as_str())) {
                     self.walk(&format!("{path}/{}", self.text(key)), value, leaves);
                 }
             }
@@ -228,7 +228,10 @@ mod tests {
             "metadata": {"annotations": {"volume": owner, "made": "2026-01-01T00:00:00Z"}, "namespace": "ns-1"},
             "status": {"phase": phase, "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": uid}]},
         });
-        masked(&World::from([("persistentvolumeclaims/a".to_owned(), claim), ("pods/a".to_owned(), pod)]), "ns-1")
+        masked(
+            &ClusterState::from([("persistentvolumeclaims/a".to_owned(), claim), ("pods/a".to_owned(), pod)]),
+            "ns-1",
+        )
     }
 
     #[test]

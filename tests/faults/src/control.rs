@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
 use crate::leftovers::Leftovers;
-use crate::record::Remembered;
+use crate::record::RecordContents;
 
 /// Interval between two numbers, similar to the vote interval of a busy validator.
 const PACE: Duration = Duration::from_millis(10);
@@ -49,7 +49,7 @@ impl Arm {
     /// Returns the last number on disk, or `None` if the record is lost.
     fn recorded(self, file: &Path) -> Option<u64> {
         match self {
-            Self::Slots => Some(Remembered::read(file).ok()?.votes.last().map_or(0, |vote| vote.1)),
+            Self::Slots => Some(RecordContents::read(file).ok()?.votes.last().map_or(0, |vote| vote.1)),
             Self::Rename => std::fs::read_to_string(file).ok()?.trim().parse().ok(),
         }
     }
@@ -116,14 +116,14 @@ pub(crate) struct Recorder {
 
 /// The effect of a power cut on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Judgement {
+pub(crate) struct RecordCheck {
     pub(crate) arm: Arm,
     pub(crate) acknowledged: u64,
     /// `None` if the record was lost.
     pub(crate) recorded: Option<u64>,
 }
 
-impl Judgement {
+impl RecordCheck {
     pub(crate) fn lost(&self) -> u64 {
         self.acknowledged.saturating_sub(self.recorded.unwrap_or_default())
     }
@@ -179,9 +179,9 @@ impl Recorder {
     }
 
     /// Compares the acknowledged number with the one on disk, after power is restored.
-    pub(crate) fn judge(&self) -> Judgement {
+    pub(crate) fn evaluate(&self) -> RecordCheck {
         let acknowledged = self.acknowledged.load(Ordering::Relaxed);
-        Judgement { arm: self.arm, acknowledged, recorded: self.arm.recorded(&self.file) }
+        RecordCheck { arm: self.arm, acknowledged, recorded: self.arm.recorded(&self.file) }
     }
 }
 

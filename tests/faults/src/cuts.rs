@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::campaign::Campaign;
-use crate::control::{Arm, Judgement, Recorder};
-use crate::kills::VOTING;
+use crate::control::{Arm, RecordCheck, Recorder};
+use crate::kills::VOTING_TIMEOUT;
 use crate::layout::create_folder;
 use crate::oracle::{Checked, Death, Settled, check_dead, settle};
 use crate::report::Recovery;
-use crate::scene::Scene;
+use crate::scene::Testnet;
 use crate::volume::{FileSystem, Volume};
 use crate::{FaultError, VALIDATORS};
 
@@ -26,17 +26,17 @@ pub(crate) struct Cuts {
     pub(crate) recovery: Recovery,
     pub(crate) checked: Checked,
     pub(crate) settled: Settled,
-    pub(crate) judgements: Vec<Judgement>,
+    pub(crate) record_checks: Vec<RecordCheck>,
 }
 
 impl Cuts {
     /// Returns, for one arm: the number of cuts, the cuts that lost data, the cuts that left no record, and the largest
     /// loss.
     pub(crate) fn arm(&self, arm: Arm) -> (usize, usize, usize, u64) {
-        let all: Vec<&Judgement> = self.judgements.iter().filter(|judgement| judgement.arm == arm).collect();
-        let lost = all.iter().filter(|judgement| judgement.lost() > 0).count();
-        let none = all.iter().filter(|judgement| judgement.acknowledged > 0 && judgement.recorded.is_none()).count();
-        (all.len(), lost, none, all.iter().map(|judgement| judgement.lost()).max().unwrap_or_default())
+        let all: Vec<&RecordCheck> = self.record_checks.iter().filter(|check| check.arm == arm).collect();
+        let lost = all.iter().filter(|check| check.lost() > 0).count();
+        let none = all.iter().filter(|check| check.acknowledged > 0 && check.recorded.is_none()).count();
+        (all.len(), lost, none, all.iter().map(|check| check.lost()).max().unwrap_or_default())
     }
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
         let name = format!("{}-v{index}", file_system.name());
         volumes.push(Volume::make(&work, &name, file_system, path, &mut campaign.leftovers)?);
     }
-    let mut scene = Scene::start(&root, &data, campaign.options.rate, campaign)?;
+    let mut testnet = Testnet::start(&root, &data, campaign.options.rate, campaign)?;
     let mut recorders: Vec<Vec<Recorder>> = Vec::new();
     for volume in &volumes {
         recorders.push(start_recorders(volume, campaign)?);
@@ -65,7 +65,7 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
         recovery: Recovery::default(),
         checked: Checked::default(),
         settled: Settled::default(),
-        judgements: Vec::new(),
+        record_checks: Vec::new(),
     };
     let mut strikes = 0;
     let mut receipts_from = 0;
@@ -78,26 +78,26 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
             cuts.sectors_lost += volumes[victim].cut(&mut campaign.random)?;
             // Everything acknowledged up to this instant was flushed before the cut.
             died.push(Instant::now());
-            scene.nodes[victim].freeze();
+            testnet.nodes[victim].freeze();
             recorders[victim].iter().for_each(Recorder::freeze);
             volumes[victim].power_off();
-            scene.nodes[victim].kill();
+            testnet.nodes[victim].kill();
             recorders[victim].iter_mut().for_each(Recorder::end);
             let gap = campaign.random.below(20_000);
             std::thread::sleep(Duration::from_micros(gap));
         }
-        let from = std::mem::replace(&mut receipts_from, scene.traffic.count());
+        let from = std::mem::replace(&mut receipts_from, testnet.traffic.count());
         for (&victim, &died) in victims.iter().zip(&died) {
             volumes[victim].power_on(&mut campaign.leftovers)?;
             for recorder in recorders[victim].drain(..) {
-                cuts.judgements.push(recorder.judge());
+                cuts.record_checks.push(recorder.evaluate());
             }
-            check_dead(&scene, victim, Death::PowerCut, died, from, &mut cuts.checked, campaign)?;
+            check_dead(&testnet, victim, Death::PowerCut, died, from, &mut cuts.checked, campaign)?;
         }
         let mut started = Vec::new();
         for &victim in &victims {
-            started.push((victim, scene.watcher.highest(), Instant::now()));
-            scene.nodes[victim].start(&mut campaign.leftovers)?;
+            started.push((victim, testnet.watcher.highest(), Instant::now()));
+            testnet.nodes[victim].start(&mut campaign.leftovers)?;
             recorders[victim] = start_recorders(&volumes[victim], campaign)?;
         }
         cuts.count += victims.len() as u64;
@@ -105,7 +105,7 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
         strikes += 1;
         let mut failed = false;
         for (victim, fence, restarted) in started {
-            match scene.wait_until_voting(victim, restarted, fence, VOTING, campaign)? {
+            match testnet.wait_until_voting(victim, restarted, fence, VOTING_TIMEOUT, campaign)? {
                 Ok(time) => cuts.recovery.add(time),
                 Err(what) => {
                     failed = true;
@@ -117,16 +117,16 @@ pub(crate) fn run(count: u64, file_system: FileSystem, campaign: &mut Campaign) 
             break;
         }
         if strikes % 10 == 0 || cuts.count >= count {
-            println!("  {} cuts on {}, {} receipts", cuts.count, file_system.name(), scene.traffic.count());
+            println!("  {} cuts on {}, {} receipts", cuts.count, file_system.name(), testnet.traffic.count());
         }
     }
     drop(recorders);
-    cuts.settled = settle(&mut scene, campaign)?;
-    drop(scene);
+    cuts.settled = settle(&mut testnet, campaign)?;
+    drop(testnet);
     for volume in volumes {
         volume.remove()?;
     }
-    judge(&cuts, campaign);
+    evaluate(&cuts, campaign);
     Ok(cuts)
 }
 
@@ -136,7 +136,7 @@ fn start_recorders(volume: &Volume, campaign: &mut Campaign) -> Result<Vec<Recor
 
 /// Checks that the product's method lost nothing and that the control lost something. Otherwise the cuts are
 /// ineffective.
-fn judge(cuts: &Cuts, campaign: &mut Campaign) {
+fn evaluate(cuts: &Cuts, campaign: &mut Campaign) {
     let name = cuts.file_system.name();
     let (_, lost, _, most) = cuts.arm(Arm::Slots);
     if lost > 0 {

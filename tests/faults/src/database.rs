@@ -40,16 +40,16 @@ pub(crate) struct RawDatabase {
 /// A failure to read a database, usually with RocksDB's message.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Unreadable(String);
+pub(crate) struct ReadError(String);
 
-impl From<rocksdb::Error> for Unreadable {
+impl From<rocksdb::Error> for ReadError {
     fn from(error: rocksdb::Error) -> Self {
         Self(error.into_string())
     }
 }
 
-impl From<Unreadable> for FaultError {
-    fn from(error: Unreadable) -> Self {
+impl From<ReadError> for FaultError {
+    fn from(error: ReadError) -> Self {
         Self::Setup(format!("a database cannot be read: {error}"))
     }
 }
@@ -65,7 +65,7 @@ pub(crate) struct Content {
 
 impl RawDatabase {
     /// Opens a database read-only, with the WAL recovery mode that a node uses.
-    pub(crate) fn open(path: &Path) -> Result<Self, Unreadable> {
+    pub(crate) fn open(path: &Path) -> Result<Self, ReadError> {
         let mut options = Options::default();
         options.set_wal_recovery_mode(rocksdb::DBRecoveryMode::TolerateCorruptedTailRecords);
         let families = DB::list_cf(&options, path)?;
@@ -81,18 +81,18 @@ impl RawDatabase {
         Ok(database)
     }
 
-    fn family(&self, name: &str) -> Result<&ColumnFamily, Unreadable> {
-        self.db.cf_handle(name).ok_or_else(|| Unreadable(format!("column family {name} is missing")))
+    fn family(&self, name: &str) -> Result<&ColumnFamily, ReadError> {
+        self.db.cf_handle(name).ok_or_else(|| ReadError(format!("column family {name} is missing")))
     }
 
     /// Returns the height of the last finalized block, or 0 for an empty database.
-    pub(crate) fn last_height(&self) -> Result<u64, Unreadable> {
+    pub(crate) fn last_height(&self) -> Result<u64, ReadError> {
         Ok(self.db.get_cf(self.family("blocks")?, b"z")?.map_or(0, |value| number(value.get(1..9))))
     }
 
     /// Whether the next start will execute the block at this height: the block is stored, its effects are not, and no
     /// checkpoint lies between the executed height and the block.
-    pub(crate) fn awaits_execution(&self, height: u64) -> Result<bool, Unreadable> {
+    pub(crate) fn awaits_execution(&self, height: u64) -> Result<bool, ReadError> {
         let executed = self.db.get_cf(self.family("ledger")?, b"state")?.map_or(0, |value| number(value.get(33..41)));
         Ok(executed < height
             && executed / CHECKPOINT_BLOCKS == height / CHECKPOINT_BLOCKS
@@ -100,19 +100,19 @@ impl RawDatabase {
     }
 
     /// Height of a finalized block.
-    pub(crate) fn height_of(&self, hash: &[u8; 32]) -> Result<Option<u64>, Unreadable> {
+    pub(crate) fn height_of(&self, hash: &[u8; 32]) -> Result<Option<u64>, ReadError> {
         let value = self.db.get_cf(self.family("blocks")?, [&b"h"[..], hash].concat())?;
         Ok(value.map(|value| number(value.get(1..9))))
     }
 
     /// A finalized block's bytes, without the view of its certificate, which may differ between nodes.
-    pub(crate) fn block(&self, height: u64) -> Result<Option<Vec<u8>>, Unreadable> {
+    pub(crate) fn block(&self, height: u64) -> Result<Option<Vec<u8>>, ReadError> {
         let value = self.db.get_cf(self.family("blocks")?, numbered(b'b', height))?;
         Ok(value.map(|value| value.get(9..).unwrap_or_default().to_vec()))
     }
 
     /// Height of a transaction's receipt.
-    pub(crate) fn receipt(&self, id: &[u8; 32]) -> Result<Option<u64>, Unreadable> {
+    pub(crate) fn receipt(&self, id: &[u8; 32]) -> Result<Option<u64>, ReadError> {
         if let Some(height) = self.recent.get(id) {
             return Ok(Some(*height));
         }
@@ -120,11 +120,11 @@ impl RawDatabase {
     }
 
     /// Returns the signers, votes and signatures of the finalization certificate at a height, if it is stored.
-    pub(crate) fn finalization(&self, height: u64) -> Result<Vec<(usize, PlainVote, [u8; 64])>, Unreadable> {
+    pub(crate) fn finalization(&self, height: u64) -> Result<Vec<(usize, PlainVote, [u8; 64])>, ReadError> {
         let Some(value) = self.db.get_cf(self.family("blocks")?, numbered(b'f', height))? else {
             return Ok(Vec::new());
         };
-        let malformed = || Unreadable(format!("the certificate of block {height} is malformed"));
+        let malformed = || ReadError(format!("the certificate of block {height} is malformed"));
         let (vote, rest) = value.get(1..).and_then(|value| value.split_at_checked(VOTE)).ok_or_else(malformed)?;
         let digest = vote[17..].try_into().map_err(|_| malformed())?;
         let vote = (number(vote.get(..8)), number(vote.get(8..16)), vote[16], digest);
@@ -138,16 +138,16 @@ impl RawDatabase {
     }
 
     /// Reads a body from its location in a segment.
-    fn body(&self, place: &[u8]) -> Result<Vec<u8>, Unreadable> {
+    fn body(&self, place: &[u8]) -> Result<Vec<u8>, ReadError> {
         let path = self.db.path().join(format!("{:06}.bodies", number(place.get(..8))));
         let mut body = vec![0; number(place.get(16..24)) as usize];
         let read = std::fs::File::open(&path).and_then(|file| file.read_exact_at(&mut body, number(place.get(8..16))));
-        read.map_err(|error| Unreadable(format!("{}: {error}", path.display())))?;
+        read.map_err(|error| ReadError(format!("{}: {error}", path.display())))?;
         Ok(body)
     }
 
     /// Reads every entry of every family, with all of RocksDB's checksums, and the bodies in segments.
-    pub(crate) fn content(&self) -> Result<Content, Unreadable> {
+    pub(crate) fn content(&self) -> Result<Content, ReadError> {
         let mut hasher = Sha256::new();
         let mut entries = 0;
         for name in &self.families {

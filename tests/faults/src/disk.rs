@@ -31,7 +31,7 @@ use crate::leftovers::Leftovers;
 const SECTOR_BYTES: usize = 512;
 
 /// How long the kernel may cache the file's attributes. Its size never changes.
-const BELIEVED: Duration = Duration::from_hours(1);
+const ATTRIBUTE_TTL: Duration = Duration::from_hours(1);
 
 /// The file's name and inode number.
 const NAME: &str = "disk";
@@ -43,7 +43,7 @@ type Sector = [u8; SECTOR_BYTES];
 const UNFLUSHED_BITS_MAX: u64 = 12;
 
 /// Maximum wait for that many unflushed sectors.
-const PATIENCE: Duration = Duration::from_millis(200);
+const WAIT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A running disk.
 pub(crate) struct Disk {
@@ -85,7 +85,7 @@ impl Disk {
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("bizra-faults".to_owned())];
         leftovers.mount(folder)?;
-        let session = fuser::spawn_mount(Served(Arc::clone(&medium)), folder, &config).map_err(failed)?;
+        let session = fuser::spawn_mount(FuseFile(Arc::clone(&medium)), folder, &config).map_err(failed)?;
         Ok(Self { path: folder.join(NAME), medium, session: Some(session) })
     }
 
@@ -99,7 +99,7 @@ impl Disk {
     pub(crate) fn cut(&self, random: &mut Random) -> Result<u64, FaultError> {
         let unflushed = 1 << random.below(UNFLUSHED_BITS_MAX + 1);
         lock(&self.medium).power = Power::Failing(unflushed);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while lock(&self.medium).power != Power::Cut && Instant::now() < deadline {
             std::thread::sleep(Duration::from_micros(100));
         }
@@ -199,9 +199,9 @@ impl Medium {
 }
 
 /// The FUSE file system that exposes the disk to the kernel.
-struct Served(Arc<Mutex<Medium>>);
+struct FuseFile(Arc<Mutex<Medium>>);
 
-impl Served {
+impl FuseFile {
     fn attributes(&self, number: INodeNo) -> FileAttr {
         let (kind, size) = match number {
             FILE => (FileType::RegularFile, lock(&self.0).bytes),
@@ -227,17 +227,17 @@ impl Served {
     }
 }
 
-impl Filesystem for Served {
+impl Filesystem for FuseFile {
     fn lookup(&self, _: &Request, _: INodeNo, name: &OsStr, reply: ReplyEntry) {
         if name == NAME {
-            reply.entry(&BELIEVED, &self.attributes(FILE), Generation(0));
+            reply.entry(&ATTRIBUTE_TTL, &self.attributes(FILE), Generation(0));
         } else {
             reply.error(Errno::ENOENT);
         }
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        reply.attr(&BELIEVED, &self.attributes(number));
+        reply.attr(&ATTRIBUTE_TTL, &self.attributes(number));
     }
 
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {

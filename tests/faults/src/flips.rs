@@ -16,11 +16,11 @@ use bizra_node::identity::SignerFolder;
 
 use crate::campaign::Campaign;
 use crate::database::{Content, RawDatabase};
-use crate::kills::VOTING;
+use crate::kills::VOTING_TIMEOUT;
 use crate::layout::{Layout, NodeFiles, create_folder};
 use crate::node::Node;
-use crate::record::Remembered;
-use crate::scene::Scene;
+use crate::record::RecordContents;
+use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Restarts before the flips: each turns the log into table and blob files.
@@ -30,7 +30,7 @@ const RESTARTS: usize = 3;
 const LOAD: Duration = Duration::from_millis(1_500);
 
 /// Timeout for an isolated node to start or reject its data, and for `verify` to finish.
-const ANSWER: Duration = Duration::from_mins(2);
+const REACTION_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Percentages of the flips in logs that target the last bytes, where corruption looks like a torn write, and a record
 /// header, which determines how the rest is parsed.
@@ -149,7 +149,7 @@ pub(crate) struct Flips {
 
 /// How `verify` or the node reacted to the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Answer {
+enum Reaction {
     /// It verified the files or started serving.
     Accepts,
     /// It reported this error.
@@ -176,7 +176,7 @@ struct Subject {
     /// The same validator with a copy of its directory.
     copy: NodeFiles,
     content: Content,
-    remembered: Remembered,
+    record_contents: RecordContents,
 }
 
 /// Flips `count` bytes, spread over all kinds of files.
@@ -203,7 +203,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
         campaign.pause(Duration::ZERO)?;
         let flip = Flip::draw(path, kind, campaign)?;
         flip.apply()?;
-        let outcome = judge(&subject, kind, path, campaign);
+        let outcome = evaluate(&subject, kind, path, campaign);
         // Undo the flip before handling an error.
         flip.apply()?;
         let outcomes = flips.kinds.entry(kind).or_default();
@@ -230,29 +230,29 @@ fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> 
     for folder in &data {
         create_folder(folder)?;
     }
-    let mut scene = Scene::start(root, &data, campaign.options.rate, campaign)?;
+    let mut testnet = Testnet::start(root, &data, campaign.options.rate, campaign)?;
     for _ in 0..RESTARTS {
         campaign.pause(LOAD)?;
-        for node in &mut scene.nodes {
+        for node in &mut testnet.nodes {
             node.kill();
         }
-        let (fence, restarted) = (scene.watcher.highest(), Instant::now());
-        for node in &mut scene.nodes {
+        let (fence, restarted) = (testnet.watcher.highest(), Instant::now());
+        for node in &mut testnet.nodes {
             node.start(&mut campaign.leftovers)?;
         }
         for node in 0..VALIDATORS {
-            scene.wait_until_voting(node, restarted, fence, VOTING, campaign)?.map_err(FaultError::Setup)?;
+            testnet.wait_until_voting(node, restarted, fence, VOTING_TIMEOUT, campaign)?.map_err(FaultError::Setup)?;
         }
     }
     campaign.pause(LOAD)?;
     // Stop cleanly, because `verify` need not accept a log with a torn tail.
-    for node in &mut scene.nodes {
+    for node in &mut testnet.nodes {
         if !node.stop() {
             return Err(FaultError::Setup(format!("{} did not stop", node.name())));
         }
     }
-    let layout = scene.layout.clone();
-    drop(scene);
+    let layout = testnet.layout.clone();
+    drop(testnet);
     let files = layout.nodes[0].clone();
     let mut configuration = files.configuration.clone();
     configuration.data_dir = root.join("copy");
@@ -261,11 +261,11 @@ fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> 
     create_folder(&copies)?;
     let copy = NodeFiles::write(&copies, configuration)?;
     let content = RawDatabase::open(&files.database()).and_then(|database| database.content())?;
-    let remembered = Remembered::read(&files.record())?;
-    let subject = Subject { layout, files, copy, content, remembered };
+    let record_contents = RecordContents::read(&files.record())?;
+    let subject = Subject { layout, files, copy, content, record_contents };
     // A check that rejected an intact directory would reject every flip too.
     for answer in [verify(&subject, campaign)?, start(&subject, campaign)?] {
-        if answer != Answer::Accepts {
+        if answer != Reaction::Accepts {
             return Err(FaultError::Setup(format!("before anything was flipped: {answer:?}")));
         }
     }
@@ -345,24 +345,24 @@ fn headers(log: &[u8]) -> Vec<usize> {
     headers
 }
 
-fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) -> Result<Outcome, FaultError> {
+fn evaluate(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) -> Result<Outcome, FaultError> {
     let silent = |what: &str| Ok(Outcome::Silent(what.to_owned()));
     if kind.is_database() {
         match verify(subject, campaign)? {
-            Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("`bizra-node verify` timed out"),
-            Answer::Dies => return silent("`bizra-node verify` crashes"),
-            Answer::Accepts => {}
+            Reaction::Refuses(_) => return Ok(Outcome::Refused),
+            Reaction::Hangs => return silent("`bizra-node verify` timed out"),
+            Reaction::Dies => return silent("`bizra-node verify` crashes"),
+            Reaction::Accepts => {}
         }
         let content = RawDatabase::open(&subject.files.database()).and_then(|database| database.content());
         if content.as_ref().is_ok_and(|content| *content == subject.content) {
             return Ok(Outcome::Same);
         }
         match start(subject, campaign)? {
-            Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("the node neither starts nor exits"),
-            Answer::Dies => return silent("the node crashes"),
-            Answer::Accepts => {}
+            Reaction::Refuses(_) => return Ok(Outcome::Refused),
+            Reaction::Hangs => return silent("the node neither starts nor exits"),
+            Reaction::Dies => return silent("the node crashes"),
+            Reaction::Accepts => {}
         }
         return match content {
             Err(_) => Ok(Outcome::Late),
@@ -376,18 +376,18 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
         };
     }
     match start(subject, campaign)? {
-        Answer::Refuses(_) => return Ok(Outcome::Refused),
-        Answer::Hangs => return silent("the node neither starts nor exits"),
-        Answer::Dies => return silent("the node crashes"),
-        Answer::Accepts => {}
+        Reaction::Refuses(_) => return Ok(Outcome::Refused),
+        Reaction::Hangs => return silent("the node neither starts nor exits"),
+        Reaction::Dies => return silent("the node crashes"),
+        Reaction::Accepts => {}
     }
     let data_dir = &subject.files.configuration.data_dir;
     let signer = SignerFolder::open_unchecked(data_dir);
     let same = match kind {
         Kind::Record => {
-            let remembered = Remembered::read(path)?;
-            subject.remembered.votes.iter().all(|vote| remembered.covers(vote))
-                && remembered.floor >= subject.remembered.floor
+            let record_contents = RecordContents::read(path)?;
+            subject.record_contents.votes.iter().all(|vote| record_contents.covers(vote))
+                && record_contents.floor >= subject.record_contents.floor
         }
         Kind::ConsensusKey => signer
             .and_then(|signer| signer.consensus_key())
@@ -407,7 +407,7 @@ fn has_crashed(status: ExitStatus) -> bool {
     status.code().is_none_or(|code| code == 101)
 }
 
-fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> {
+fn verify(subject: &Subject, campaign: &Campaign) -> Result<Reaction, FaultError> {
     let failed = |error| FaultError::Io("bizra-node verify".to_owned(), error);
     let mut child = Command::new(&campaign.options.node)
         .args(["verify", "--data-dir"])
@@ -418,15 +418,15 @@ fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> 
         .stderr(Stdio::null())
         .spawn()
         .map_err(failed)?;
-    let deadline = Instant::now() + ANSWER;
+    let deadline = Instant::now() + REACTION_TIMEOUT;
     loop {
         match child.try_wait().map_err(failed)? {
-            Some(status) if status.success() => return Ok(Answer::Accepts),
-            Some(status) if has_crashed(status) => return Ok(Answer::Dies),
-            Some(status) => return Ok(Answer::Refuses(status.to_string())),
+            Some(status) if status.success() => return Ok(Reaction::Accepts),
+            Some(status) if has_crashed(status) => return Ok(Reaction::Dies),
+            Some(status) => return Ok(Reaction::Refuses(status.to_string())),
             None if Instant::now() > deadline => {
                 child.kill().and_then(|()| child.wait()).map_err(failed)?;
-                return Ok(Answer::Hangs);
+                return Ok(Reaction::Hangs);
             }
             None => std::thread::sleep(Duration::from_millis(2)),
         }
@@ -434,7 +434,7 @@ fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> 
 }
 
 /// Starts the node without peers, on a copy of the data directory.
-fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultError> {
+fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Reaction, FaultError> {
     let copy = &subject.copy.configuration.data_dir;
     let failed = |error| FaultError::Io(copy.display().to_string(), error);
     if copy.exists() {
@@ -447,18 +447,18 @@ fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultErro
     }
     let mut node = Node::new(campaign.options.node.clone(), subject.copy.clone());
     node.start(&mut campaign.leftovers)?;
-    let deadline = Instant::now() + ANSWER;
+    let deadline = Instant::now() + REACTION_TIMEOUT;
     while node.is_running() {
         // Wait for the first driver iteration, because the node serves requests before it has opened the signing
         // record.
         if node.metric("bizra_consensus_turns_total").is_some_and(|turns| turns > 0.0) {
-            return Ok(Answer::Accepts);
+            return Ok(Reaction::Accepts);
         }
         if Instant::now() > deadline {
-            return Ok(Answer::Hangs);
+            return Ok(Reaction::Hangs);
         }
         campaign.pause(Duration::from_millis(20))?;
     }
     let why = node.termination().map(|why| format!("{}: {}", why.reason, why.message));
-    Ok(why.map_or(Answer::Dies, Answer::Refuses))
+    Ok(why.map_or(Reaction::Dies, Reaction::Refuses))
 }

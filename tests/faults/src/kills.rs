@@ -9,11 +9,11 @@ use crate::layout::create_folder;
 use crate::oracle::{Checked, Death, Settled, check_dead, settle};
 use crate::record::Moment;
 use crate::report::Recovery;
-use crate::scene::Scene;
+use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Timeout for a restarted validator to vote.
-pub(crate) const VOTING: Duration = Duration::from_mins(3);
+pub(crate) const VOTING_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Percentage of strikes (rounds of kills) that are followed by another while the validators are still recovering.
 const STRIKE_AGAIN_PERCENT: u64 = 20;
@@ -40,7 +40,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultErr
     for folder in &data {
         create_folder(folder)?;
     }
-    let mut scene = Scene::start(&root, &data, campaign.options.rate, campaign)?;
+    let mut testnet = Testnet::start(&root, &data, campaign.options.rate, campaign)?;
     let mut kills = Kills::default();
     let mut checked_to = 0;
     while kills.count < count {
@@ -48,16 +48,16 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultErr
         campaign.pause(wait)?;
         let victims = campaign.random.victims(VALIDATORS);
         let mut started = BTreeMap::new();
-        strike(&mut scene, &victims, &mut checked_to, &mut kills, &mut started, campaign)?;
+        strike(&mut testnet, &victims, &mut checked_to, &mut kills, &mut started, campaign)?;
         while campaign.random.percent(STRIKE_AGAIN_PERCENT) {
             let wait = campaign.random.milliseconds(20, 900);
             campaign.pause(wait)?;
             let again: Vec<usize> = victims.iter().copied().filter(|_| campaign.random.percent(70)).collect();
-            strike(&mut scene, &again, &mut checked_to, &mut kills, &mut started, campaign)?;
+            strike(&mut testnet, &again, &mut checked_to, &mut kills, &mut started, campaign)?;
         }
         let mut failed = false;
         for (victim, (fence, restarted)) in started {
-            match scene.wait_until_voting(victim, restarted, fence, VOTING, campaign)? {
+            match testnet.wait_until_voting(victim, restarted, fence, VOTING_TIMEOUT, campaign)? {
                 Ok(time) => kills.recovery.add(time),
                 Err(what) => {
                     failed = true;
@@ -69,18 +69,18 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultErr
             break;
         }
         if kills.strikes % 20 == 0 || kills.count >= count {
-            println!("  {} kills in {} strikes, {} receipts", kills.count, kills.strikes, scene.traffic.count());
+            println!("  {} kills in {} strikes, {} receipts", kills.count, kills.strikes, testnet.traffic.count());
         }
     }
-    kills.settled = settle(&mut scene, campaign)?;
-    kills.resubmitted = scene.traffic.resubmitted();
+    kills.settled = settle(&mut testnet, campaign)?;
+    kills.resubmitted = testnet.traffic.resubmitted();
     Ok(kills)
 }
 
 /// Kills these validators, checks their files and restarts them. Records the restart time and the highest view seen by
 /// then.
 fn strike(
-    scene: &mut Scene,
+    testnet: &mut Testnet,
     victims: &[usize],
     checked_to: &mut usize,
     kills: &mut Kills,
@@ -90,17 +90,17 @@ fn strike(
     let mut died = Vec::new();
     for &victim in victims {
         died.push(Instant::now());
-        scene.nodes[victim].kill();
+        testnet.nodes[victim].kill();
         let gap = campaign.random.below(20_000);
         std::thread::sleep(Duration::from_micros(gap));
     }
-    let from = std::mem::replace(checked_to, scene.traffic.count());
+    let from = std::mem::replace(checked_to, testnet.traffic.count());
     for (&victim, &died) in victims.iter().zip(&died) {
-        check_dead(scene, victim, Death::Kill, died, from, &mut kills.checked, campaign)?;
+        check_dead(testnet, victim, Death::Kill, died, from, &mut kills.checked, campaign)?;
     }
     for &victim in victims {
-        started.insert(victim, (scene.watcher.highest(), Instant::now()));
-        scene.nodes[victim].start(&mut campaign.leftovers)?;
+        started.insert(victim, (testnet.watcher.highest(), Instant::now()));
+        testnet.nodes[victim].start(&mut campaign.leftovers)?;
     }
     kills.count += victims.len() as u64;
     kills.strikes += u64::from(!victims.is_empty());

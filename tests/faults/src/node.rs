@@ -128,7 +128,7 @@ impl Node {
     }
 
     /// Resets the peak of resident memory.
-    pub(crate) fn forget_resident_peak(&self) {
+    pub(crate) fn reset_resident_peak(&self) {
         if let Some(file) = self.about("clear_refs") {
             // See proc(5). A kernel without this feature keeps the old peak, which only makes the check stricter.
             let _ = std::fs::write(file, "5");

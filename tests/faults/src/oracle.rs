@@ -10,12 +10,12 @@ use bizra_simplex::{SignedVote, Vote, VoteKind};
 use crate::campaign::Campaign;
 use crate::database::RawDatabase;
 use crate::layout::NodeFiles;
-use crate::record::{PlainVote, Remembered};
-use crate::scene::Scene;
+use crate::record::{PlainVote, RecordContents};
+use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Timeout for accounts to get their last receipts, and for validators to catch up with each other.
-const SETTLE: Duration = Duration::from_mins(5);
+const SETTLE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Counts of the items checked on stopped validators, and of acknowledged items that their own databases lacked.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +46,7 @@ pub(crate) enum Death {
 /// Checks a validator that is down. Every vote seen up to `died` must be in its signing record or below the record's
 /// floor. Its last announced block and its receipts from index `receipts_from` on are checked against its database.
 pub(crate) fn check_dead(
-    scene: &Scene,
+    testnet: &Testnet,
     node: usize,
     death: Death,
     died: Instant,
@@ -54,16 +54,16 @@ pub(crate) fn check_dead(
     checked: &mut Checked,
     campaign: &mut Campaign,
 ) -> Result<(), FaultError> {
-    let files = &scene.layout.nodes[node];
-    let remembered = Remembered::read(&files.record())?;
-    let seen = scene.watcher.votes_of(node, died, remembered.floor);
+    let files = &testnet.layout.nodes[node];
+    let record_contents = RecordContents::read(&files.record())?;
+    let seen = testnet.watcher.votes_of(node, died, record_contents.floor);
     checked.votes += seen.len() as u64;
-    let mut lost = seen.iter().filter(|vote| !remembered.covers(vote));
+    let mut lost = seen.iter().filter(|vote| !record_contents.covers(vote));
     if let Some(vote) = lost.next() {
         let more = lost.count();
         campaign.found(format!(
             "v{node} after {death:?}: a vote was sent and is not recorded: {} ({more} more)",
-            say(vote)
+            describe_vote(vote)
         ));
     }
     let database = match RawDatabase::open(&files.database()) {
@@ -73,7 +73,7 @@ pub(crate) fn check_dead(
             return Ok(());
         }
     };
-    if let Some(block) = scene.last_said(node, died) {
+    if let Some(block) = testnet.last_reported(node, died) {
         checked.blocks += 1;
         // The genesis has no entry.
         if block.height > 0 && database.height_of(&block.hash)? != Some(block.height) {
@@ -83,8 +83,8 @@ pub(crate) fn check_dead(
             }
         }
     }
-    let said = scene.traffic.acknowledged(receipts_from);
-    for receipt in said.iter().filter(|receipt| receipt.node == node && receipt.at <= died) {
+    let reported = testnet.traffic.acknowledged(receipts_from);
+    for receipt in reported.iter().filter(|receipt| receipt.node == node && receipt.at <= died) {
         checked.receipts += 1;
         match database.receipt(&receipt.id)? {
             Some(height) if height == receipt.height => {}
@@ -99,7 +99,7 @@ pub(crate) fn check_dead(
     Ok(())
 }
 
-fn say((epoch, view, kind, digest): &PlainVote) -> String {
+fn describe_vote((epoch, view, kind, digest): &PlainVote) -> String {
     format!("kind {kind}, epoch {epoch}, view {view}, {}", hex::encode(digest))
 }
 
@@ -114,41 +114,42 @@ pub(crate) struct Settled {
 
 /// Stops the load, waits for all validators to catch up, stops them, and compares all acknowledged data with every
 /// disk.
-pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
-    if !scene.traffic.finish(SETTLE) {
-        campaign.found(format!("accounts still wait for a receipt {} s after the last fault", SETTLE.as_secs()));
+pub(crate) fn settle(testnet: &mut Testnet, campaign: &mut Campaign) -> Result<Settled, FaultError> {
+    if !testnet.traffic.finish(SETTLE_TIMEOUT) {
+        campaign
+            .found(format!("accounts still wait for a receipt {} s after the last fault", SETTLE_TIMEOUT.as_secs()));
     }
-    let heights = |scene: &Scene| -> Vec<u64> {
+    let heights = |testnet: &Testnet| -> Vec<u64> {
         let height = |node: &crate::node::Node| node.get("/v1/chain")?["finalizedHeight"].as_u64();
-        scene.nodes.iter().map(|node| height(node).unwrap_or_default()).collect()
+        testnet.nodes.iter().map(|node| height(node).unwrap_or_default()).collect()
     };
-    let target = heights(scene).into_iter().max().unwrap_or_default() + 2;
-    let deadline = Instant::now() + SETTLE;
-    while heights(scene).into_iter().any(|height| height < target) {
+    let target = heights(testnet).into_iter().max().unwrap_or_default() + 2;
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    while heights(testnet).into_iter().any(|height| height < target) {
         campaign.pause(Duration::from_millis(100))?;
         if Instant::now() > deadline {
-            campaign.found(format!("height {target} was not reached by all: {:?}", heights(scene)));
+            campaign.found(format!("height {target} was not reached by all: {:?}", heights(testnet)));
             break;
         }
     }
-    for (index, node) in scene.nodes.iter().enumerate() {
+    for (index, node) in testnet.nodes.iter().enumerate() {
         match node.metric("bizra_consensus_evidence_total") {
             Some(0.0) => {}
             Some(pairs) => campaign.found(format!("v{index} counted {pairs} pairs of equivocating votes")),
             None => campaign.found(format!("v{index} does not report bizra_consensus_evidence_total")),
         }
     }
-    for node in &mut scene.nodes {
+    for node in &mut testnet.nodes {
         if !node.stop() {
             campaign.found(format!("{} did not stop cleanly", node.name()));
         }
     }
-    let settled = compare(scene, campaign)?;
-    let found = [scene.watcher.conflicts(), scene.contradictions(), scene.traffic.contradictions()].concat();
+    let settled = compare(testnet, campaign)?;
+    let found = [testnet.watcher.conflicts(), testnet.contradictions(), testnet.traffic.contradictions()].concat();
     for what in found {
         campaign.found(what);
     }
-    for files in &scene.layout.nodes {
+    for files in &testnet.layout.nodes {
         verify(files, campaign)?;
     }
     Ok(settled)
@@ -171,9 +172,9 @@ pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), F
 }
 
 /// Compares the databases of stopped validators with each other and with all acknowledged data.
-fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
+fn compare(testnet: &Testnet, campaign: &mut Campaign) -> Result<Settled, FaultError> {
     let databases: Vec<RawDatabase> =
-        scene.layout.nodes.iter().map(|files| RawDatabase::open(&files.database())).collect::<Result<_, _>>()?;
+        testnet.layout.nodes.iter().map(|files| RawDatabase::open(&files.database())).collect::<Result<_, _>>()?;
     let heights: Vec<u64> = databases.iter().map(RawDatabase::last_height).collect::<Result<_, _>>()?;
     let height = heights.into_iter().min().unwrap_or_default();
     let mut settled = Settled { height, ..Settled::default() };
@@ -184,20 +185,21 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
         }
         for database in &databases {
             let votes = database.finalization(height)?;
-            scene
+            testnet
                 .watcher
                 .note(votes.into_iter().filter_map(|(signer, vote, signature)| signed(signer, vote, signature)));
         }
     }
-    for (said, hash) in scene.said().into_iter().filter(|(said, _)| (1..=height).contains(said)) {
+    for (reported, hash) in testnet.reported().into_iter().filter(|(reported, _)| (1..=height).contains(reported)) {
         settled.blocks += 1;
         for (index, database) in databases.iter().enumerate() {
-            if database.height_of(&hash)? != Some(said) {
-                campaign.found(format!("block {said} was announced as {} but v{index} has another", hex::encode(hash)));
+            if database.height_of(&hash)? != Some(reported) {
+                campaign
+                    .found(format!("block {reported} was announced as {} but v{index} has another", hex::encode(hash)));
             }
         }
     }
-    for receipt in scene.traffic.acknowledged(0) {
+    for receipt in testnet.traffic.acknowledged(0) {
         settled.receipts += 1;
         for (index, database) in databases.iter().enumerate() {
             let found = database.receipt(&receipt.id)?;
@@ -207,7 +209,7 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
             }
         }
     }
-    settled.votes = scene.watcher.count() as u64;
+    settled.votes = testnet.watcher.count() as u64;
     if settled.receipts == 0 || settled.blocks == 0 || settled.votes < VALIDATORS as u64 {
         campaign.found("nothing was acknowledged, so the run proves nothing".to_owned());
     }

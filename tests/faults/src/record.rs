@@ -21,13 +21,13 @@ pub(crate) type PlainVote = (u64, u64, u8, [u8; 32]);
 
 /// The contents of a signing record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Remembered {
+pub(crate) struct RecordContents {
     pub(crate) votes: BTreeSet<PlainVote>,
     /// The node signs no new vote at or below this epoch and view.
     pub(crate) floor: Moment,
 }
 
-impl Remembered {
+impl RecordContents {
     /// Reads both copies of every slot. Corrupt copies are skipped, as a node may do.
     pub(crate) fn read(path: &Path) -> Result<Self, FaultError> {
         let bytes = std::fs::read(path).map_err(|error| FaultError::Io(path.display().to_string(), error))?;
@@ -35,21 +35,21 @@ impl Remembered {
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Self {
-        let mut remembered = Self::default();
+        let mut record_contents = Self::default();
         for position in 0..SLOTS {
             let copies = [2 + position, 2 + SLOTS + position];
             let bodies = copies.iter().filter_map(|block| body(bytes.get(block * BLOCK..(block + 1) * BLOCK)?));
             if let Some(newest) = bodies.filter(|body| body.len() >= 25).max_by_key(|body| number(&body[..8])) {
                 let floor = (number(&newest[8..16]), number(&newest[16..24]));
-                remembered.floor = remembered.floor.max(floor);
+                record_contents.floor = record_contents.floor.max(floor);
                 for vote in newest[25..].chunks_exact(VOTE).take(usize::from(newest[24])) {
                     let mut digest = [0; 32];
                     digest.copy_from_slice(&vote[17..49]);
-                    remembered.votes.insert((number(&vote[..8]), number(&vote[8..16]), vote[16], digest));
+                    record_contents.votes.insert((number(&vote[..8]), number(&vote[8..16]), vote[16], digest));
                 }
             }
         }
-        remembered
+        record_contents
     }
 
     /// Whether the vote is recorded, or so old that its view is closed.
@@ -94,13 +94,13 @@ mod tests {
             }
         }
         let plain = |view: u64| (2, view, 2, [view as u8; 32]);
-        let remembered = Remembered::parse(&file);
-        assert!((1..=300).all(|view| remembered.covers(&plain(view))));
-        assert!(!remembered.covers(&(2, 300, 2, [0; 32])));
+        let record_contents = RecordContents::parse(&file);
+        assert!((1..=300).all(|view| record_contents.covers(&plain(view))));
+        assert!(!record_contents.covers(&(2, 300, 2, [0; 32])));
         // The last vote, 300, lies in slot 44.
         for copy in [2 + 44, 2 + SLOTS + 44] {
             file[copy * BLOCK + 30] ^= 1;
         }
-        assert!(!Remembered::parse(&file).covers(&plain(300)));
+        assert!(!RecordContents::parse(&file).covers(&plain(300)));
     }
 }

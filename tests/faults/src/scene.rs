@@ -18,10 +18,10 @@ use crate::watcher::Watcher;
 use crate::{FaultError, VALIDATORS};
 
 /// Interval between height queries to each validator.
-const ASK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Timeout for the network to start voting.
-const START: Duration = Duration::from_mins(3);
+const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Minimum number of sending accounts. Each waits for a transfer's receipt before it sends the next. With many
 /// accounts, each sends once per second.
@@ -45,7 +45,7 @@ pub(crate) struct Observed {
 }
 
 /// The running network with its load and observers.
-pub(crate) struct Scene {
+pub(crate) struct Testnet {
     pub(crate) layout: Layout,
     pub(crate) nodes: Vec<Node>,
     pub(crate) watcher: Watcher,
@@ -56,7 +56,7 @@ pub(crate) struct Scene {
     _runtime: Runtime,
 }
 
-impl Scene {
+impl Testnet {
     /// Creates a network in `root` with these data directories, starts it under load, and waits until every validator
     /// votes.
     pub(crate) fn start(root: &Path, data: &[PathBuf], rate: u32, campaign: &mut Campaign) -> Result<Self, FaultError> {
@@ -79,16 +79,16 @@ impl Scene {
             let (observed, stopping) = (Arc::clone(&observed), Arc::clone(&stopping));
             std::thread::spawn(move || observe(index, port, &observed, &stopping));
         }
-        let mut scene = Self { layout, nodes, watcher, traffic, observed, stopping, _runtime: runtime };
-        let deadline = Instant::now() + START;
-        while !(0..VALIDATORS).all(|node| scene.watcher.voted_above(node, (0, 3)).is_some()) {
+        let mut testnet = Self { layout, nodes, watcher, traffic, observed, stopping, _runtime: runtime };
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !(0..VALIDATORS).all(|node| testnet.watcher.voted_above(node, (0, 3)).is_some()) {
             campaign.pause(Duration::from_millis(50))?;
-            if Instant::now() > deadline || !scene.nodes.iter_mut().all(Node::is_running) {
-                let log = std::fs::read_to_string(&scene.layout.nodes[0].log_file).unwrap_or_default();
+            if Instant::now() > deadline || !testnet.nodes.iter_mut().all(Node::is_running) {
+                let log = std::fs::read_to_string(&testnet.layout.nodes[0].log_file).unwrap_or_default();
                 return Err(FaultError::Setup(format!("the validators did not begin to vote\n{log}")));
             }
         }
-        Ok(scene)
+        Ok(testnet)
     }
 
     fn observed(&self) -> std::sync::MutexGuard<'_, Observed> {
@@ -96,15 +96,15 @@ impl Scene {
     }
 
     /// Returns the highest block that a validator had reported as final by `until`.
-    pub(crate) fn last_said(&self, node: usize, until: Instant) -> Option<SeenBlock> {
+    pub(crate) fn last_reported(&self, node: usize, until: Instant) -> Option<SeenBlock> {
         let observed = self.observed();
-        let said = observed.blocks.iter().rev().filter(|block| block.node == node && block.at <= until);
+        let reported = observed.blocks.iter().rev().filter(|block| block.node == node && block.at <= until);
         // Take the newest. A validator's height never decreases while it runs, and only its last run matters.
-        said.take(1).copied().next()
+        reported.take(1).copied().next()
     }
 
     /// Returns every block that any validator reported as final, by height.
-    pub(crate) fn said(&self) -> BTreeMap<u64, [u8; 32]> {
+    pub(crate) fn reported(&self) -> BTreeMap<u64, [u8; 32]> {
         self.observed().by_height.clone()
     }
 
@@ -141,7 +141,7 @@ impl Scene {
     }
 }
 
-impl Drop for Scene {
+impl Drop for Testnet {
     fn drop(&mut self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
@@ -158,7 +158,7 @@ fn observe(node: usize, port: u16, observed: &Mutex<Observed>, stopping: &Atomic
             }
             observed.blocks.push(SeenBlock { height, hash, node, at: Instant::now() });
         }
-        std::thread::sleep(ASK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

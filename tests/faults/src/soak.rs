@@ -32,7 +32,7 @@ use crate::{FaultError, VALIDATORS, write_json};
 const EPOCH_BLOCKS: &str = "256";
 
 /// Timeout for the devnet to become ready.
-const START: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 const ACCOUNTS: u32 = 2_000;
 
@@ -55,7 +55,7 @@ const JUDGED_SECONDS_MIN: f64 = 600.0;
 const GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Interval between height queries. A gap can be this much longer than measured.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const SAMPLE: Duration = Duration::from_secs(1);
 
@@ -140,7 +140,7 @@ impl Devnet {
             .spawn()
             .map_err(|error| FaultError::Io(arguments.node.display().to_string(), error))?;
         let mut network = Self(child);
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         let ready = |port| http::is_ok(port, "/readyz");
         while !arguments.ports(4).all(ready) {
             if Instant::now() > deadline || network.0.try_wait().is_ok_and(|status| status.is_some()) {
@@ -195,9 +195,9 @@ impl SoakArgs {
         let wanted = Arc::new(AtomicU32::new(rate));
         let load = self.load(&ports, rate, &wanted)?;
         // An idle network produces one block per second, so measure gaps only once the load has started.
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         while transactions(&ports) < u64::from(rate) && Instant::now() < deadline {
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let gaps: Vec<Gap> = ports.iter().map(|port| Gap::start(port + 1, &stopping)).collect();
 
@@ -291,7 +291,7 @@ impl SoakArgs {
             if heights().is_some_and(|heights| heights.last().is_some_and(|last| last + 2 >= heights[0])) {
                 return Ok(Some(started.elapsed()));
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(None)
     }
@@ -424,8 +424,8 @@ impl Gap {
                     last = Instant::now();
                 }
                 let slept = Instant::now();
-                std::thread::sleep(LOOK);
-                late = late.max(slept.elapsed().saturating_sub(LOOK));
+                std::thread::sleep(POLL_INTERVAL);
+                late = late.max(slept.elapsed().saturating_sub(POLL_INTERVAL));
             }
             Pause { late, ..longest.max(Pause { length: last.elapsed(), at: started.elapsed(), late }) }
         });
@@ -617,13 +617,13 @@ mod tests {
         // Growth during warm-up is not a leak.
         assert_eq!(good(&samples(|second| 1e8 + 1e6 * second.min(300.0), flat, steady), short)[0], Some(true));
         // Each transaction costs more than the one before.
-        let mut dearer = samples(flat, flat, |second| second * second);
-        assert_eq!(good(&dearer, short)[1], Some(false));
+        let mut costlier = samples(flat, flat, |second| second * second);
+        assert_eq!(good(&costlier, short)[1], Some(false));
         // The same rise passes if the whole machine slows down.
-        for sample in &mut dearer {
+        for sample in &mut costlier {
             sample.check_microseconds = sample.seconds;
         }
-        assert_eq!(good(&dearer, short)[1], Some(true));
+        assert_eq!(good(&costlier, short)[1], Some(true));
         assert_eq!(good(&samples(flat, flat, steady), Duration::from_millis(1_001))[3], Some(false));
         // Bodies that are not pruned: 3,000 per second, of 300 bytes each.
         assert_eq!(good(&samples(flat, |second| 9e5 * second, steady), short)[4], Some(false));

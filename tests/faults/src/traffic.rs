@@ -40,7 +40,7 @@ const MEMO: [u8; MEMO_MAX_BYTES] = [b'.'; MEMO_MAX_BYTES];
 const EXPIRY_BLOCKS: u64 = 90_000;
 
 /// Timeout for a receipt, after which the transaction counts as lost in transit.
-const RECEIPT: Duration = Duration::from_secs(3);
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Base delay before a retry when no node responds.
 const RETRY: Duration = Duration::from_millis(50);
@@ -119,7 +119,7 @@ impl Traffic {
         let _inside = runtime.enter();
         let channel = |port: &u16| -> Result<Channel, FaultError> {
             let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).map_err(|error| setup(&error))?;
-            Ok(endpoint.connect_timeout(RECEIPT).connect_lazy())
+            Ok(endpoint.connect_timeout(RECEIPT_TIMEOUT).connect_lazy())
         };
         let channels: Vec<Channel> = ports.iter().map(channel).collect::<Result<_, _>>()?;
         let (streams, queues): (Vec<_>, Vec<_>) = ports.iter().map(|_| mpsc::channel(QUEUE_MAX)).unzip();
@@ -251,7 +251,7 @@ async fn submit(shared: &Shared, node: usize, transaction: Bytes) -> Option<Fina
         shared.streams.get(node)?.send(submission).await.ok()?;
         answered.await.ok()
     };
-    match tokio::time::timeout(RECEIPT, answered).await {
+    match tokio::time::timeout(RECEIPT_TIMEOUT, answered).await {
         Ok(Some(Answer::Final(found))) => Some(found),
         Ok(Some(Answer::Rejected) | None) | Err(_) => None,
     }
@@ -260,7 +260,7 @@ async fn submit(shared: &Shared, node: usize, transaction: Bytes) -> Option<Fina
 async fn look_up(shared: &Shared, node: usize, id: [u8; 32]) -> Option<Final> {
     let mut client = LedgerClient::new(shared.channels.get(node)?.clone());
     let request = v1::GetTransactionRequest { transaction_id: id.to_vec(), wait_milliseconds: 200 };
-    let answer = tokio::time::timeout(RECEIPT, client.get_transaction(request)).await.ok()?.ok()?;
+    let answer = tokio::time::timeout(RECEIPT_TIMEOUT, client.get_transaction(request)).await.ok()?.ok()?;
     answer.into_inner().receipt.map(|receipt| Final(receipt.height, receipt.failure))
 }
 
@@ -280,7 +280,7 @@ async fn stream(channel: Channel, mut queue: mpsc::Receiver<Submission>) {
         let mut waiting: HashMap<[u8; 32], oneshot::Sender<Answer>> = HashMap::new();
         // The channel is new, so it has capacity.
         let _ = sender.try_send(wait_for(first, &mut waiting));
-        let opened = tokio::time::timeout(RECEIPT, client.submit_stream(ReceiverStream::new(outgoing)));
+        let opened = tokio::time::timeout(RECEIPT_TIMEOUT, client.submit_stream(ReceiverStream::new(outgoing)));
         // Dropping the submission notifies its account.
         let Ok(Ok(events)) = opened.await else { continue };
         let mut events = events.into_inner();

@@ -38,17 +38,17 @@ const EPOCH_BLOCKS: u64 = 64;
 const GAP_MAX: Duration = Duration::from_secs(3);
 
 /// Longest time that a validator may take to stop, start and be ready to vote.
-const AWAY_MAX: Duration = Duration::from_secs(10);
+const DOWNTIME_MAX: Duration = Duration::from_secs(10);
 
 /// Interval between queries to the validators.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Metrics of the active protocol version and of the latest version that the binary supports.
 const ACTIVE: &str = "bizra_consensus_protocol_version";
 const SUPPORTED: &str = "bizra_consensus_supported_protocol_version";
 
 /// Timeout of each wait.
-const PATIENCE: Duration = Duration::from_mins(2);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Replace the validators of a released version one by one under load.
 #[derive(Args, Clone, Debug)]
@@ -166,8 +166,8 @@ impl Upgrade {
         })?;
         self.wait_epochs(1)?;
 
-        if !traffic.finish(PATIENCE) {
-            self.campaign.found(format!("accounts still wait for a receipt after {} s", PATIENCE.as_secs()));
+        if !traffic.finish(WAIT_TIMEOUT) {
+            self.campaign.found(format!("accounts still wait for a receipt after {} s", WAIT_TIMEOUT.as_secs()));
         }
         traffic.contradictions().into_iter().for_each(|what| self.campaign.found(what));
         let applied = traffic.acknowledged(0);
@@ -204,9 +204,9 @@ impl Upgrade {
 
     /// Waits for a condition. The timeout error includes the termination messages of validators that have exited.
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut [Node]) -> bool) -> Result<(), FaultError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !holds(&mut self.nodes) {
-            self.campaign.pause(LOOK)?;
+            self.campaign.pause(POLL_INTERVAL)?;
             if Instant::now() > deadline {
                 let ended = self.nodes.iter_mut().filter_map(|node| (!node.is_running()).then(|| node.termination()));
                 let (ended, work) = (ended.collect::<Vec<_>>(), self.campaign.options.work.display());
@@ -235,10 +235,10 @@ impl Upgrade {
         *node = Node::new(self.campaign.options.node.clone(), node.files.clone());
         node.start(&mut self.campaign.leftovers)?;
         self.wait(&format!("v{index} is ready with the new binary"), |nodes| is_ready(&nodes[index]))?;
-        let away = since.elapsed();
-        println!("v{index} is upgraded and ready after {:.1} s", away.as_secs_f64());
-        if away > AWAY_MAX {
-            self.campaign.found(format!("v{index} was ready only after {:.1} s", away.as_secs_f64()));
+        let downtime = since.elapsed();
+        println!("v{index} is upgraded and ready after {:.1} s", downtime.as_secs_f64());
+        if downtime > DOWNTIME_MAX {
+            self.campaign.found(format!("v{index} was ready only after {:.1} s", downtime.as_secs_f64()));
         }
         // Let it vote and lead views before the next validator stops.
         self.wait_epochs(1)

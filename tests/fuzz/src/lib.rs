@@ -140,14 +140,14 @@ fn signing_record(data: &[u8]) {
     if blocks.is_empty() {
         *blocks = written().expect("a fresh record can be written");
     }
-    let mut sound = BTreeMap::new();
+    let mut originals = BTreeMap::new();
     // Patches: block, offset, length, bytes.
     let mut rest = data;
     while let [high, low, at, offset, length, tail @ ..] = rest {
         let block = usize::from(u16::from_be_bytes([*high, *low])) % FILE_BLOCKS as usize;
         let offset = usize::from(u16::from_be_bytes([*at, *offset])) % BLOCK_BYTES;
         let length = usize::from(*length).min(tail.len()).min(BLOCK_BYTES - offset);
-        sound.entry(block).or_insert_with(|| blocks[block].clone());
+        originals.entry(block).or_insert_with(|| blocks[block].clone());
         Arc::make_mut(&mut blocks[block])[offset..offset + length].copy_from_slice(&tail[..length]);
         rest = &tail[length..];
     }
@@ -155,7 +155,7 @@ fn signing_record(data: &[u8]) {
         let (epoch, _) = record.latest();
         let _ = record.safety(epoch);
     }
-    for (position, block) in sound {
+    for (position, block) in originals {
         blocks[position] = block;
     }
 }

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, watch};
 use tower_service::Service as _;
 
 /// Timeout that cancels requests that wait for finality.
-const PATIENCE: Duration = Duration::from_millis(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(20);
 
 struct Edge {
     runtime: Runtime,
@@ -46,7 +46,7 @@ pub(crate) fn request(data: &[u8]) {
     *request.method_mut() = if body.is_empty() { Method::GET } else { Method::POST };
     *request.uri_mut() = uri;
     let mut router = edge.router.clone();
-    let answer = edge.runtime.block_on(async { tokio::time::timeout(PATIENCE, router.call(request)).await });
+    let answer = edge.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, router.call(request)).await });
     if let Ok(Ok(response)) = answer {
         assert_ne!(response.status(), StatusCode::INTERNAL_SERVER_ERROR, "a request caused an internal server error");
     }

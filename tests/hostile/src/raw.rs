@@ -28,7 +28,7 @@ pub const CONSENSUS_LANE: u8 = 0;
 pub const DATA_LANE: u8 = 1;
 
 /// Timeout for a response.
-const PATIENCE: Duration = Duration::from_mins(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A connection on which no frame has been sent yet.
 pub struct Raw {
@@ -43,7 +43,7 @@ pub struct Raw {
 impl Raw {
     /// Sends these frames as one stream and waits for the response.
     pub async fn send(&mut self, frames: Vec<Frame>) -> Result<SendResponse, Status> {
-        let sent = tokio::time::timeout(PATIENCE, self.client.send(tokio_stream::iter(frames)));
+        let sent = tokio::time::timeout(RESPONSE_TIMEOUT, self.client.send(tokio_stream::iter(frames)));
         sent.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response"))).map(Response::into_inner)
     }
 }
@@ -66,7 +66,7 @@ impl Service<Uri> for Once {
 
 /// Returns a client configuration that trusts one CA and presents one certificate.
 pub fn client_config(
-    authority_pem: &str,
+    ca_pem: &str,
     certificate_pem: &str,
     key_pem: &str,
     versions: &[&'static SupportedProtocolVersion],
@@ -74,7 +74,7 @@ pub fn client_config(
     bizra_node::p2p::tls::install_provider();
     let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).map_err(io::Error::other);
     let mut roots = RootCertStore::empty();
-    roots.add(certificate(authority_pem)?).map_err(io::Error::other)?;
+    roots.add(certificate(ca_pem)?).map_err(io::Error::other)?;
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(io::Error::other)?;
     let mut config = ClientConfig::builder_with_protocol_versions(versions)
         .with_root_certificates(roots)

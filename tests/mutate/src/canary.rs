@@ -31,7 +31,7 @@ impl Canary {
             .await
             .map_err(|error| format!("cannot create the canary: {error}"))?;
         let canary = Self { services: scenario.api(), nodes: scenario.api(), response_limit };
-        canary.wait_until_whole("").await?;
+        canary.wait_until_repaired("").await?;
         Ok(canary)
     }
 
@@ -39,20 +39,20 @@ impl Canary {
     pub(crate) async fn disturb(&self) -> Result<Duration, String> {
         let started = Instant::now();
         let failed = |error: kube::Error| format!("the canary cannot be disturbed: {error}");
-        let former = self.services.get(SERVICE).await.map_err(failed)?.uid().unwrap_or_default();
+        let previous_uid = self.services.get(SERVICE).await.map_err(failed)?.uid().unwrap_or_default();
         self.services.delete(SERVICE, &DeleteParams::default()).await.map_err(failed)?;
         let patch = Patch::Merge(json!({"metadata": {"labels": {labels::COMPONENT: null}}}));
         self.nodes.patch(NODE, &PatchParams::default(), &patch).await.map_err(failed)?;
-        self.wait_until_whole(&former).await?;
+        self.wait_until_repaired(&previous_uid).await?;
         Ok(started.elapsed())
     }
 
-    async fn wait_until_whole(&self, former: &str) -> Result<(), String> {
+    async fn wait_until_repaired(&self, previous_uid: &str) -> Result<(), String> {
         let started = Instant::now();
         loop {
             let service = self.services.get_opt(SERVICE).await.ok().flatten();
             let node = self.nodes.get_opt(NODE).await.ok().flatten();
-            let has_service = service.and_then(|service| service.uid()).is_some_and(|uid| uid != former);
+            let has_service = service.and_then(|service| service.uid()).is_some_and(|uid| uid != previous_uid);
             let has_label = node.is_some_and(|node| node.labels().contains_key(labels::COMPONENT));
             if has_service && has_label {
                 return Ok(());

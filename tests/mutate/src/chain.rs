@@ -15,7 +15,7 @@ pub(crate) const EDITS: usize = 10;
 
 /// The initial spec of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum First {
+pub(crate) enum InitialSpec {
     /// Only the required fields.
     Bare,
     /// All fields that can be set together, so that removing a field has an effect.
@@ -35,7 +35,7 @@ pub(crate) struct Edit {
 pub(crate) struct Chain {
     pub(crate) seed: u64,
     pub(crate) kind: String,
-    pub(crate) first: First,
+    pub(crate) first: InitialSpec,
     pub(crate) edits: Vec<Edit>,
 }
 
@@ -49,11 +49,11 @@ pub(crate) struct Kind {
 }
 
 /// All kinds.
-pub(crate) struct Deck {
+pub(crate) struct Catalog {
     pub(crate) kinds: BTreeMap<String, Kind>,
 }
 
-impl Deck {
+impl Catalog {
     /// Builds the catalog from the generated CRDs.
     pub(crate) fn new() -> Self {
         let kind = |(name, spec): (String, Value)| {
@@ -84,7 +84,7 @@ impl Deck {
             let kind = self.kinds.values().max_by_key(behind).expect("there are kinds");
             let number = dealt.entry(&kind.name).or_default();
             if turn as u64 == seed {
-                let first = if number.is_multiple_of(2) { First::Bare } else { First::Full };
+                let first = if number.is_multiple_of(2) { InitialSpec::Bare } else { InitialSpec::Full };
                 let edits = (*number * EDITS..(*number + 1) * EDITS).map(|position| kind.edit(position)).collect();
                 return Chain { seed, kind: kind.name.clone(), first, edits };
             }
@@ -105,9 +105,9 @@ impl Kind {
         let leaf = order[place];
         // Leaves start at different categories, so that every run covers them all. A leaf's next value is from another
         // category.
-        let piles = &self.candidates[leaf];
-        let (sort, value) = ((leaf + round) % piles.len(), (leaf + round) / piles.len());
-        Edit { leaf, candidate: piles[sort][value % piles[sort].len()].clone() }
+        let groups = &self.candidates[leaf];
+        let (sort, value) = ((leaf + round) % groups.len(), (leaf + round) / groups.len());
+        Edit { leaf, candidate: groups[sort][value % groups[sort].len()].clone() }
     }
 }
 
@@ -116,37 +116,37 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::values::SORTS;
+    use crate::values::CATEGORIES;
 
     #[test]
     fn a_seed_reproduces_its_chain() {
-        let deck = Deck::new();
-        let told = |seed| format!("{:?}", deck.chain(seed));
+        let catalog = Catalog::new();
+        let told = |seed| format!("{:?}", catalog.chain(seed));
         assert_eq!(told(17), told(17));
         assert_ne!(told(17), told(18));
     }
 
     #[test]
     fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_categories() {
-        let deck = Deck::new();
+        let catalog = Catalog::new();
         let mut touched: BTreeMap<(String, usize), BTreeSet<_>> = BTreeMap::new();
         let mut sorts = BTreeSet::new();
-        for chain in (0..100).map(|seed| deck.chain(seed)) {
+        for chain in (0..100).map(|seed| catalog.chain(seed)) {
             for edit in chain.edits {
                 sorts.insert(edit.candidate.sort);
                 touched.entry((chain.kind.clone(), edit.leaf)).or_default().insert(edit.candidate.sort);
             }
         }
-        assert_eq!(touched.len(), deck.leaves().count());
-        assert_eq!(sorts, SORTS.into());
+        assert_eq!(touched.len(), catalog.leaves().count());
+        assert_eq!(sorts, CATEGORIES.into());
         assert!(touched.values().all(|sorts| sorts.len() >= 2), "each leaf gets at least two categories");
     }
 
     #[test]
     fn every_kind_begins_bare_and_full() {
-        let deck = Deck::new();
+        let catalog = Catalog::new();
         let begun: BTreeSet<String> =
-            (0..100).map(|seed| deck.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
-        assert_eq!(begun.len(), 2 * deck.kinds.len(), "{begun:?}");
+            (0..100).map(|seed| catalog.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
+        assert_eq!(begun.len(), 2 * catalog.kinds.len(), "{begun:?}");
     }
 }

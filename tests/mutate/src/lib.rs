@@ -33,8 +33,8 @@ use std::{
 use futures::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
-use chain::{Deck, EDITS};
-use run::{Record, Talk};
+use chain::{Catalog, EDITS};
+use run::{Record, Verbosity};
 
 /// Returns the number of chains needed for this many transitions. Restoring the initial spec counts as one transition.
 pub fn chains_for(transitions: u64) -> u64 {
@@ -58,12 +58,12 @@ pub struct Outcome {
 /// The operator must respond to each edit within `response_limit`.
 pub async fn mutate(seeds: Range<u64>, at_once: usize, response_limit: Duration) -> Outcome {
     let started = Instant::now();
-    let deck = Arc::new(Deck::new());
+    let catalog = Arc::new(Catalog::new());
     let count = seeds.end - seeds.start;
-    let talk = if count == 1 { Talk::Edits } else { Talk::Failures };
+    let verbosity = if count == 1 { Verbosity::Edits } else { Verbosity::Failures };
     let runs = stream::iter(seeds).map(|seed| {
-        let deck = Arc::clone(&deck);
-        tokio::spawn(async move { run::run(&deck, &deck.chain(seed), talk, response_limit).await })
+        let catalog = Arc::clone(&catalog);
+        tokio::spawn(async move { run::run(&catalog, &catalog.chain(seed), verbosity, response_limit).await })
     });
     let mut runs = runs.buffer_unordered(at_once);
     let mut records = Vec::new();
@@ -83,15 +83,15 @@ pub async fn mutate(seeds: Range<u64>, at_once: usize, response_limit: Duration)
         );
         records.push(record);
     }
-    outcome(&deck, &records, started.elapsed())
+    outcome(&catalog, &records, started.elapsed())
 }
 
-fn outcome(deck: &Deck, records: &[Record], took: Duration) -> Outcome {
+fn outcome(catalog: &Catalog, records: &[Record], took: Duration) -> Outcome {
     let mut touched: BTreeMap<String, BTreeSet<String>> =
-        deck.leaves().map(|leaf| (leaf.to_string(), BTreeSet::new())).collect();
+        catalog.leaves().map(|leaf| (leaf.to_string(), BTreeSet::new())).collect();
     let mut endings: BTreeMap<&str, usize> = BTreeMap::new();
     for record in records {
-        let leaves = &deck.kinds[&record.kind].leaves;
+        let leaves = &catalog.kinds[&record.kind].leaves;
         for (leaf, sort) in &record.touched {
             touched.entry(leaves[*leaf].to_string()).or_default().insert(format!("{sort:?}"));
         }

@@ -22,20 +22,20 @@ use serde_json::{Value, json};
 
 use crate::{
     canary::Canary,
-    chain::{Chain, Deck, Edit, First, Kind},
-    state::{State, capture, differences, forgive},
-    values::{Sort, full, minimal, write},
-    verdict::{Ending, Word, fault_of, word},
+    chain::{Catalog, Chain, Edit, InitialSpec, Kind},
+    state::{State, capture, differences, ignore_irreversible},
+    values::{Category, full, minimal, write},
+    verdict::{Ending, ReportedStatus, fault_of, reported_status},
 };
 
 /// How long a changing intermediate status is followed before it counts as the result of an edit.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// An intermediate status with a reason counts as the result once it is unchanged for this long.
 const UNCHANGED: Duration = Duration::from_secs(6);
 /// Timeout for the first deployment and for restoring the initial spec.
-const LONG: Duration = Duration::from_mins(8);
+const DEPLOY_TIMEOUT: Duration = Duration::from_mins(8);
 /// Interval between reads of the object.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A failed check.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ pub(crate) struct Record {
     /// Number of edits by outcome and reason.
     pub(crate) endings: BTreeMap<String, usize>,
     /// The edited leaves, with the category of each value.
-    pub(crate) touched: Vec<(usize, Sort)>,
+    pub(crate) touched: Vec<(usize, Category)>,
     pub(crate) failures: Vec<Failure>,
     pub(crate) took: Duration,
     /// Time from restoring the initial spec until the state matched the first deployment.
@@ -68,20 +68,21 @@ pub(crate) struct Record {
 
 /// Whether to print every edit or only failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Talk {
+pub(crate) enum Verbosity {
     Edits,
     Failures,
 }
 
 /// Runs a chain to its end.
-pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: Duration) -> Record {
+pub(crate) async fn run(catalog: &Catalog, chain: &Chain, verbosity: Verbosity, response_limit: Duration) -> Record {
     let started = Instant::now();
     let mut record = Record { seed: chain.seed, kind: chain.kind.clone(), ..Record::default() };
     let scenario = Scenario::new(&format!("mutate-{}", chain.seed)).await;
     let (_kubelet, kubelet) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let operator = scenario.operator();
-    let kind = &deck.kinds[&chain.kind];
-    let mut runner = Runner { kind, chain, talk, response_limit, scenario, operator, kubelet, record: &mut record };
+    let kind = &catalog.kinds[&chain.kind];
+    let mut runner =
+        Runner { kind, chain, verbosity, response_limit, scenario, operator, kubelet, record: &mut record };
     if let Err(what) = runner.run().await {
         runner.fail(0, "the first deployment", what);
     }
@@ -97,7 +98,7 @@ pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: 
 struct Runner<'a> {
     kind: &'a Kind,
     chain: &'a Chain,
-    talk: Talk,
+    verbosity: Verbosity,
     response_limit: Duration,
     scenario: Scenario,
     operator: Stopper,
@@ -143,11 +144,11 @@ impl Runner<'_> {
             self.until_ready("BizraNode").await?;
         }
         let first = match chain.first {
-            First::Bare => minimal(&[], &kind.spec),
-            First::Full => full(&[], &kind.spec),
+            InitialSpec::Bare => minimal(&[], &kind.spec),
+            InitialSpec::Full => full(&[], &kind.spec),
         };
         self.create(&kind.name, first).await?;
-        let sound = if kind.name == "Validator" {
+        let valid = if kind.name == "Validator" {
             // A Validator needs a chain to become ready, and the simulated nodes have none. It waits for a chain or for
             // its Secret.
             self.settle(&kind.name).await?
@@ -155,7 +156,7 @@ impl Runner<'_> {
             self.until_ready(&kind.name).await?;
             Ending::Ready
         };
-        let fresh = self.at_rest().await?;
+        let fresh = self.stable_state().await?;
         let first = self.live().await?["spec"].clone();
 
         let mut random = Random::new(chain.seed);
@@ -166,13 +167,13 @@ impl Runner<'_> {
             self.record.touched.push((edit.leaf, edit.candidate.sort));
             match self.edit(&canary, &current, edit).await {
                 Ok((ending, spec)) => {
-                    if self.talk == Talk::Edits {
+                    if self.verbosity == Verbosity::Edits {
                         eprintln!("  edit {number}, {change}: {ending:?}");
                     }
-                    *self.record.endings.entry(format!("{} {}", ending.word(), ending.reason())).or_default() += 1;
+                    *self.record.endings.entry(format!("{} {}", ending.label(), ending.reason())).or_default() += 1;
                     match ending {
                         Ending::Refused => {}
-                        ending if ending == sound => (good, current) = (spec.clone(), spec),
+                        ending if ending == valid => (good, current) = (spec.clone(), spec),
                         // Usually revert this edit with the next one, because it would hide the effects of later edits.
                         _ if random.percent(75) => current.clone_from(&good),
                         _ => current = spec,
@@ -187,7 +188,7 @@ impl Runner<'_> {
         }
         self.record.transitions += 1;
         let started = Instant::now();
-        if let Err(what) = self.go_back(first, fresh, &sound).await {
+        if let Err(what) = self.restore(first, fresh, &valid).await {
             self.fail(chain.edits.len() + 1, "back to the first spec", what);
         }
         self.record.back = started.elapsed();
@@ -214,7 +215,7 @@ impl Runner<'_> {
                 if let Some(fault) = fault_of(&refusal, leaf) {
                     return Err(fault);
                 }
-                if edit.candidate.sort == Sort::Sound && leaf.rules.is_empty() {
+                if edit.candidate.sort == Category::Sound && leaf.rules.is_empty() {
                     return Err(format!("a valid value was rejected: {}", refusal.message));
                 }
                 Ok((Ending::Refused, current.clone()))
@@ -228,10 +229,10 @@ impl Runner<'_> {
     }
 
     async fn live(&self) -> Result<Value, String> {
-        self.look(&self.kind.name).await
+        self.read_object(&self.kind.name).await
     }
 
-    async fn look(&self, kind: &str) -> Result<Value, String> {
+    async fn read_object(&self, kind: &str) -> Result<Value, String> {
         let object =
             self.api(kind).get(name_of(kind)).await.map_err(|error| format!("{kind} cannot be read: {error}"))?;
         serde_json::to_value(object).map_err(|error| error.to_string())
@@ -256,22 +257,24 @@ impl Runner<'_> {
     /// Waits until an object reports the outcome for its current spec.
     async fn settle(&self, kind: &str) -> Result<Ending, String> {
         let started = Instant::now();
-        let (mut last, mut since) = (Word::Nothing("nothing yet".to_owned()), Instant::now());
+        let (mut last, mut since) = (ReportedStatus::Missing("nothing yet".to_owned()), Instant::now());
         loop {
-            let now = word(&self.look(kind).await?);
+            let now = reported_status(&self.read_object(kind).await?);
             if now != last {
                 (last, since) = (now, Instant::now());
             }
             match &last {
-                Word::Last(ending) => return Ok(ending.clone()),
-                Word::OnTheWay(ending) if since.elapsed() > UNCHANGED || started.elapsed() > PATIENCE => {
+                ReportedStatus::Final(ending) => return Ok(ending.clone()),
+                ReportedStatus::InProgress(ending)
+                    if since.elapsed() > UNCHANGED || started.elapsed() > PROGRESS_TIMEOUT =>
+                {
                     return Ok(ending.clone());
                 }
-                Word::Contradiction(what) => return Err(what.clone()),
-                Word::Nothing(why) if started.elapsed() > self.response_limit => {
+                ReportedStatus::Contradiction(what) => return Err(what.clone()),
+                ReportedStatus::Missing(why) if started.elapsed() > self.response_limit => {
                     return Err(format!("no status within {} s: {why}", self.response_limit.as_secs()));
                 }
-                _ => tokio::time::sleep(LOOK).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -279,23 +282,23 @@ impl Runner<'_> {
     async fn until_ready(&self, kind: &str) -> Result<(), String> {
         let started = Instant::now();
         loop {
-            let object = self.look(kind).await?;
-            if word(&object) == Word::Last(Ending::Ready) {
+            let object = self.read_object(kind).await?;
+            if reported_status(&object) == ReportedStatus::Final(Ending::Ready) {
                 return Ok(());
             }
-            if started.elapsed() > LONG {
+            if started.elapsed() > DEPLOY_TIMEOUT {
                 return Err(format!(
                     "{kind} was not ready within {} s: {:#}",
-                    LONG.as_secs(),
+                    DEPLOY_TIMEOUT.as_secs(),
                     object["status"]["conditions"]
                 ));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the state of the namespace once it stops changing.
-    async fn at_rest(&self) -> Result<State, String> {
+    async fn stable_state(&self) -> Result<State, String> {
         let started = Instant::now();
         let mut last = State::new();
         loop {
@@ -304,7 +307,7 @@ impl Runner<'_> {
             if now == last {
                 return Ok(now);
             }
-            if started.elapsed() > LONG {
+            if started.elapsed() > DEPLOY_TIMEOUT {
                 return Err(format!("the state keeps changing: {:?}", differences(&last, &now)));
             }
             last = now;
@@ -313,7 +316,7 @@ impl Runner<'_> {
     }
 
     /// Restores the initial spec and waits until the state matches the first deployment.
-    async fn go_back(&mut self, mut first: Value, fresh: State, sound: &Ending) -> Result<(), String> {
+    async fn restore(&mut self, mut first: Value, fresh: State, valid: &Ending) -> Result<(), String> {
         // A volume never shrinks, so keep the grown size and raise the limit to match.
         let size = self.live().await?["spec"]["storage"]["size"].clone();
         if size != first["storage"]["size"] {
@@ -325,22 +328,27 @@ impl Runner<'_> {
         self.replace(first).await?.map_err(|refusal| format!("the initial spec was rejected: {}", refusal.message))?;
         let started = Instant::now();
         loop {
-            let told = word(&self.live().await?);
-            let ready = matches!(&told, Word::Last(ending) | Word::OnTheWay(ending) if ending == sound);
+            let told = reported_status(&self.live().await?);
+            let ready =
+                matches!(&told, ReportedStatus::Final(ending) | ReportedStatus::InProgress(ending) if ending == valid);
             let now =
                 capture(&self.scenario.admin, &self.scenario.namespace).await.map_err(|error| error.to_string())?;
             let (mut fresh, mut now) = (fresh.clone(), now);
-            forgive(&mut fresh, &mut now);
+            ignore_irreversible(&mut fresh, &mut now);
             let different = differences(&fresh, &now);
             if ready && different.is_empty() {
                 return Ok(());
             }
-            if started.elapsed() > LONG {
+            if started.elapsed() > DEPLOY_TIMEOUT {
                 let count = different.len();
                 let shown: Vec<&str> = different.iter().take(8).map(String::as_str).collect();
-                return Err(format!("{told:?} after {} s, {count} differences: {}", LONG.as_secs(), shown.join("; ")));
+                return Err(format!(
+                    "{told:?} after {} s, {count} differences: {}",
+                    DEPLOY_TIMEOUT.as_secs(),
+                    shown.join("; ")
+                ));
             }
-            tokio::time::sleep(LOOK * 3).await;
+            tokio::time::sleep(POLL_INTERVAL * 3).await;
         }
     }
 }

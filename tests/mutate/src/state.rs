@@ -126,7 +126,7 @@ fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
 /// 1. An expanded volume keeps its size, and so does its storage request.
 /// 2. The volume of a removed node is retained for the next node of that name. This applies to pools and to networks
 ///    that had more validators.
-pub(crate) fn forgive(fresh: &mut State, now: &mut State) {
+pub(crate) fn ignore_irreversible(fresh: &mut State, now: &mut State) {
     let is_numbered = |name: &String| {
         ["readers-", "demo-v"].iter().any(|prefix| name.starts_with(&format!("PersistentVolumeClaim {prefix}")))
     };
@@ -174,11 +174,11 @@ mod tests {
     fn only_expanded_and_retained_volumes_are_ignored() {
         let mut fresh = State::from([claim("demo-v0-data", "10Gi")]);
         let mut now = State::from([claim("demo-v0-data", "11Gi"), claim("readers-1-data", "10Gi")]);
-        forgive(&mut fresh, &mut now);
+        ignore_irreversible(&mut fresh, &mut now);
         assert_eq!(differences(&fresh, &now), Vec::<String>::new());
         let mut fresh = State::from([claim("demo-v0-data", "10Gi")]);
         let mut now = State::from([claim("demo-v0-data", "10Gi"), claim("other-data", "10Gi")]);
-        forgive(&mut fresh, &mut now);
+        ignore_irreversible(&mut fresh, &mut now);
         assert_eq!(differences(&fresh, &now), ["PersistentVolumeClaim other-data is left over"]);
     }
 

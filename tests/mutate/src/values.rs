@@ -6,7 +6,7 @@ use crate::schema::{Leaf, Shape, Step};
 
 /// The category of a test value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Sort {
+pub(crate) enum Category {
     /// The field is absent or null.
     Absent,
     /// A value that every component accepts.
@@ -20,12 +20,13 @@ pub(crate) enum Sort {
 }
 
 /// All categories, in the order in which they are used.
-pub(crate) const SORTS: [Sort; 5] = [Sort::Sound, Sort::Hostile, Sort::Absent, Sort::Boundary, Sort::Type];
+pub(crate) const CATEGORIES: [Category; 5] =
+    [Category::Sound, Category::Hostile, Category::Absent, Category::Boundary, Category::Type];
 
 /// A value for a leaf. `None` removes the field.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Candidate {
-    pub(crate) sort: Sort,
+    pub(crate) sort: Category,
     pub(crate) value: Option<Value>,
 }
 
@@ -93,18 +94,18 @@ fn hostile_quantities() -> Vec<Value> {
 
 /// Returns all candidate values for a leaf, grouped by category.
 pub(crate) fn candidates(leaf: &Leaf) -> Vec<Vec<Candidate>> {
-    let pile = |sort: Sort| -> Vec<Candidate> {
-        of_sort(leaf, sort).into_iter().map(|value| Candidate { sort, value }).collect()
+    let group = |sort: Category| -> Vec<Candidate> {
+        of_category(leaf, sort).into_iter().map(|value| Candidate { sort, value }).collect()
     };
-    SORTS.map(pile).into()
+    CATEGORIES.map(group).into()
 }
 
-fn of_sort(leaf: &Leaf, sort: Sort) -> Vec<Option<Value>> {
+fn of_category(leaf: &Leaf, sort: Category) -> Vec<Option<Value>> {
     let given = |values: Vec<Value>| values.into_iter().map(Some).collect();
     match sort {
-        Sort::Absent => vec![None, Some(Value::Null)],
-        Sort::Sound => {
-            let mut values = vec![sound(&leaf.path, &leaf.schema)];
+        Category::Absent => vec![None, Some(Value::Null)],
+        Category::Sound => {
+            let mut values = vec![valid(&leaf.path, &leaf.schema)];
             values.extend(
                 leaf.choices
                     .iter()
@@ -116,9 +117,9 @@ fn of_sort(leaf: &Leaf, sort: Sort) -> Vec<Option<Value>> {
             values.reverse();
             given(values)
         }
-        Sort::Boundary => given(at_bounds(leaf)),
-        Sort::Hostile => given(hostile(leaf)),
-        Sort::Type => given(match leaf.shape {
+        Category::Boundary => given(at_bounds(leaf)),
+        Category::Hostile => given(hostile(leaf)),
+        Category::Type => given(match leaf.shape {
             Shape::Text => vec![json!(7), json!(true), json!(["x"]), json!({"x": "y"})],
             Shape::Integer => vec![json!("7"), json!(1.5), json!([1]), json!({})],
             Shape::Map => vec![json!([]), json!("x"), json!({"example.com/key": {"x": 1}}), json!(1)],
@@ -148,9 +149,9 @@ fn at_bounds(leaf: &Leaf) -> Vec<Value> {
         }
         Shape::Text => {
             let filled = |length: u64| {
-                let sound = sound(&leaf.path, &leaf.schema);
-                let sound = sound.as_str().unwrap_or("a");
-                let filler = sound.chars().find(char::is_ascii_alphanumeric).unwrap_or('a').to_string();
+                let valid = valid(&leaf.path, &leaf.schema);
+                let valid = valid.as_str().unwrap_or("a");
+                let filler = valid.chars().find(char::is_ascii_alphanumeric).unwrap_or('a').to_string();
                 json!(filler.repeat(usize::try_from(length).unwrap_or(0)))
             };
             [leaf.longest, leaf.longest + 1, leaf.shortest, leaf.shortest.saturating_sub(1), 100_000].map(filled).into()
@@ -228,7 +229,7 @@ fn distinct(entry: &Value, number: u64) -> Value {
 }
 
 /// Returns a valid value for the field at this path.
-pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
+pub(crate) fn valid(path: &[Step], schema: &Value) -> Value {
     let names: Vec<&str> = path
         .iter()
         .filter_map(|step| match step {
@@ -302,7 +303,7 @@ pub(crate) fn sound(path: &[Step], schema: &Value) -> Value {
 /// Returns the smallest valid object for this path: the required fields, and the values that a selector's operator
 /// needs.
 pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
-    let Some(properties) = schema["properties"].as_object() else { return sound(path, schema) };
+    let Some(properties) = schema["properties"].as_object() else { return valid(path, schema) };
     let required = |name: &str| schema["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
     // An empty network policy peer is invalid, and so is an empty toleration.
     let besides: &[&str] = if properties.contains_key("ipBlock") {
@@ -316,7 +317,7 @@ pub(crate) fn minimal(path: &[Step], schema: &Value) -> Value {
 }
 
 /// Fields omitted from the full spec, because other fields or rules exclude them or make them useless.
-const LEFT_OUT: [&str; 7] =
+const OMITTED: [&str; 7] =
     ["digest", "claims", "ipBlock", "mismatchLabelKeys", "className", "matchExpressions", "acknowledgedJailings"];
 
 /// Returns a spec with all fields that can be set together.
@@ -329,9 +330,9 @@ pub(crate) fn full(path: &[Step], schema: &Value) -> Value {
         }
         // Keep the defaults of overrides such as pausing, which would hide the effects of all other fields.
         let ordered = schema["enum"].is_array() && schema.get("default").is_some();
-        return if ordered { schema["default"].clone() } else { sound(path, schema) };
+        return if ordered { schema["default"].clone() } else { valid(path, schema) };
     };
-    build(path, properties, &|name| !LEFT_OUT.contains(&name), &full)
+    build(path, properties, &|name| !OMITTED.contains(&name), &full)
 }
 
 fn build(
@@ -408,8 +409,8 @@ mod tests {
     #[test]
     fn every_leaf_has_values_of_every_category() {
         for (leaf, _) in all() {
-            let first: Vec<Sort> = candidates(&leaf).iter().map(|pile| pile[0].sort).collect();
-            assert_eq!(first, SORTS, "{leaf}");
+            let first: Vec<Category> = candidates(&leaf).iter().map(|group| group[0].sort).collect();
+            assert_eq!(first, CATEGORIES, "{leaf}");
         }
     }
 

@@ -21,7 +21,7 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Refused => "refused",
             Self::Ready => "ready",
@@ -42,47 +42,51 @@ impl Ending {
 
 /// The status that an object reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Word {
+pub(crate) enum ReportedStatus {
     /// The status is not for the current spec, or lacks a reason.
-    Nothing(String),
+    Missing(String),
     /// The conditions report both that reconciliation is complete and that it is not.
     Contradiction(String),
     /// The object has reached a final outcome.
-    Last(Ending),
+    Final(Ending),
     /// Reconciliation is in progress.
-    OnTheWay(Ending),
+    InProgress(Ending),
 }
 
 /// Reads an object's conditions.
-pub(crate) fn word(object: &Value) -> Word {
+pub(crate) fn reported_status(object: &Value) -> ReportedStatus {
     let status = &object["status"];
     let (generation, seen) = (&object["metadata"]["generation"], &status["observedGeneration"]);
     if seen != generation {
-        return Word::Nothing(format!("the status is for generation {seen}, but the spec is at {generation}"));
+        return ReportedStatus::Missing(format!(
+            "the status is for generation {seen}, but the spec is at {generation}"
+        ));
     }
     let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|told| told["type"] == type_);
     let text = |condition: &Value, key: &str| condition[key].as_str().unwrap_or_default().to_owned();
     let (Some(ready), Some(stalled), Some(reconciling)) = (find("Ready"), find("Stalled"), find("Reconciling")) else {
-        return Word::Nothing("a condition is missing".to_owned());
+        return ReportedStatus::Missing("a condition is missing".to_owned());
     };
     for told in [ready, stalled, reconciling] {
         if text(told, "reason").is_empty() || text(told, "message").is_empty() {
-            return Word::Nothing(format!("{} has no reason or no message", told["type"]));
+            return ReportedStatus::Missing(format!("{} has no reason or no message", told["type"]));
         }
     }
     let is_true = |condition: &Value| condition["status"] == "True";
     match (is_true(stalled), is_true(reconciling), is_true(ready)) {
-        (true, ..) => Word::Last(Ending::Stalled(text(stalled, "reason"))),
+        (true, ..) => ReportedStatus::Final(Ending::Stalled(text(stalled, "reason"))),
         (false, false, true) => match find("UpToDate").filter(|told| told["status"] == "False") {
             Some(behind) if text(reconciling, "reason") != "Paused" => {
-                let (word, message) = (text(reconciling, "reason"), text(behind, "message"));
-                Word::Contradiction(format!("Ready=True and Reconciling=False ({word}), but UpToDate=False: {message}"))
+                let (reason, message) = (text(reconciling, "reason"), text(behind, "message"));
+                ReportedStatus::Contradiction(format!(
+                    "Ready=True and Reconciling=False ({reason}), but UpToDate=False: {message}"
+                ))
             }
-            _ => Word::Last(Ending::Ready),
+            _ => ReportedStatus::Final(Ending::Ready),
         },
-        (false, false, false) => Word::Last(Ending::Resting(text(ready, "reason"))),
-        (false, true, true) => Word::OnTheWay(Ending::Waiting(text(reconciling, "reason"))),
-        (false, true, false) => Word::OnTheWay(Ending::Waiting(text(ready, "reason"))),
+        (false, false, false) => ReportedStatus::Final(Ending::Resting(text(ready, "reason"))),
+        (false, true, true) => ReportedStatus::InProgress(Ending::Waiting(text(reconciling, "reason"))),
+        (false, true, false) => ReportedStatus::InProgress(Ending::Waiting(text(ready, "reason"))),
     }
 }
 
@@ -137,19 +141,34 @@ mod tests {
     #[test]
     fn only_a_status_with_a_reason_for_the_current_spec_counts() {
         let because = || "Because".to_owned();
-        assert_eq!(word(&object("True", "False", "False", "m")), Word::Last(Ending::Ready));
-        assert_eq!(word(&object("True", "False", "True", "m")), Word::Last(Ending::Stalled(because())));
-        assert_eq!(word(&object("False", "False", "False", "m")), Word::Last(Ending::Resting(because())));
-        assert_eq!(word(&object("Unknown", "True", "False", "m")), Word::OnTheWay(Ending::Waiting(because())));
-        assert_eq!(word(&object("True", "True", "False", "m")), Word::OnTheWay(Ending::Waiting(because())));
-        assert!(matches!(word(&object("False", "True", "False", "")), Word::Nothing(_)), "no message");
+        assert_eq!(reported_status(&object("True", "False", "False", "m")), ReportedStatus::Final(Ending::Ready));
+        assert_eq!(
+            reported_status(&object("True", "False", "True", "m")),
+            ReportedStatus::Final(Ending::Stalled(because()))
+        );
+        assert_eq!(
+            reported_status(&object("False", "False", "False", "m")),
+            ReportedStatus::Final(Ending::Resting(because()))
+        );
+        assert_eq!(
+            reported_status(&object("Unknown", "True", "False", "m")),
+            ReportedStatus::InProgress(Ending::Waiting(because()))
+        );
+        assert_eq!(
+            reported_status(&object("True", "True", "False", "m")),
+            ReportedStatus::InProgress(Ending::Waiting(because()))
+        );
+        assert!(
+            matches!(reported_status(&object("False", "True", "False", "")), ReportedStatus::Missing(_)),
+            "no message"
+        );
         let mut behind = object("True", "False", "False", "m");
         let conditions = behind["status"]["conditions"].as_array_mut().unwrap();
         conditions.push(json!({"type": "UpToDate", "status": "False", "reason": "RollingUpdate", "message": "m"}));
-        assert!(matches!(word(&behind), Word::Contradiction(_)));
+        assert!(matches!(reported_status(&behind), ReportedStatus::Contradiction(_)));
         let mut old = object("True", "False", "False", "m");
         old["metadata"]["generation"] = json!(3);
-        assert!(matches!(word(&old), Word::Nothing(_)), "status of an earlier spec");
+        assert!(matches!(reported_status(&old), ReportedStatus::Missing(_)), "status of an earlier spec");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::BenchError;
 use crate::devnet::VALIDATORS;
-use crate::load::{Run, Stopped};
+use crate::load::{KillOnDrop, Run};
 use crate::usage::{Watch, children};
 
 /// Transaction size, the same as BIZRA's.
@@ -20,7 +20,7 @@ const HOSTS: [&str; VALIDATORS] = ["127.0.91.1", "127.0.91.2", "127.0.91.3", "12
 const PORT: u16 = 26_657;
 
 /// How long `peer-network` may take to stop its validators; it kills them after five seconds.
-const STOP: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time to wait for the last blocks after CometBFT's own load tool has sent all transactions.
 const DRAIN: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ impl<'a> Network<'a> {
         programs: &'a Programs,
         settings: Settings,
         application: Application,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Self, BenchError> {
         let program = programs.programs.join("peer-network");
         // Its standard input is a pipe that closes when this process exits for any reason.
@@ -111,7 +111,7 @@ impl<'a> Network<'a> {
             .arg("--config")
             .arg(programs.config.join(settings.file()))
             .arg("--dir")
-            .arg(folder)
+            .arg(directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -128,12 +128,12 @@ impl<'a> Network<'a> {
         if line.trim() == "ready" {
             return Ok(network);
         }
-        let mut complaints = String::new();
+        let mut stderr_text = String::new();
         if let Some(mut output) = network.child.stderr.take() {
             // A read error only shortens the message.
-            let _ = output.read_to_string(&mut complaints);
+            let _ = output.read_to_string(&mut stderr_text);
         }
-        Err(BenchError::Network(complaints))
+        Err(BenchError::Network(stderr_text))
     }
 
     /// Offers transactions at an even rate with `peer-load`.
@@ -157,12 +157,12 @@ impl<'a> Network<'a> {
     /// validators are stopped before the report runs.
     pub(super) fn measure_with_its_own_tools(
         mut self,
-        folder: &Path,
+        directory: &Path,
         rate: u32,
         seconds: u32,
     ) -> Result<Run, BenchError> {
         let endpoints = HOSTS.map(|host| format!("ws://{host}:{PORT}/websocket")).join(",");
-        let (statistics, latencies) = (folder.join("load.csv"), folder.join("report.csv"));
+        let (statistics, latencies) = (directory.join("load.csv"), directory.join("report.csv"));
         let failed = |what: &Path| {
             let what = what.display().to_string();
             move |error| BenchError::Io(what, error)
@@ -178,7 +178,7 @@ impl<'a> Network<'a> {
             .stderr(Stdio::null())
             .spawn()
             .map_err(failed(&program))?;
-        Stopped(load).wait().map_err(failed(&program))?;
+        KillOnDrop(load).wait().map_err(failed(&program))?;
         let usage = watch.finish()?;
         std::thread::sleep(DRAIN);
         self.stop()?;
@@ -186,7 +186,7 @@ impl<'a> Network<'a> {
         let program = self.programs.programs.join("report");
         let output = Command::new(&program)
             .args(["--database-type", "goleveldb", "--data-dir"])
-            .arg(folder.join("node0").join("data"))
+            .arg(directory.join("node0").join("data"))
             .arg("--csv")
             .arg(&latencies)
             .output()
@@ -199,7 +199,7 @@ impl<'a> Network<'a> {
         let offered: u64 =
             offered.ok_or_else(|| BenchError::Load("the load tool did not report total_txs".to_owned()))?;
         let table = std::fs::read_to_string(&latencies).map_err(failed(&latencies))?;
-        Ok(Run { rate, figures: report_figures(&table, offered), usage, load_cpu_seconds: None })
+        Ok(Run { rate, results: report_figures(&table, offered), usage, load_cpu_seconds: None })
     }
 
     fn watch(&self) -> Result<Watch, BenchError> {
@@ -210,7 +210,7 @@ impl<'a> Network<'a> {
     pub(super) fn stop(&mut self) -> Result<(), BenchError> {
         drop(self.child.stdin.take());
         let failed = |error| BenchError::Io("peer-network".to_owned(), error);
-        let deadline = Instant::now() + STOP;
+        let deadline = Instant::now() + STOP_TIMEOUT;
         while self.child.try_wait().map_err(failed)?.is_none() {
             if Instant::now() > deadline {
                 // The validators exit with their parent.
@@ -275,12 +275,12 @@ mod tests {
         let row = |index: i64| format!("id,{0},{0},AB,1,1,256", index * 1_000_000);
         let header = "experiment_id,block_time,duration_ns,tx_hash,connections,rate,size".to_owned();
         let table = std::iter::once(header).chain((1..=100).map(row)).collect::<Vec<_>>().join("\n");
-        let figures = report_figures(&table, 200);
-        assert_eq!(figures["offered"], 200);
-        assert_eq!(figures["finalised"], 100);
-        assert_eq!(figures["finalisedPerSecond"], 1_000.0);
-        assert_eq!(figures["latencyMilliseconds"]["p50"], 51.0);
-        assert_eq!(figures["latencyMilliseconds"]["p99"], 100.0);
+        let results = report_figures(&table, 200);
+        assert_eq!(results["offered"], 200);
+        assert_eq!(results["finalised"], 100);
+        assert_eq!(results["finalisedPerSecond"], 1_000.0);
+        assert_eq!(results["latencyMilliseconds"]["p50"], 51.0);
+        assert_eq!(results["latencyMilliseconds"]["p99"], 100.0);
         assert_eq!(report_figures("", 5)["finalisedPerSecond"], 0.0);
     }
 }

@@ -193,7 +193,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
             }
         }
     }
-    let verdicts = verdict::judge(&sides, check);
+    let verdicts = verdict::evaluate(&sides, check);
     verdicts.print();
     let document = json!({
         "cores": cores(),
@@ -222,27 +222,27 @@ fn measure(
     rate: u32,
     seconds: u32,
 ) -> Result<Run, BenchError> {
-    let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
+    let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
     let (warm_rate, warm_seconds) = WARM_UP;
     let node = &bench.node;
     match subject {
         Subject::Ours(mode) => {
-            let mut network = Devnet::start(node, bench.accounts, bench.base_port, mode, folder.path())?;
+            let mut network = Devnet::start(node, bench.accounts, bench.base_port, mode, directory.path())?;
             Run::measure(node, &network, bench.accounts, warm_rate, warm_seconds)?;
             let run = Run::measure(node, &network, bench.accounts, rate, seconds)?;
             network.stop()?;
             Ok(run)
         }
         Subject::Comet(settings, application) => {
-            let mut network = Network::start(programs, settings, application, folder.path())?;
+            let mut network = Network::start(programs, settings, application, directory.path())?;
             network.measure(application, bench.accounts, warm_rate, warm_seconds)?;
             let run = network.measure(application, bench.accounts, rate, seconds)?;
             network.stop()?;
             Ok(run)
         }
         Subject::CometWithItsOwnTools => {
-            let network = Network::start(programs, Settings::Tuned, Application::Kvstore, folder.path())?;
-            network.measure_with_its_own_tools(folder.path(), rate, seconds)
+            let network = Network::start(programs, Settings::Tuned, Application::Kvstore, directory.path())?;
+            network.measure_with_its_own_tools(directory.path(), rate, seconds)
         }
     }
 }

@@ -61,9 +61,9 @@ pub(super) fn print_run(subject: Subject, run: &Run, outcome: Outcome) {
 
 /// Compares BIZRA with CometBFT's best configuration: tuned, without signature verification, and with the faster of the
 /// two gossip settings.
-pub(super) fn judge(sides: &[Side], check: CheckCost) -> Verdicts {
-    let signed = Rivals::new(sides, Subject::Ours(Mode::Signed));
-    let opaque = Rivals::new(sides, Subject::Ours(Mode::Opaque));
+pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
+    let signed = Comparison::new(sides, Subject::Ours(Mode::Signed));
+    let opaque = Comparison::new(sides, Subject::Ours(Mode::Opaque));
     let best = [Settings::Tuned, Settings::TunedSparse].map(|settings| Subject::Comet(settings, Application::Kvstore));
     let ceiling = cores() as f64 * 1e6 / (check.node * VALIDATORS as f64);
     let near = Verdict {
@@ -92,12 +92,12 @@ pub(super) fn judge(sides: &[Side], check: CheckCost) -> Verdicts {
 }
 
 /// Compares one BIZRA mode with the other subjects.
-struct Rivals<'a> {
+struct Comparison<'a> {
     sides: &'a [Side],
     ours: Subject,
 }
 
-impl<'a> Rivals<'a> {
+impl<'a> Comparison<'a> {
     const fn new(sides: &'a [Side], ours: Subject) -> Self {
         Self { sides, ours }
     }
@@ -157,10 +157,10 @@ impl Verdict {
 impl Verdicts {
     pub(super) fn print(&self) {
         for verdict in &self.0 {
-            let word = verdict.met().map_or("       ", |met| if met { "met    " } else { "missed " });
+            let label = verdict.met().map_or("       ", |met| if met { "met    " } else { "missed " });
             let value = verdict.value.map(|value| format!(": {value:.2}")).unwrap_or_default();
             let aim = verdict.aim.map(|aim| format!(", aim at least {aim}")).unwrap_or_default();
-            println!("  {word}{}{value}{aim}", verdict.what);
+            println!("  {label}{}{value}{aim}", verdict.what);
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use bizra_campaign::{Settings, conduct};
+use bizra_campaign::{Settings, run_campaign};
 use clap::Parser;
 use regex::Regex;
 
@@ -36,7 +36,7 @@ struct Arguments {
 async fn main() -> ExitCode {
     let Arguments { limit, only, workloads, jobs, out } = Arguments::parse();
     let settings = Settings { limit, only, workloads, jobs: jobs.max(1), folder: Some(out) };
-    let summary = conduct(&settings).await;
+    let summary = run_campaign(&settings).await;
     println!("{summary}");
     if summary.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -40,8 +40,8 @@ pub(super) const KINDS: [(&str, Begin); 5] = [
 fn hold(
     nodes: &[NodeFiles],
     port: fn(&ListenConfiguration) -> SocketAddr,
-    words: &'static str,
-    sign: &'static str,
+    request: &'static str,
+    keepalive: &'static str,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for target in nodes.iter().map(|files| port(&files.configuration.listen)) {
@@ -49,7 +49,7 @@ fn hold(
             tasks.spawn(async move {
                 loop {
                     // Reconnect regardless of how the connection ended.
-                    let _ = linger(address, target, words, sign).await;
+                    let _ = linger(address, target, request, keepalive).await;
                     tokio::time::sleep(PAUSE).await;
                 }
             });
@@ -59,14 +59,14 @@ fn hold(
 }
 
 /// Holds one connection until the server closes it.
-async fn linger(from: Ipv4Addr, target: SocketAddr, words: &str, sign: &str) -> io::Result<()> {
+async fn linger(from: Ipv4Addr, target: SocketAddr, request: &str, keepalive: &str) -> io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::from((from, 0)))?;
     let mut stream = socket.connect(target).await?;
-    stream.write_all(words.as_bytes()).await?;
+    stream.write_all(request.as_bytes()).await?;
     while !stream.ready(Interest::READABLE | Interest::WRITABLE).await?.is_read_closed() {
         tokio::time::sleep(PAUSE).await;
-        stream.write_all(sign.as_bytes()).await?;
+        stream.write_all(keepalive.as_bytes()).await?;
     }
     Ok(())
 }

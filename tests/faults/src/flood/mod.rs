@@ -29,7 +29,7 @@ const P99_MAX: f64 = 500.0;
 /// The default memory limit in the `resources` of the operator's pods.
 const RESIDENT_MAX_BYTES: f64 = (1_u64 << 30) as f64;
 /// Time for the validators to recover after a phase.
-const REST: Duration = Duration::from_secs(5);
+const RECOVERY: Duration = Duration::from_secs(5);
 /// Allowed memory growth after recovery: the node's limit for write buffers, which fill under any load.
 const GROWTH_MAX_BYTES: f64 = (128 << 20) as f64;
 /// Allowed additional connections after recovery, for peers that reconnect.
@@ -40,7 +40,7 @@ const ACCOUNTS: u32 = 1_000;
 /// Number of validators that serve honest clients: all except the one that turns hostile.
 const HONEST: usize = VALIDATORS - 1;
 /// Timeout for the network to become ready.
-const START: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Run hostile clients and peers against validators, and measure the latency of honest transfers.
 #[derive(Args, Clone, Debug)]
@@ -90,7 +90,7 @@ struct After {
     growth_bytes: f64,
 }
 
-struct Scene<'a> {
+struct Testnet<'a> {
     arguments: &'a FloodArgs,
     nodes: Vec<Node>,
     interrupted: &'a AtomicBool,
@@ -111,31 +111,31 @@ impl FloodArgs {
         data.iter().try_for_each(|folder| create_folder(folder))?;
         let layout = Layout::make(&work, &data, self.base_port, traffic::accounts(ACCOUNTS))?;
         let nodes = layout.nodes.iter().map(|files| Node::new(self.node.clone(), files.clone()));
-        let mut scene = Scene { arguments: self, nodes: nodes.collect(), interrupted };
-        scene.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
-        scene.wait_until_ready()?;
+        let mut testnet = Testnet { arguments: self, nodes: nodes.collect(), interrupted };
+        testnet.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
+        testnet.wait_until_ready()?;
         // Warm up caches and buffers.
-        scene.load(self.seconds)?;
+        testnet.load(self.seconds)?;
 
         println!(
             "{:<34} {:>8} {:>8} {:>6} {:>7} {:>6} {:>9} | {:>8} {:>11} {:>7}",
             "", "p50 ms", "p99 ms", "ratio", "failed", "cpus", "resident", "p99 ms", "connections", "growth"
         );
-        let mut phases = vec![scene.phase("quiet", None, JoinSet::new)?];
+        let mut phases = vec![testnet.phase("quiet", None, JoinSet::new)?];
         let quiet = phases.iter().map(Phase::p99).next();
         let honest = &layout.nodes[..HONEST];
         for (name, begin) in clients::KINDS.into_iter().filter(|(name, _)| name.contains(&self.only)) {
-            phases.push(scene.phase(name, quiet, || begin(honest))?);
+            phases.push(testnet.phase(name, quiet, || begin(honest))?);
         }
-        scene.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
+        testnet.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
         // Let the other validators learn not to wait for it.
-        scene.load(self.seconds)?;
-        let down = scene.phase("quiet, a validator is down", None, JoinSet::new)?;
+        testnet.load(self.seconds)?;
+        let down = testnet.phase("quiet, a validator is down", None, JoinSet::new)?;
         let quiet = Some(down.p99());
         phases.push(down);
         let hostile = HostileValidator::start(&layout, runtime.handle())?;
         for (name, begin) in peer::KINDS.into_iter().filter(|(name, _)| name.contains(&self.only)) {
-            phases.push(scene.phase(name, quiet, || begin(&hostile))?);
+            phases.push(testnet.phase(name, quiet, || begin(&hostile))?);
         }
 
         let document = json!({
@@ -144,17 +144,17 @@ impl FloodArgs {
             "phases": phases.iter().map(Phase::json).collect::<Vec<_>>(),
         });
         write_json(&self.out, &document)?;
-        let complaints: Vec<String> = phases.iter().flat_map(Phase::complaints).collect();
-        for complaint in &complaints {
-            println!("FAILED {complaint}");
+        let violations: Vec<String> = phases.iter().flat_map(Phase::violations).collect();
+        for violation in &violations {
+            println!("FAILED {violation}");
         }
-        Ok(complaints.is_empty())
+        Ok(violations.is_empty())
     }
 }
 
-impl Scene<'_> {
+impl Testnet<'_> {
     fn wait_until_ready(&mut self) -> Result<(), FaultError> {
-        let deadline = std::time::Instant::now() + START;
+        let deadline = std::time::Instant::now() + START_TIMEOUT;
         let is_ready = |node: &Node| node.metric("bizra_finalized_height").is_some_and(|height| height > 0.0);
         while !self.nodes.iter().all(is_ready) {
             if std::time::Instant::now() > deadline {
@@ -202,21 +202,21 @@ impl Scene<'_> {
         quiet: Option<f64>,
         begin: impl FnOnce() -> JoinSet<()>,
     ) -> Result<Phase, FaultError> {
-        const PROCESSOR: &str = "process_cpu_seconds_total";
+        const CPU_SECONDS: &str = "process_cpu_seconds_total";
         const RESIDENT: &str = "process_resident_memory_bytes";
         let connections: Vec<usize> = self.honest().iter().map(Node::sockets).collect();
         let resident = |node: &Node| node.metric(RESIDENT).unwrap_or(f64::INFINITY);
         let resident_before: Vec<f64> = self.honest().iter().map(resident).collect();
-        let (started, processors) = (std::time::Instant::now(), self.sum(PROCESSOR));
+        let (started, processors) = (std::time::Instant::now(), self.sum(CPU_SECONDS));
 
-        self.honest().iter().for_each(Node::forget_resident_peak);
+        self.honest().iter().for_each(Node::reset_resident_peak);
         let hostile = begin();
         let load = self.load(self.arguments.seconds)?;
-        let processors = (self.sum(PROCESSOR) - processors) / started.elapsed().as_secs_f64();
+        let processors = (self.sum(CPU_SECONDS) - processors) / started.elapsed().as_secs_f64();
         let resident_bytes = self.honest().iter().map(Node::resident_peak_bytes).fold(0.0, f64::max);
         drop(hostile);
 
-        self.pause(REST)?;
+        self.pause(RECOVERY)?;
         let more = self.honest().iter().zip(connections).map(|(node, before)| node.sockets().saturating_sub(before));
         let connections_more = more.max().unwrap_or_default();
         let growth = self.honest().iter().zip(resident_before).map(|(node, before)| resident(node) - before);
@@ -266,7 +266,7 @@ impl Phase {
     }
 
     /// Describes each limit that this phase exceeded.
-    fn complaints(&self) -> Vec<String> {
+    fn violations(&self) -> Vec<String> {
         let After { p99, connections_more, growth_bytes } = self.after;
         let all = [
             (self.p99() >= P99_MAX, format!("P99 latency is {:.0} ms (must be below {P99_MAX})", self.p99())),
