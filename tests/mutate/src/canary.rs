@@ -60,7 +60,7 @@ impl Canary {
             if started.elapsed() > self.response_limit {
                 let seconds = self.response_limit.as_secs();
                 return Err(format!(
-                    "the canary was not repaired within {seconds} s (Service: {has_service}, label of its node: {has_label})"
+                    "the canary was not repaired within {seconds} s (Service: {has_service}, label: {has_label})"
                 ));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

@@ -121,9 +121,9 @@ mod tests {
     #[test]
     fn a_seed_reproduces_its_chain() {
         let catalog = Catalog::new();
-        let told = |seed| format!("{:?}", catalog.chain(seed));
-        assert_eq!(told(17), told(17));
-        assert_ne!(told(17), told(18));
+        let describe = |seed| format!("{:?}", catalog.chain(seed));
+        assert_eq!(describe(17), describe(17));
+        assert_ne!(describe(17), describe(18));
     }
 
     #[test]

@@ -41,19 +41,19 @@ async fn main() -> ExitCode {
         std::fs::create_dir_all(folder).expect("the results directory can be created");
     }
     std::fs::write(&arguments.out, format!("{:#}\n", outcome.results)).expect("the results can be written");
-    let told = |key: &str| outcome.results[key].to_string();
+    let field = |key: &str| outcome.results[key].to_string();
     println!("transitions {}, endings {:#}", outcome.transitions, outcome.results["endings"]);
     println!(
         "longest way back {} s, longest wait of the untouched network {} s",
-        told("longestWayBackSeconds"),
-        told("longestCanarySeconds")
+        field("longestWayBackSeconds"),
+        field("longestCanarySeconds")
     );
     println!(
         "leaves {} of {}, each with {} sorts of values or more, {} on average",
-        told("leavesTouched"),
-        told("leaves"),
-        told("fewestSortsOfALeaf"),
-        told("meanSortsOfALeaf")
+        field("leavesTouched"),
+        field("leaves"),
+        field("fewestSortsOfALeaf"),
+        field("meanSortsOfALeaf")
     );
     println!("written to {}", arguments.out.display());
     for failure in &outcome.failures {

@@ -328,9 +328,8 @@ impl Runner<'_> {
         self.replace(first).await?.map_err(|refusal| format!("the initial spec was rejected: {}", refusal.message))?;
         let started = Instant::now();
         loop {
-            let told = reported_status(&self.live().await?);
-            let ready =
-                matches!(&told, ReportedStatus::Final(ending) | ReportedStatus::InProgress(ending) if ending == valid);
+            let reported = reported_status(&self.live().await?);
+            let ready = matches!(&reported, ReportedStatus::Final(ending) | ReportedStatus::InProgress(ending) if ending == valid);
             let now =
                 capture(&self.scenario.admin, &self.scenario.namespace).await.map_err(|error| error.to_string())?;
             let (mut fresh, mut now) = (fresh.clone(), now);
@@ -343,7 +342,7 @@ impl Runner<'_> {
                 let count = different.len();
                 let shown: Vec<&str> = different.iter().take(8).map(String::as_str).collect();
                 return Err(format!(
-                    "{told:?} after {} s, {count} differences: {}",
+                    "{reported:?} after {} s, {count} differences: {}",
                     DEPLOY_TIMEOUT.as_secs(),
                     shown.join("; ")
                 ));

@@ -72,14 +72,16 @@ fn masked(kind: &str, mut object: Value) -> Value {
         annotations.remove(labels::APPLIED);
     }
     let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
-    let told: BTreeMap<&str, String> = conditions
+    let reported: BTreeMap<&str, String> = conditions
         .iter()
-        .map(|told| (told["type"].as_str().unwrap_or_default(), format!("{} {}", told["status"], told["reason"])))
+        .map(|reported| {
+            (reported["type"].as_str().unwrap_or_default(), format!("{} {}", reported["status"], reported["reason"]))
+        })
         .collect();
     let is_ours = matches!(kind, "Network" | "NodePool" | "BizraNode" | "Validator");
     let status = if is_ours {
         // The revision shows whether every pod would be recreated identically.
-        json!({"conditions": told, "revision": object["status"]["revision"], "failed": object["status"]["failedRevision"]})
+        json!({"conditions": reported, "revision": object["status"]["revision"], "failed": object["status"]["failedRevision"]})
     } else {
         Value::Null
     };
@@ -94,18 +96,18 @@ fn masked(kind: &str, mut object: Value) -> Value {
 
 /// Returns one line for each difference between two states.
 pub(crate) fn differences(fresh: &State, now: &State) -> Vec<String> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (name, before) in fresh {
         match now.get(name) {
-            None => told.push(format!("{name} is gone")),
-            Some(after) => compare(name, before, after, &mut told),
+            None => reported.push(format!("{name} is gone")),
+            Some(after) => compare(name, before, after, &mut reported),
         }
     }
-    told.extend(now.keys().filter(|name| !fresh.contains_key(*name)).map(|name| format!("{name} is left over")));
-    told
+    reported.extend(now.keys().filter(|name| !fresh.contains_key(*name)).map(|name| format!("{name} is left over")));
+    reported
 }
 
-fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
+fn compare(place: &str, before: &Value, after: &Value, reported: &mut Vec<String>) {
     match (before, after) {
         (Value::Object(before), Value::Object(after)) => {
             let mut keys: Vec<&String> = before.keys().chain(after.keys()).collect();
@@ -113,10 +115,10 @@ fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
             keys.dedup();
             for key in keys {
                 let of = |fields: &serde_json::Map<String, Value>| fields.get(key).cloned().unwrap_or_default();
-                compare(&format!("{place} {key}"), &of(before), &of(after), told);
+                compare(&format!("{place} {key}"), &of(before), &of(after), reported);
             }
         }
-        (before, after) if before != after => told.push(format!("{place}: {before} has become {after}")),
+        (before, after) if before != after => reported.push(format!("{place}: {before} has become {after}")),
         _ => {}
     }
 }
@@ -164,9 +166,9 @@ mod tests {
         let fresh = State::from([pod("a"), claim("demo-v0-data", "1Gi")]);
         assert_eq!(differences(&fresh, &fresh), Vec::<String>::new());
         let now = State::from([pod("b"), claim("demo-v1-data", "1Gi")]);
-        let told = differences(&fresh, &now).join("\n");
+        let reported = differences(&fresh, &now).join("\n");
         for part in ["demo-v0-data is gone", "spec image: \"a\" has become \"b\"", "demo-v1-data is left over"] {
-            assert!(told.contains(part), "{part} in {told}");
+            assert!(reported.contains(part), "{part} in {reported}");
         }
     }
 

@@ -62,20 +62,21 @@ pub(crate) fn reported_status(object: &Value) -> ReportedStatus {
             "the status is for generation {seen}, but the spec is at {generation}"
         ));
     }
-    let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|told| told["type"] == type_);
+    let find =
+        |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|reported| reported["type"] == type_);
     let text = |condition: &Value, key: &str| condition[key].as_str().unwrap_or_default().to_owned();
     let (Some(ready), Some(stalled), Some(reconciling)) = (find("Ready"), find("Stalled"), find("Reconciling")) else {
         return ReportedStatus::Missing("a condition is missing".to_owned());
     };
-    for told in [ready, stalled, reconciling] {
-        if text(told, "reason").is_empty() || text(told, "message").is_empty() {
-            return ReportedStatus::Missing(format!("{} has no reason or no message", told["type"]));
+    for reported in [ready, stalled, reconciling] {
+        if text(reported, "reason").is_empty() || text(reported, "message").is_empty() {
+            return ReportedStatus::Missing(format!("{} has no reason or no message", reported["type"]));
         }
     }
     let is_true = |condition: &Value| condition["status"] == "True";
     match (is_true(stalled), is_true(reconciling), is_true(ready)) {
         (true, ..) => ReportedStatus::Final(Ending::Stalled(text(stalled, "reason"))),
-        (false, false, true) => match find("UpToDate").filter(|told| told["status"] == "False") {
+        (false, false, true) => match find("UpToDate").filter(|reported| reported["status"] == "False") {
             Some(behind) if text(reconciling, "reason") != "Paused" => {
                 let (reason, message) = (text(reconciling, "reason"), text(behind, "message"));
                 ReportedStatus::Contradiction(format!(
