@@ -210,7 +210,7 @@ async fn lead(
     let begin = async {
         wait_for_kinds(&client, &arguments.namespaces).await;
         wait_for_fields(&client, &metrics, &health).await?;
-        health.lacks(None);
+        health.set_not_ready(None);
         if !arguments.leader_election {
             return Ok(None);
         }
@@ -294,7 +294,7 @@ async fn wait_for_fields(client: &Client, metrics: &Metrics, health: &Health) ->
             unknown.join(", ")
         );
         tracing::warn!("{what}");
-        health.lacks(Some(what));
+        health.set_not_ready(Some(what));
         tokio::time::sleep(Duration::from_secs(5)).await;
     }
 }

@@ -33,9 +33,9 @@ pub struct Metrics {
     /// Pods replaced to repair their node, by cause and action.
     pub repairs: IntCounterVec,
     /// Reported node faults, by reason of the `Degraded` condition.
-    pub troubles: IntCounterVec,
+    pub node_faults: IntCounterVec,
     /// 1 for each condition of an object that currently reports a fault.
-    pub trouble: IntGaugeVec,
+    pub active_faults: IntGaugeVec,
     /// 1 if the API server knows every field that this operator writes.
     pub definitions_current: IntGauge,
     /// 1 while this process leads.
@@ -118,14 +118,14 @@ impl Metrics {
                     &["cause", "action"],
                 )?,
             )?,
-            troubles: register(
+            node_faults: register(
                 &registry,
                 IntCounterVec::new(
                     Opts::new("bizra_operator_troubles_total", "Node faults, counted when they begin."),
                     &["reason"],
                 )?,
             )?,
-            trouble: register(
+            active_faults: register(
                 &registry,
                 IntGaugeVec::new(
                     Opts::new(

@@ -9,20 +9,20 @@ use crate::metrics::Metrics;
 /// The state that the endpoints report.
 #[derive(Clone)]
 pub struct Health {
-    lacks: Arc<Mutex<Option<String>>>,
+    not_ready: Arc<Mutex<Option<String>>>,
     metrics: Metrics,
 }
 
 impl Health {
     /// Starts as not ready, until the CRDs are found in the API server.
     pub fn new(metrics: Metrics) -> Self {
-        let lacks = "the CRDs of bizra.io are not installed; apply crds/ or the Helm chart";
-        Self { lacks: Arc::new(Mutex::new(Some(lacks.to_owned()))), metrics }
+        let not_ready = "the CRDs of bizra.io are not installed; apply crds/ or the Helm chart";
+        Self { not_ready: Arc::new(Mutex::new(Some(not_ready.to_owned()))), metrics }
     }
 
     /// Records what prevents the operator from working, or `None` if it is ready.
-    pub fn lacks(&self, what: Option<String>) {
-        *self.lacks.lock().unwrap_or_else(PoisonError::into_inner) = what;
+    pub fn set_not_ready(&self, what: Option<String>) {
+        *self.not_ready.lock().unwrap_or_else(PoisonError::into_inner) = what;
     }
 }
 
@@ -36,8 +36,8 @@ pub fn router(health: Health) -> Router {
 }
 
 async fn ready(State(health): State<Health>) -> (StatusCode, String) {
-    let lacks = health.lacks.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    lacks.map_or_else(|| (StatusCode::OK, "ok".to_owned()), |what| (StatusCode::SERVICE_UNAVAILABLE, what))
+    let not_ready = health.not_ready.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    not_ready.map_or_else(|| (StatusCode::OK, "ok".to_owned()), |what| (StatusCode::SERVICE_UNAVAILABLE, what))
 }
 
 async fn metrics(State(health): State<Health>) -> Result<String, StatusCode> {

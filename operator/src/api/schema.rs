@@ -61,7 +61,7 @@ fn definition<K: CustomResourceExt>() -> Result<CustomResourceDefinition, serde_
     let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     // The derived schema includes the long descriptions of embedded Kubernetes types, which would make the CRD too
     // large.
-    bound(schema, Prose::Ours);
+    bound(schema, Origin::Ours);
     schema["x-kubernetes-validations"] = name_rules(&kind);
     schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
     schema["properties"]["status"]["properties"]["observedGeneration"]["default"] = json!(-1);
@@ -119,7 +119,7 @@ fn name_rules(kind: &str) -> Value {
 
 /// The origin of a schema's descriptions.
 #[derive(Clone, Copy, PartialEq)]
-enum Prose {
+enum Origin {
     Ours,
     Kubernetes,
 }
@@ -129,7 +129,7 @@ pub(super) const EMBEDDED: [&str; 5] = ["affinity", "tolerations", "resources", 
 
 /// Bounds lists and strings, drops formats that the API server does not support, and removes the descriptions of
 /// embedded Kubernetes types.
-fn bound(schema: &mut Value, prose: Prose) {
+fn bound(schema: &mut Value, origin: Origin) {
     let Some(fields) = schema.as_object_mut() else { return };
     match fields.get("type").and_then(Value::as_str) {
         Some("array") => {
@@ -146,7 +146,7 @@ fn bound(schema: &mut Value, prose: Prose) {
     if fields.get("x-kubernetes-int-or-string") == Some(&json!(true)) {
         fields.entry("maxLength").or_insert_with(|| json!(32));
     }
-    if prose == Prose::Kubernetes {
+    if origin == Origin::Kubernetes {
         fields.remove("description");
     } else if let Some(Value::String(text)) = fields.get_mut("description") {
         *text = on_one_line(text);
@@ -158,24 +158,24 @@ fn bound(schema: &mut Value, prose: Prose) {
     }
     for key in ["items", "additionalProperties"] {
         if let Some(inner) = fields.get_mut(key) {
-            bound(inner, prose);
+            bound(inner, origin);
         }
     }
     if let Some(Value::Object(properties)) = fields.get_mut("properties") {
-        bound_properties(properties, prose);
+        bound_properties(properties, origin);
     }
 }
 
-fn bound_properties(properties: &mut Map<String, Value>, prose: Prose) {
+fn bound_properties(properties: &mut Map<String, Value>, origin: Origin) {
     for (name, property) in properties {
         if matches!(name.as_str(), "apiVersion" | "kind" | "metadata") {
             continue;
         }
         let description = property.get("description").cloned();
         let embedded = EMBEDDED.contains(&name.as_str());
-        bound(property, if embedded { Prose::Kubernetes } else { prose });
+        bound(property, if embedded { Origin::Kubernetes } else { origin });
         // Keep this crate's description of the field even if its type comes from Kubernetes.
-        if let (Some(Value::String(text)), true, Prose::Ours) = (description, embedded, prose) {
+        if let (Some(Value::String(text)), true, Origin::Ours) = (description, embedded, origin) {
             property["description"] = json!(on_one_line(&text));
         }
     }

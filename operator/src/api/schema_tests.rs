@@ -56,8 +56,8 @@ fn the_checked_in_definitions_are_the_generated_ones() {
         let name = definition.metadata.name.clone().unwrap();
         let generated = serde_yaml_ng::to_string(&definition).unwrap();
         // Flux ignores symbolic links, so the chart has copies of the files.
-        for folder in ["crds", "charts/bizra-operator/files/crds"] {
-            let path = format!("{folder}/{name}.yaml");
+        for directory in ["crds", "charts/bizra-operator/files/crds"] {
+            let path = format!("{directory}/{name}.yaml");
             let checked_in = std::fs::read_to_string(format!("../{path}")).unwrap();
             assert!(checked_in == generated, "{path} is not up to date; run `make generate`");
         }
@@ -74,8 +74,8 @@ fn the_checked_in_reference_is_the_generated_one() {
 }
 
 /// Collects every string literal that looks like a reason from the controllers' non-test sources.
-fn reasons_in(folder: &std::path::Path, found: &mut std::collections::BTreeSet<String>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn reasons_in(directory: &std::path::Path, found: &mut std::collections::BTreeSet<String>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
         if path.is_dir() && name != "model" {
@@ -88,32 +88,32 @@ fn reasons_in(folder: &std::path::Path, found: &mut std::collections::BTreeSet<S
         let source = std::fs::read_to_string(&path).unwrap();
         let source = source.split("#[cfg(test)]\nmod tests").next().unwrap();
         let quoted = source.split('"');
-        let is_word = |text: &&str| {
+        let is_reason = |text: &&str| {
             text.len() > 3 && text.starts_with(char::is_uppercase) && text.chars().all(char::is_alphanumeric)
         };
-        found.extend(quoted.filter(is_word).map(str::to_owned));
+        found.extend(quoted.filter(is_reason).map(str::to_owned));
     }
 }
 
 #[test]
 fn the_page_of_conditions_has_every_condition_and_every_reason() {
     // Kubernetes terms, kinds, and transaction failures, which the page documents as a group.
-    const OTHERS: &str = "True False Unknown Kept Opaque ConfigMap Deployment HorizontalPodAutoscaler NetworkPolicy PersistentVolumeClaim
+    const OTHERS: &str = "True False Unknown StoredAuthority Opaque ConfigMap Deployment HorizontalPodAutoscaler NetworkPolicy PersistentVolumeClaim
         PodDisruptionBudget Service BizraNode Network NodePool Validator ContainersReady PodScheduled ReadinessGatesNotReady Succeeded
         ContainerCreating PodInitializing Image Error AlreadyActive AlreadyRegistered BadNonce BlockBusy Expired Inactive NotActive StillValidating
         TooManyReleases StaleKeyProof InsufficientStake";
     let page = std::fs::read_to_string("../docs/reference/conditions.md").unwrap();
-    let mut words = std::collections::BTreeSet::new();
-    reasons_in("src/controllers".as_ref(), &mut words);
-    assert!(words.len() > 100, "{words:?}");
+    let mut reasons = std::collections::BTreeSet::new();
+    reasons_in("src/controllers".as_ref(), &mut reasons);
+    assert!(reasons.len() > 100, "{reasons:?}");
     let conditions = std::fs::read_to_string("src/api/mod.rs").unwrap();
     let conditions =
         conditions.lines().filter(|line| line.contains(": &str = \"") && line.starts_with("    pub const"));
-    words.extend(conditions.filter_map(|line| line.split('"').nth(1)).map(str::to_owned));
-    words.extend(bizra_proto::exit::ExitReason::ALL.map(|reason| reason.to_string()));
+    reasons.extend(conditions.filter_map(|line| line.split('"').nth(1)).map(str::to_owned));
+    reasons.extend(bizra_proto::exit::ExitReason::ALL.map(|reason| reason.to_string()));
     let others: Vec<&str> = OTHERS.split_whitespace().collect();
-    let missing = |word: &&String| !others.contains(&word.as_str()) && !page.contains(&format!("`{word}`"));
-    let missing: Vec<&String> = words.iter().filter(missing).collect();
+    let missing = |reason: &&String| !others.contains(&reason.as_str()) && !page.contains(&format!("`{reason}`"));
+    let missing: Vec<&String> = reasons.iter().filter(missing).collect();
     assert!(missing.is_empty(), "docs/reference/conditions.md does not document {missing:?}");
 }
 

@@ -212,7 +212,7 @@ enum Failure {
     #[error("cannot create a Kubernetes client: {0}")]
     Client(#[from] kube::Error),
     #[error(transparent)]
-    Ask(#[from] QueryError),
+    Query(#[from] QueryError),
     #[error(transparent)]
     Order(#[from] OrderError),
     #[error(transparent)]
@@ -231,9 +231,9 @@ const COMPLETER: &str = "kubectl_complete-bizra";
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let mut words = std::env::args();
-    if words.next().is_some_and(|program| Path::new(&program).file_name().is_some_and(|name| name == COMPLETER)) {
-        print(&complete(&Cli::command(), &words.collect::<Vec<_>>(), names).await);
+    let mut arguments = std::env::args();
+    if arguments.next().is_some_and(|program| Path::new(&program).file_name().is_some_and(|name| name == COMPLETER)) {
+        print(&complete(&Cli::command(), &arguments.collect::<Vec<_>>(), names).await);
         return ExitCode::SUCCESS;
     }
     let cli = Cli::parse();
@@ -252,8 +252,8 @@ fn print(text: &str) -> bool {
     std::io::stdout().write_all(text.as_bytes()).is_ok()
 }
 
-fn print_all<T: Serialize>(items: &[T], form: OutputFormat, show: impl Fn(&T) -> String) {
-    print(&match form {
+fn print_all<T: Serialize>(items: &[T], format: OutputFormat, show: impl Fn(&T) -> String) {
+    print(&match format {
         OutputFormat::Text => items.iter().map(show).collect::<Vec<_>>().join("\n"),
         OutputFormat::Json => serde_json::to_string_pretty(items).unwrap_or_default() + "\n",
     });
@@ -271,13 +271,13 @@ async fn names() -> Vec<String> {
 
 /// Prints the throughput of networks, once or repeatedly.
 async fn top(client: &Client, namespace: &str, network: Option<&str>, once: bool) -> Result<(), QueryError> {
-    let look = async || Ok::<_, QueryError>((ask(client, Some(namespace), network).await?, Instant::now()));
-    let (mut before, mut at) = look().await?;
+    let sample = async || Ok::<_, QueryError>((ask(client, Some(namespace), network).await?, Instant::now()));
+    let (mut before, mut at) = sample().await?;
     loop {
-        let (now, then) = look().await?;
-        let texts = now.iter().filter_map(|picture| {
-            let earlier = before.iter().find(|earlier| earlier.network == picture.network)?;
-            Some(pace(earlier, picture, then - at))
+        let (now, then) = sample().await?;
+        let texts = now.iter().filter_map(|health| {
+            let earlier = before.iter().find(|earlier| earlier.network == health.network)?;
+            Some(pace(earlier, health, then - at))
         });
         let text = texts.collect::<Vec<_>>().join("\n");
         // Clear the screen between samples.
@@ -295,25 +295,25 @@ impl Cli {
         let config = Config::from_kubeconfig(&options).await?;
         let namespace = self.namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config)?;
-        let at = |which: &NetworkSelection| (!which.all_namespaces).then_some(namespace.as_str());
+        let at = |networks: &NetworkSelection| (!networks.all_namespaces).then_some(namespace.as_str());
         let seconds = Duration::from_secs;
         match self.command {
-            Command::Status(which) => {
-                let pictures = ask(&client, at(&which), which.network.as_deref()).await?;
-                print_all(&pictures, which.output, |picture| show(picture, Timestamp::now()));
-                return Ok(code(&pictures));
+            Command::Status(networks) => {
+                let statuses = ask(&client, at(&networks), networks.network.as_deref()).await?;
+                print_all(&statuses, networks.output, |health| show(health, Timestamp::now()));
+                return Ok(code(&statuses));
             }
             Command::Top { network, once } => top(&client, &namespace, network.as_deref(), once).await?,
             Command::Report { network, out, logs } => {
-                let folder = out.unwrap_or_else(|| PathBuf::from(format!("bizra-report-{network}")));
-                report(&client, (&namespace, &network), &folder, logs).await?;
-                print(&format!("{}; review the contents before you share them\n", folder.display()));
+                let directory = out.unwrap_or_else(|| PathBuf::from(format!("bizra-report-{network}")));
+                report(&client, (&namespace, &network), &directory, logs).await?;
+                print(&format!("{}; review the contents before you share them\n", directory.display()));
             }
-            Command::Doctor(which) => {
-                let findings = doctor(&client, at(&which), which.network.as_deref()).await?;
-                print_all(&findings, which.output, Findings::show);
-                let is_well = findings.iter().all(|findings| findings.mistakes.is_empty());
-                return Ok(ExitCode::from(u8::from(!is_well)));
+            Command::Doctor(networks) => {
+                let findings = doctor(&client, at(&networks), networks.network.as_deref()).await?;
+                print_all(&findings, networks.output, Findings::show);
+                let is_healthy = findings.iter().all(|findings| findings.mistakes.is_empty());
+                return Ok(ExitCode::from(u8::from(!is_healthy)));
             }
             Command::Fence { order: Order { name, timeout }, force } => {
                 fence(&client, (&namespace, &name), force, seconds(timeout)).await?;
@@ -324,10 +324,10 @@ impl Cli {
                 print(&format!("{name} may sign again\n"));
             }
             Command::Restart(Order { name, timeout }) => {
-                let tell = |step: String| {
+                let report_step = |step: String| {
                     print(&(step + "\n"));
                 };
-                restart(&client, (&namespace, &name), seconds(timeout), tell).await?;
+                restart(&client, (&namespace, &name), seconds(timeout), report_step).await?;
             }
             Command::Logs(LogsArguments { network, follow, since, tail, output }) => {
                 let selection =
@@ -338,9 +338,9 @@ impl Cli {
                 logs(&client, (&namespace, &network), selection, take).await?;
             }
             Command::Recover { network, out, timeout } => {
-                let folder = out.unwrap_or_else(|| PathBuf::from(format!("bizra-recover-{network}")));
-                let surveyed = recover::survey(&client, (&namespace, &network), &folder, seconds(timeout)).await?;
-                print(&recover::show(&folder, &surveyed));
+                let directory = out.unwrap_or_else(|| PathBuf::from(format!("bizra-recover-{network}")));
+                let surveyed = recover::survey(&client, (&namespace, &network), &directory, seconds(timeout)).await?;
+                print(&recover::show(&directory, &surveyed));
                 return Ok(ExitCode::from(u8::from(!surveyed.iter().all(|node| node.has_key))));
             }
             Command::Man => {}
@@ -352,8 +352,8 @@ impl Cli {
     }
 }
 
-fn code(pictures: &[NetworkHealth]) -> ExitCode {
-    match pictures.iter().map(|picture| picture.verdict).max() {
+fn code(statuses: &[NetworkHealth]) -> ExitCode {
+    match statuses.iter().map(|health| health.verdict).max() {
         Some(Verdict::Well) => ExitCode::SUCCESS,
         Some(Verdict::Trouble) => ExitCode::from(1),
         Some(Verdict::Unknown) | None => ExitCode::from(2),

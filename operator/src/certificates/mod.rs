@@ -293,14 +293,14 @@ mod tests {
 
     #[test]
     fn a_short_validity_is_not_due_at_once_and_a_long_one_can_be_shortened() {
-        let (authority, request, life) = (authority(), request(), Duration::from_secs(90));
-        let facts = inspect(&authority.sign(&request, &NAMES, life, NOW).unwrap()).unwrap();
+        let (authority, request, lifetime) = (authority(), request(), Duration::from_secs(90));
+        let facts = inspect(&authority.sign(&request, &NAMES, lifetime, NOW).unwrap()).unwrap();
         assert_eq!(facts.not_after, NOW + 90);
-        assert!(!is_due(&facts, life, NOW + 50));
-        assert!(is_due(&facts, life, NOW + 60));
+        assert!(!is_due(&facts, lifetime, NOW + 50));
+        assert!(is_due(&facts, lifetime, NOW + 60));
         let long = inspect(&authority.sign(&request, &NAMES, DAYS_90, NOW).unwrap()).unwrap();
         assert!(!is_due(&long, DAYS_90, NOW));
-        assert!(is_due(&long, life, NOW));
+        assert!(is_due(&long, lifetime, NOW));
     }
 
     #[test]

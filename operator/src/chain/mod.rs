@@ -14,4 +14,4 @@ mod walk;
 mod weight;
 
 pub use walk::{Chain, Mark, Validators};
-pub use weight::{Holder, reached, weigh};
+pub use weight::{KeyHolder, reached, weigh};

@@ -22,7 +22,7 @@ use bizra_simplex::{
 
 /// How long nodes have to supply the previously known set, counted from the first failure. Verification then restarts
 /// at the genesis.
-const MARK_TIMEOUT: Duration = Duration::from_mins(5);
+const RESUME_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// A checkpoint from which the next operator resumes: a validator set, identified by the hash that the previous epoch
 /// signed.
@@ -53,7 +53,7 @@ impl Validators {
         Self { epoch: trusted.epoch().0, members: trusted.members().to_vec(), trusted: Some(trusted), block }
     }
 
-    fn told(epoch: u64, members: Vec<Member>) -> Self {
+    fn reported(epoch: u64, members: Vec<Member>) -> Self {
         Self { epoch, members, trusted: None, block: None }
     }
 
@@ -79,17 +79,17 @@ impl Validators {
 
 /// A validator's report of a later epoch that no link reaches.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Testimony {
+struct WitnessReport {
     epoch: u64,
     members: Vec<Member>,
 }
 
 #[derive(Debug)]
-enum Place {
-    /// A previous operator reached this mark. No node has power until a node supplies that set.
-    Sought {
+enum Position {
+    /// A previous operator reached this point. No node has power until a node supplies that set.
+    Resuming {
         mark: Mark,
-        refused_at: Option<Instant>,
+        first_failure_at: Option<Instant>,
     },
     At(Arc<Validators>),
 }
@@ -99,8 +99,8 @@ enum Place {
 pub struct Chain {
     rules: ChainRules,
     genesis: Arc<Validators>,
-    place: Mutex<Place>,
-    testimonies: Mutex<BTreeMap<[u8; 32], Testimony>>,
+    position: Mutex<Position>,
+    witness_reports: Mutex<BTreeMap<[u8; 32], WitnessReport>>,
 }
 
 /// True if every signature is valid.
@@ -113,7 +113,7 @@ fn more_than_a_third(power: u64, total: u64) -> bool {
 }
 
 impl Chain {
-    /// Starts from a trusted genesis, or from a previous operator's mark if there is one.
+    /// Starts from a trusted genesis, or from a previous operator's resume point if there is one.
     pub fn new(genesis: &Genesis, hash: Digest, mark: Option<Mark>) -> Self {
         let parameters = &genesis.parameters;
         let version = Version(parameters.protocol_version);
@@ -126,11 +126,11 @@ impl Chain {
         // With an unknown protocol version, the operator cannot verify links but still knows the genesis validators.
         let trusted = TrustedEpoch::genesis(rules, genesis.time_milliseconds, members.clone()).ok();
         let genesis = Arc::new(Validators { epoch: 0, members, trusted, block: None });
-        let place = match mark.filter(|mark| mark.epoch > 0) {
-            Some(mark) => Place::Sought { mark, refused_at: None },
-            None => Place::At(Arc::clone(&genesis)),
+        let position = match mark.filter(|mark| mark.epoch > 0) {
+            Some(mark) => Position::Resuming { mark, first_failure_at: None },
+            None => Position::At(Arc::clone(&genesis)),
         };
-        Self { rules, genesis, place: Mutex::new(place), testimonies: Mutex::default() }
+        Self { rules, genesis, position: Mutex::new(position), witness_reports: Mutex::default() }
     }
 
     /// Hash of the genesis.
@@ -139,47 +139,47 @@ impl Chain {
     }
 
     /// The validators of the latest known epoch. `None` until a node has supplied the set of a previous operator's
-    /// mark.
+    /// resume point.
     pub fn validators(&self) -> Option<Arc<Validators>> {
-        match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
-            Place::At(validators) => Some(Arc::clone(validators)),
-            Place::Sought { .. } => None,
+        match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
+            Position::At(validators) => Some(Arc::clone(validators)),
+            Position::Resuming { .. } => None,
         }
     }
 
     /// The point from which the next operator should resume.
     pub fn mark(&self) -> Mark {
-        match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
-            Place::At(validators) => validators.mark(),
-            Place::Sought { mark, .. } => *mark,
+        match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
+            Position::At(validators) => validators.mark(),
+            Position::Resuming { mark, .. } => *mark,
         }
     }
 
     /// The set that a node must supply before verification can continue.
-    pub fn sought(&self) -> Option<Mark> {
-        match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
-            Place::Sought { mark, .. } => Some(*mark),
-            Place::At(_) => None,
+    pub fn awaited_set(&self) -> Option<Mark> {
+        match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
+            Position::Resuming { mark, .. } => Some(*mark),
+            Position::At(_) => None,
         }
     }
 
-    /// The first epoch whose link is needed from a node that reports epoch `said`. `None` if the chain is verified that
-    /// far.
-    pub fn next_link(&self, said: u64) -> Option<u64> {
-        match &*self.place.lock().unwrap_or_else(PoisonError::into_inner) {
-            Place::Sought { mark, .. } => mark.epoch.checked_sub(1),
-            Place::At(validators) if validators.epoch >= said => None,
-            Place::At(validators) if validators.trusted.is_none() => Some(validators.epoch.saturating_sub(1)),
-            Place::At(validators) => Some(validators.epoch),
+    /// The first epoch whose link is needed from a node that reports `reported_epoch`. `None` if the chain is verified
+    /// that far.
+    pub fn next_link(&self, reported_epoch: u64) -> Option<u64> {
+        match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
+            Position::Resuming { mark, .. } => mark.epoch.checked_sub(1),
+            Position::At(validators) if validators.epoch >= reported_epoch => None,
+            Position::At(validators) if validators.trusted.is_none() => Some(validators.epoch.saturating_sub(1)),
+            Position::At(validators) => Some(validators.epoch),
         }
     }
 
     /// Advances by one epoch. Returns false if the bytes are not a link, not the next link, or not signed by a quorum.
     pub fn follow(&self, link: Vec<u8>) -> bool {
         let Ok(link) = Link::decode(link.into()) else { return false };
-        let Some(present) = self.validators() else { return self.show(self.mark(), link) };
-        let Some(trusted) = &present.trusted else { return self.show(present.mark(), link) };
-        if link.block.epoch.0 < present.epoch {
+        let Some(current) = self.validators() else { return self.anchor_at(self.mark(), link) };
+        let Some(trusted) = &current.trusted else { return self.anchor_at(current.mark(), link) };
+        if link.block.epoch.0 < current.epoch {
             // Another node was faster.
             return true;
         }
@@ -187,80 +187,80 @@ impl Chain {
         let next = trusted.advance(&link, verify);
         next.map(|next| {
             let block = next.below_digest();
-            self.arrive(Validators::proven(next, Some(block)));
+            self.advance_to(Validators::proven(next, Some(block)));
         })
         .is_ok()
     }
 
-    /// Accepts a link to the set of this mark. The mark is trusted, so the link's signatures do not matter. If the mark
+    /// Accepts a link to the set of this resume point, which is trusted, so the link's signatures do not matter. If it
     /// has no block, a Byzantine node can forge one. No further link then verifies, and the next set comes from
     /// witnesses.
-    fn show(&self, mark: Mark, link: Link) -> bool {
+    fn anchor_at(&self, mark: Mark, link: Link) -> bool {
         let (epoch, digest) = (link.block.epoch.next(), link.block.digest());
-        let is_it = epoch.0 == mark.epoch
+        let is_match = epoch.0 == mark.epoch
             && validators_hash(epoch, &link.next) == mark.hash
             && mark.block.is_none_or(|block| block == digest);
-        if !is_it {
+        if !is_match {
             return false;
         }
         let trusted = TrustedEpoch::anchor(self.rules, digest, link.block, link.next);
-        trusted.map(|trusted| self.arrive(Validators::proven(trusted, mark.block))).is_ok()
+        trusted.map(|trusted| self.advance_to(Validators::proven(trusted, mark.block))).is_ok()
     }
 
-    fn arrive(&self, validators: Validators) {
+    fn advance_to(&self, validators: Validators) {
         let rank = |validators: &Validators| (validators.epoch, validators.trusted.is_some());
-        let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
-        if !matches!(&*place, Place::At(present) if rank(present) >= rank(&validators)) {
-            *place = Place::At(Arc::new(validators));
-            self.testimonies.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        let mut position = self.position.lock().unwrap_or_else(PoisonError::into_inner);
+        if !matches!(&*position, Position::At(current) if rank(current) >= rank(&validators)) {
+            *position = Position::At(Arc::new(validators));
+            self.witness_reports.lock().unwrap_or_else(PoisonError::into_inner).clear();
         }
     }
 
     /// Records that a node did not supply the sought set. One node may lie, but if none supplies it in time,
     /// verification restarts at the genesis.
-    pub fn refuse(&self, now: Instant) {
-        let mut place = self.place.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Place::Sought { refused_at, .. } = &mut *place
-            && now.duration_since(*refused_at.get_or_insert(now)) > MARK_TIMEOUT
+    pub fn record_missing_set(&self, now: Instant) {
+        let mut position = self.position.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Position::Resuming { first_failure_at, .. } = &mut *position
+            && now.duration_since(*first_failure_at.get_or_insert(now)) > RESUME_TIMEOUT
         {
-            *place = Place::At(Arc::clone(&self.genesis));
+            *position = Position::At(Arc::clone(&self.genesis));
         }
     }
 
     /// Records a validator set that a node reports: either the sought set, or that of a later epoch that no link
     /// reaches, as after a restart by the owners (E6). `witness` is the key that the node has proven. A later set is
     /// accepted once witnesses with more than a third of the known power report it, so at least one of them is honest.
-    pub fn hear(&self, witness: Option<[u8; 32]>, epoch: u64, told: &[ValidatorSetMember]) {
-        let Some(members) = members_of(told) else { return };
-        if let Some(mark) = self.sought() {
+    pub fn record_reported_set(&self, witness: Option<[u8; 32]>, epoch: u64, reported: &[ValidatorSetMember]) {
+        let Some(members) = members_of(reported) else { return };
+        if let Some(mark) = self.awaited_set() {
             if epoch == mark.epoch && validators_hash(Epoch(epoch), &members) == mark.hash {
-                self.arrive(Validators::told(epoch, members));
+                self.advance_to(Validators::reported(epoch, members));
             }
             return;
         }
-        let (Some(present), Some(witness)) = (self.validators(), witness) else { return };
-        if epoch <= present.epoch || present.power(&witness).is_none() {
+        let (Some(current), Some(witness)) = (self.validators(), witness) else { return };
+        if epoch <= current.epoch || current.power(&witness).is_none() {
             return;
         }
-        let mut testimonies = self.testimonies.lock().unwrap_or_else(PoisonError::into_inner);
-        let testimony = Testimony { epoch, members };
-        testimonies.insert(witness, testimony.clone());
-        let same = testimonies.iter().filter(|(_, told)| **told == testimony);
-        let power = same.filter_map(|(key, _)| present.power(key)).fold(0, u64::saturating_add);
-        drop(testimonies);
-        if more_than_a_third(power, present.total()) {
-            self.arrive(Validators::told(testimony.epoch, testimony.members));
+        let mut witness_reports = self.witness_reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let report = WitnessReport { epoch, members };
+        witness_reports.insert(witness, report.clone());
+        let same = witness_reports.iter().filter(|(_, reported)| **reported == report);
+        let power = same.filter_map(|(key, _)| current.power(key)).fold(0, u64::saturating_add);
+        drop(witness_reports);
+        if more_than_a_third(power, current.total()) {
+            self.advance_to(Validators::reported(report.epoch, report.members));
         }
     }
 }
 
-fn members_of(told: &[ValidatorSetMember]) -> Option<Vec<Member>> {
+fn members_of(reported: &[ValidatorSetMember]) -> Option<Vec<Member>> {
     let member = |member: &ValidatorSetMember| {
         let key = PublicKey(member.consensus_key.as_slice().try_into().ok()?);
         let reputation = Reputation::new(u16::try_from(member.reputation).ok()?)?;
         Some(Member { key, power: Power(member.power), reputation })
     };
-    let members: Option<Vec<Member>> = told.iter().map(member).collect();
+    let members: Option<Vec<Member>> = reported.iter().map(member).collect();
     members.filter(|members| !members.is_empty() && members.len() <= VALIDATORS_MAX)
 }
 

@@ -57,7 +57,7 @@ fn epoch(chain: &Chain) -> Option<u64> {
     chain.validators().map(|validators| validators.epoch())
 }
 
-fn told(members: &[Member]) -> Vec<ValidatorSetMember> {
+fn reported(members: &[Member]) -> Vec<ValidatorSetMember> {
     let member = |member: &Member| ValidatorSetMember {
         consensus_key: member.key.0.to_vec(),
         power: member.power.0,
@@ -68,11 +68,11 @@ fn told(members: &[Member]) -> Vec<ValidatorSetMember> {
 }
 
 #[test]
-fn any_node_leads_to_the_present_epoch_and_none_to_a_set_of_its_own() {
+fn any_node_can_supply_links_but_none_can_forge_a_set() {
     let chain = chain(None);
     assert_eq!((chain.next_link(0), chain.next_link(2)), (None, Some(0)));
-    let invented = vec![Member { power: Power(1 << 62), ..members(9)[0] }];
-    assert!(!chain.follow(link(0, 2, invented)), "half of the power has signed it");
+    let forged = vec![Member { power: Power(1 << 62), ..members(9)[0] }];
+    assert!(!chain.follow(link(0, 2, forged)), "only half of the power signed it");
     assert!(!chain.follow(vec![1, 2, 3]));
     assert!(chain.follow(link(0, 3, members(1))) && chain.follow(link(1, 4, members(2))));
     assert!(chain.follow(link(0, 3, members(1))), "a slower node supplies an old link");
@@ -82,16 +82,16 @@ fn any_node_leads_to_the_present_epoch_and_none_to_a_set_of_its_own() {
 }
 
 #[test]
-fn the_next_operator_resumes_from_the_mark() {
+fn the_next_operator_starts_at_the_resume_point() {
     let before = chain(None);
     assert!(before.follow(link(0, 3, members(1))) && before.follow(link(1, 3, members(2))));
     let after = chain(Some(before.mark()));
     assert_eq!((epoch(&after), after.next_link(0), after.mark()), (None, Some(1), before.mark()));
     assert!(!after.follow(link(1, 3, members(3))), "another set");
-    let invented = Mark { block: Some(Digest([1; 32])), ..before.mark() };
-    assert!(!chain(Some(invented)).follow(link(1, 3, members(2))), "another block");
-    after.refuse(Instant::now());
-    assert_eq!(epoch(&after), None, "others are asked first");
+    let forged = Mark { block: Some(Digest([1; 32])), ..before.mark() };
+    assert!(!chain(Some(forged)).follow(link(1, 3, members(2))), "another block");
+    after.record_missing_set(Instant::now());
+    assert_eq!(epoch(&after), None, "other nodes are queried first");
     assert!(after.follow(link(1, 0, members(2))), "its hash was proven before");
     assert!(after.follow(link(2, 3, members(3))));
     assert_eq!(epoch(&after), Some(3));
@@ -101,30 +101,30 @@ fn the_next_operator_resumes_from_the_mark() {
 fn verification_restarts_at_the_genesis_if_no_node_has_the_marked_set() {
     let chain = chain(Some(Mark { epoch: 9, hash: Digest([1; 32]), block: None }));
     let now = Instant::now();
-    chain.refuse(now);
-    chain.refuse(now + MARK_TIMEOUT);
+    chain.record_missing_set(now);
+    chain.record_missing_set(now + RESUME_TIMEOUT);
     assert_eq!(epoch(&chain), None);
-    chain.refuse(now + MARK_TIMEOUT + Duration::from_secs(1));
+    chain.record_missing_set(now + RESUME_TIMEOUT + Duration::from_secs(1));
     assert_eq!(epoch(&chain), Some(0));
 }
 
 #[test]
-fn an_epoch_that_owners_began_is_taken_from_more_than_a_third_of_the_power() {
+fn the_set_after_a_chain_restart_needs_witnesses_with_more_than_a_third_of_the_power() {
     let chain = chain(None);
-    let (new, invented) = (told(&members(40)), told(&members(50)));
-    chain.hear(Some(public(0)), 7, &new);
-    chain.hear(Some(public(0)), 7, &new);
-    chain.hear(Some(public(1)), 7, &invented);
-    chain.hear(Some(public(30)), 7, &new);
-    chain.hear(None, 7, &new);
-    assert_eq!(epoch(&chain), Some(0), "one validator of four, however often");
-    chain.hear(Some(public(2)), 7, &new);
+    let (new, forged) = (reported(&members(40)), reported(&members(50)));
+    chain.record_reported_set(Some(public(0)), 7, &new);
+    chain.record_reported_set(Some(public(0)), 7, &new);
+    chain.record_reported_set(Some(public(1)), 7, &forged);
+    chain.record_reported_set(Some(public(30)), 7, &new);
+    chain.record_reported_set(None, 7, &new);
+    assert_eq!(epoch(&chain), Some(0), "repeated reports by one of four validators count once");
+    chain.record_reported_set(Some(public(2)), 7, &new);
     let validators = chain.validators().unwrap();
     assert_eq!((validators.epoch(), validators.power(&public(40)), validators.power(&public(0))), (7, Some(1), None));
     // After the restart, votes are signed in a domain that this operator does not know.
     assert!(!chain.follow(link(7, 4, members(8))));
-    chain.hear(Some(public(40)), 8, &told(&members(8)));
-    chain.hear(Some(public(41)), 8, &told(&members(8)));
+    chain.record_reported_set(Some(public(40)), 8, &reported(&members(8)));
+    chain.record_reported_set(Some(public(41)), 8, &reported(&members(8)));
     assert_eq!((epoch(&chain), chain.next_link(8), chain.next_link(9)), (Some(8), None, Some(7)));
     // If the domain is unchanged, as when the witnesses were faster than the link, verification resumes from the
     // previous block.

@@ -6,43 +6,43 @@ use super::Validators;
 
 /// The node that has proven the reported key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holder {
+pub enum KeyHolder {
     /// This node.
     Itself,
     /// Another node. Each key counts only once.
     Another,
     /// No node yet. A node that is fenced or not in sync gives no proof.
-    Nobody,
+    Unproven,
 }
 
 /// Replaces the node's reported power and total power with the verified values. Both are 0 if they are unknown, as for
 /// a starting node. Callers then keep the previous values and take no action that needs a quorum.
-pub fn weigh(said: &mut NodeStatus, validators: Option<&Validators>, holder: impl FnOnce(&[u8; 32]) -> Holder) {
-    let known = validators.filter(|_| said.total_power > 0).and_then(|validators| {
-        let key = decode_hex(&said.public_key)?;
+pub fn weigh(reported: &mut NodeStatus, validators: Option<&Validators>, holder: impl FnOnce(&[u8; 32]) -> KeyHolder) {
+    let known = validators.filter(|_| reported.total_power > 0).and_then(|validators| {
+        let key = decode_hex(&reported.public_key)?;
         let power = match validators.power(&key) {
             Some(power) => match holder(&key) {
-                Holder::Itself => power,
-                Holder::Another => 0,
-                Holder::Nobody => return None,
+                KeyHolder::Itself => power,
+                KeyHolder::Another => 0,
+                KeyHolder::Unproven => return None,
             },
             // It may have joined with an epoch that is not proven yet.
-            None if said.power > 0 && said.epoch > validators.epoch() => return None,
+            None if reported.power > 0 && reported.epoch > validators.epoch() => return None,
             None => 0,
         };
         Some((power, validators.total()))
     });
-    (said.power, said.total_power) = known.unwrap_or_default();
+    (reported.power, reported.total_power) = known.unwrap_or_default();
 }
 
 /// The highest height that nodes with more than a third of the total power report. At least one of them is honest, so a
 /// Byzantine node cannot inflate it.
-pub fn reached<H: Ord + Copy>(told: impl IntoIterator<Item = (H, u128)>, total: u128) -> Option<H> {
-    let mut told: Vec<(H, u128)> = told.into_iter().collect();
-    told.sort_unstable_by(|left, right| right.cmp(left));
+pub fn reached<H: Ord + Copy>(heights: impl IntoIterator<Item = (H, u128)>, total: u128) -> Option<H> {
+    let mut heights: Vec<(H, u128)> = heights.into_iter().collect();
+    heights.sort_unstable_by(|left, right| right.cmp(left));
     let mut power = 0;
-    let reached = told.into_iter().find(|(_, its)| {
-        power += its;
+    let reached = heights.into_iter().find(|(_, node_power)| {
+        power += node_power;
         power * 3 > total
     });
     reached.map(|(height, _)| height)

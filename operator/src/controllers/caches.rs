@@ -37,7 +37,7 @@ pub struct Caches {
     pub pools: Cache<NodePool>,
     /// Nodes.
     pub nodes: Cache<BizraNode>,
-    /// Number of validators.
+    /// Validators.
     pub validators: Cache<Validator>,
     /// Pods of networks.
     pub pods: Cache<Pod>,
@@ -80,7 +80,7 @@ impl Caches {
 }
 
 /// A kind that has a cache.
-pub trait Kept: Cached {
+pub trait CachedKind: Cached {
     /// True if the kind is only written with create, which fails if the object exists, so a cache miss is reason enough
     /// to try. Other kinds are overwritten, so a cache miss is first confirmed with a live read.
     const IS_CREATE_ONLY: bool;
@@ -89,9 +89,9 @@ pub trait Kept: Cached {
     fn cache(caches: &Caches) -> &Cache<Self>;
 }
 
-macro_rules! kept {
+macro_rules! cached_kind {
     ($kind:ty, $field:ident, $create_only:literal) => {
-        impl Kept for $kind {
+        impl CachedKind for $kind {
             const IS_CREATE_ONLY: bool = $create_only;
 
             fn cache(caches: &Caches) -> &Cache<Self> {
@@ -101,18 +101,18 @@ macro_rules! kept {
     };
 }
 
-kept!(Network, networks, false);
-kept!(NodePool, pools, false);
-kept!(BizraNode, nodes, false);
-kept!(Validator, validators, true);
-kept!(Pod, pods, true);
-kept!(PersistentVolumeClaim, claims, true);
-kept!(ConfigMap, config_maps, false);
-kept!(Service, services, false);
-kept!(NetworkPolicy, policies, false);
-kept!(PodDisruptionBudget, budgets, false);
-kept!(Deployment, deployments, false);
-kept!(HorizontalPodAutoscaler, autoscalers, false);
+cached_kind!(Network, networks, false);
+cached_kind!(NodePool, pools, false);
+cached_kind!(BizraNode, nodes, false);
+cached_kind!(Validator, validators, true);
+cached_kind!(Pod, pods, true);
+cached_kind!(PersistentVolumeClaim, claims, true);
+cached_kind!(ConfigMap, config_maps, false);
+cached_kind!(Service, services, false);
+cached_kind!(NetworkPolicy, policies, false);
+cached_kind!(PodDisruptionBudget, budgets, false);
+cached_kind!(Deployment, deployments, false);
+cached_kind!(HorizontalPodAutoscaler, autoscalers, false);
 
 fn prune_metadata<K: kube::Resource<DynamicType = ()>>(object: &mut K) {
     let metadata = object.meta_mut();
@@ -130,11 +130,11 @@ fn is_of_a_node(metadata: &ObjectMeta) -> bool {
 macro_rules! cached_by_label {
     ($kind:ty) => {
         impl Cached for $kind {
-            type Brief = ();
+            type Summary = ();
 
             const SELECTOR: &'static str = OF_A_NETWORK;
 
-            fn brief(&self) {}
+            fn summary(&self) {}
 
             fn network(&self) -> Option<&str> {
                 pod::label(&self.metadata, labels::NETWORK)
@@ -160,11 +160,11 @@ cached_by_label!(Deployment);
 cached_by_label!(HorizontalPodAutoscaler);
 
 impl Cached for Network {
-    type Brief = ();
+    type Summary = ();
 
     const SELECTOR: &'static str = "";
 
-    fn brief(&self) {}
+    fn summary(&self) {}
 
     fn network(&self) -> Option<&str> {
         self.metadata.name.as_deref()
@@ -178,11 +178,11 @@ impl Cached for Network {
 macro_rules! cached_by_reference {
     ($kind:ty) => {
         impl Cached for $kind {
-            type Brief = ();
+            type Summary = ();
 
             const SELECTOR: &'static str = "";
 
-            fn brief(&self) {}
+            fn summary(&self) {}
 
             fn network(&self) -> Option<&str> {
                 Some(&self.spec.network_ref.name)
@@ -200,11 +200,11 @@ cached_by_reference!(BizraNode);
 cached_by_reference!(Validator);
 
 impl Cached for Pod {
-    type Brief = PodSummary;
+    type Summary = PodSummary;
 
     const SELECTOR: &'static str = OF_A_NETWORK;
 
-    fn brief(&self) -> PodSummary {
+    fn summary(&self) -> PodSummary {
         PodSummary::of(self)
     }
 
@@ -264,31 +264,31 @@ mod tests {
         controllers::fixtures,
         domain::key_report::{self, KeyReading},
         resources::config_map,
-        runtime::{Answer, key_of},
+        runtime::{Lookup, key_of},
     };
 
-    fn is_read_as_it_was_told<K: Kept + PartialEq>(mut object: K) {
+    fn assert_round_trip<K: CachedKind + PartialEq>(mut object: K) {
         object.meta_mut().resource_version = Some("7".to_owned());
         object.meta_mut().creation_timestamp = Some(Time(fixtures::now()));
         object.prune();
         assert!(object.is_packed());
         let cache = Cache::default();
         cache.put(object.clone());
-        assert_eq!(cache.look(&key_of(&object)), Answer::Known(Arc::new(object)));
+        assert_eq!(cache.lookup(&key_of(&object)), Lookup::Known(Arc::new(object)));
     }
 
     #[test]
     fn a_packed_object_is_read_back_unchanged() {
-        is_read_as_it_was_told(fixtures::pod_of(0, Some(&fixtures::report(1, "demo-1", None))));
-        is_read_as_it_was_told(fixtures::deleting(fixtures::pod_of(0, None)));
+        assert_round_trip(fixtures::pod_of(0, Some(&fixtures::report(1, "demo-1", None))));
+        assert_round_trip(fixtures::deleting(fixtures::pod_of(0, None)));
         let mut claim = fixtures::claim_of(0);
         claim.status =
             Some(serde_json::from_value(json!({"phase": "Bound", "capacity": {"storage": "10Gi"}})).unwrap());
-        is_read_as_it_was_told(claim);
+        assert_round_trip(claim);
         let config = config_map::config(&fixtures::node(0), "demo-v0", "default", "a = 1\n".to_owned());
         // An empty map must stay distinct from a missing one.
-        is_read_as_it_was_told(ConfigMap { data: Some(BTreeMap::new()), ..config.clone() });
-        is_read_as_it_was_told(config);
+        assert_round_trip(ConfigMap { data: Some(BTreeMap::new()), ..config.clone() });
+        assert_round_trip(config);
     }
 
     #[test]
@@ -299,7 +299,7 @@ mod tests {
         let node = json!({
             "name": "node", "ready": true, "started": true, "restartCount": 3, "image": "i", "imageID": "i@sha256:0",
             "containerID": "containerd://0", "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}},
-            "lastState": {"terminated": {"exitCode": 1, "message": "last words"}},
+            "lastState": {"terminated": {"exitCode": 1, "message": "out of memory"}},
             "volumeMounts": [{"name": "data", "mountPath": "/var/lib/bizra"}],
         });
         status.container_statuses = Some(vec![serde_json::from_value(node).unwrap()]);
@@ -307,7 +307,7 @@ mod tests {
         assert_eq!(key_report::read(&pod, "volume-0", "demo-1"), KeyReading::Reported(Box::new(report)));
         let node = &pod.status.as_ref().unwrap().container_statuses.as_ref().unwrap()[0];
         let end = node.last_state.as_ref().unwrap().terminated.as_ref().unwrap();
-        assert_eq!((node.restart_count, end.message.as_deref()), (3, Some("last words")));
+        assert_eq!((node.restart_count, end.message.as_deref()), (3, Some("out of memory")));
         assert_eq!((node.container_id.as_ref(), node.volume_mounts.as_ref()), (None, None));
     }
 }

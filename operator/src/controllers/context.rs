@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{
     bizra_node::{first_volume::SharedReads, heal::HealingLimits},
-    caches::{Caches, Kept},
+    caches::{CachedKind, Caches},
     network::authorities,
 };
 use crate::{
@@ -38,7 +38,7 @@ pub struct Settings {
     pub namespaces: Vec<String>,
     /// Maximum number of concurrent reconciles per kind.
     pub concurrency: u16,
-    /// How long to wait before something is done about a node.
+    /// Timeouts for automatic repair.
     pub healing: HealingLimits,
     /// Platform requirements that apply to every pod.
     pub platform: Platform,
@@ -67,7 +67,7 @@ pub struct Context {
     pub caches: Caches,
     /// Live reads shared by new nodes.
     pub(super) shared_reads: SharedReads,
-    next_numbers_at: Mutex<Instant>,
+    next_counters_at: Mutex<Instant>,
     /// The last time that an object waited at least `BUSY_WAIT` for a worker.
     busy_at: Mutex<Option<Instant>>,
     states: Mutex<BTreeMap<String, ObjectState>>,
@@ -85,7 +85,7 @@ struct ObjectState {
 /// A network's only CA, with the time of the read and the Network's generation and annotations at that time.
 #[derive(Clone)]
 struct SoleAuthority {
-    kept: authorities::StoredAuthority,
+    authority: authorities::StoredAuthority,
     read_at: Instant,
     edits: Edits,
 }
@@ -115,7 +115,7 @@ const CA_CACHE_TTL: Duration = Duration::from_mins(1);
 
 /// Maximum status writes per second, across all objects, in which only polled numbers have changed. This bounds the
 /// load that chain growth puts on the API server, regardless of the number of nodes.
-const NUMBERS_PER_SECOND: u32 = 5;
+const COUNTER_WRITES_PER_SECOND: u32 = 5;
 
 impl Context {
     /// Creates a context with empty caches.
@@ -126,22 +126,22 @@ impl Context {
         probes: Arc<Probes>,
         metrics: Metrics,
     ) -> Self {
-        let next_numbers_at = Mutex::new(Instant::now());
+        let next_counters_at = Mutex::new(Instant::now());
         let (caches, states) = (Caches::default(), Mutex::default());
         let (shared_reads, busy_at) = (SharedReads::default(), Mutex::default());
-        Self { client, settings, recorder, probes, metrics, caches, shared_reads, next_numbers_at, busy_at, states }
+        Self { client, settings, recorder, probes, metrics, caches, shared_reads, next_counters_at, busy_at, states }
     }
 
     /// Whether this operator manages the network. True also if the network is unclaimed or missing. Two operators
     /// managing one network would keep replacing each other's certificates.
     pub fn manages(&self, network: Option<&Network>) -> bool {
-        let noted = network.and_then(|network| network.status.as_ref()?.operator.as_ref());
-        noted.is_none_or(|noted| *noted == self.settings.operator_namespace)
+        let recorded = network.and_then(|network| network.status.as_ref()?.operator.as_ref());
+        recorded.is_none_or(|recorded| *recorded == self.settings.operator_namespace)
     }
 
-    fn state<T>(&self, uid: &str, use_it: impl FnOnce(&mut ObjectState) -> T) -> T {
+    fn state<T>(&self, uid: &str, access: impl FnOnce(&mut ObjectState) -> T) -> T {
         let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
-        use_it(states.entry(uid.to_owned()).or_default())
+        access(states.entry(uid.to_owned()).or_default())
     }
 
     /// Drops the state kept for an object.
@@ -165,21 +165,21 @@ impl Context {
     }
 
     /// True if polled numbers may be written although nothing else changed.
-    pub fn numbers_are_due(&self, uid: &str) -> bool {
+    pub fn counters_are_due(&self, uid: &str) -> bool {
         let interval = self.settings.status_interval;
         // The interval also applies after an operator restart, which is no reason to write.
         self.state(uid, |state| state.reported_at.get_or_insert_with(Instant::now).elapsed() >= interval)
-            && self.take_turn(Instant::now())
+            && self.take_slot(Instant::now())
     }
 
     /// Takes a slot from the rate limit on writes of polled numbers. Returns false if none is available.
-    fn take_turn(&self, now: Instant) -> bool {
-        let mut next = self.next_numbers_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_turn = now >= *next;
-        if is_turn {
-            *next = now + Duration::from_secs(1) / NUMBERS_PER_SECOND;
+    fn take_slot(&self, now: Instant) -> bool {
+        let mut next = self.next_counters_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_available = now >= *next;
+        if is_available {
+            *next = now + Duration::from_secs(1) / COUNTER_WRITES_PER_SECOND;
         }
-        is_turn
+        is_available
     }
 
     /// Records that the status was written.
@@ -207,14 +207,15 @@ impl Context {
 
     /// The network's only CA, if it was read recently. After changing its Secret, edit the Network to force a reread.
     pub(super) fn sole_authority(&self, network: &Network) -> Option<authorities::StoredAuthority> {
-        let counts = CA_CACHE_TTL.min(self.settings.status_interval);
+        let ttl = CA_CACHE_TTL.min(self.settings.status_interval);
         let sole = self.state(&network.uid()?, |state| state.sole_authority.clone())?;
-        (sole.read_at.elapsed() < counts && sole.edits == edits(network)).then_some(sole.kept)
+        (sole.read_at.elapsed() < ttl && sole.edits == edits(network)).then_some(sole.authority)
     }
 
     /// Caches the network's only CA, or clears the entry.
-    pub(super) fn note_sole_authority(&self, network: &Network, sole: Option<authorities::StoredAuthority>) {
-        let sole = sole.map(|kept| Box::new(SoleAuthority { kept, read_at: Instant::now(), edits: edits(network) }));
+    pub(super) fn cache_sole_authority(&self, network: &Network, sole: Option<authorities::StoredAuthority>) {
+        let sole =
+            sole.map(|authority| Box::new(SoleAuthority { authority, read_at: Instant::now(), edits: edits(network) }));
         self.state(&network.uid().unwrap_or_default(), |state| state.sole_authority = sole);
     }
 
@@ -243,7 +244,7 @@ impl Context {
     }
 
     /// Replaces an object's status. The write carries the resource version, so it fails if the spec has changed since.
-    pub async fn write_status<K: Kept + Serialize>(&self, object: &K) -> Result<(), kube::Error> {
+    pub async fn write_status<K: CachedKind + Serialize>(&self, object: &K) -> Result<(), kube::Error> {
         let api: Api<K> = Api::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
         let record_write = |pending_write| K::cache(&self.caches).record_write(key_of(object), pending_write);
         let (name, parameters) = (object.name_any(), PostParams::default());
@@ -295,12 +296,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_canceled_write_is_recorded_with_an_unknown_outcome() {
-        let owed = Mutex::new(Vec::new());
-        let record_write = |pending_write| owed.lock().unwrap_or_else(PoisonError::into_inner).push(pending_write);
+        let recorded = Mutex::new(Vec::new());
+        let record_write = |pending_write| recorded.lock().unwrap_or_else(PoisonError::into_inner).push(pending_write);
         let end = PendingWrite::End { uid: "u".to_owned() };
         let hanging = settled(std::future::pending::<()>(), record_write, |()| end.clone());
         assert!(tokio::time::timeout(Duration::from_millis(1), hanging).await.is_err());
         settled(std::future::ready(()), record_write, |()| end.clone()).await;
-        assert_eq!(owed.into_inner().unwrap_or_else(PoisonError::into_inner), [PendingWrite::Unknown, end]);
+        assert_eq!(recorded.into_inner().unwrap_or_else(PoisonError::into_inner), [PendingWrite::Unknown, end]);
     }
 }

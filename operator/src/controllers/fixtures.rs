@@ -124,10 +124,10 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
         certificates: None,
         followers: Vec::new(),
         voters: Vec::new(),
-        keeper: None,
+        key_rotator: None,
         replaced_by: None,
         pod: None,
-        word: ReportedStatus::Unknown("not asked yet".to_owned()),
+        reported: ReportedStatus::Unknown("not asked yet".to_owned()),
         idle: k8s_openapi::jiff::SignedDuration::ZERO,
         is_on_trial: false,
         last_height: None,
@@ -137,7 +137,7 @@ pub(crate) fn node_observed() -> bizra_node::observe::Observed {
 }
 
 /// A CA and its Secret, created at [`now`].
-pub(crate) fn kept(generation: u32) -> StoredAuthority {
+pub(crate) fn stored_authority(generation: u32) -> StoredAuthority {
     let now = u64::try_from(now().as_second()).unwrap();
     let write = network::act::create_authority(&network("demo-1"), "bizra-system", generation, now).unwrap();
     let mut secret: Secret = written(&write);
@@ -159,7 +159,7 @@ pub(crate) fn network_observed() -> network::observe::Observed {
         validators: Vec::new(),
         pods: Vec::new(),
         bystanders: std::collections::BTreeMap::new(),
-        words: std::collections::BTreeMap::new(),
+        statuses: std::collections::BTreeMap::new(),
         validator_set: None,
         claims: Vec::new(),
         genesis: None,
@@ -198,7 +198,7 @@ pub(crate) fn pool_observed(pool: &NodePool, ordinals: std::ops::Range<i32>) -> 
         nodes: Vec::new(),
         pods: Vec::new(),
         budget: None,
-        words: std::collections::BTreeMap::new(),
+        statuses: std::collections::BTreeMap::new(),
     };
     let replicas = usize::try_from(pool.spec.replicas).unwrap();
     let budget = crate::resources::budget::of_pool(pool, "readers", "default", replicas);
@@ -220,13 +220,13 @@ pub(crate) fn pool_observed(pool: &NodePool, ordinals: std::ops::Range<i32>) -> 
         }
     }
     for ordinal in ordinals {
-        come_in_sync(&mut observed, &format!("readers-{ordinal}"));
+        mark_in_sync(&mut observed, &format!("readers-{ordinal}"));
     }
     observed
 }
 
 /// Marks the pool's node as in sync on its assigned revision, without voting power.
-pub(crate) fn come_in_sync(observed: &mut node_pool::observe::Observed, name: &str) {
+pub(crate) fn mark_in_sync(observed: &mut node_pool::observe::Observed, name: &str) {
     let node = observed.nodes.iter_mut().find(|node| node.metadata.name.as_deref() == Some(name)).unwrap();
     let condition = |type_: &str| json!({"type": type_, "status": "True", "reason": "InSync", "message": "", "lastTransitionTime": Time(now())});
     let status = json!({

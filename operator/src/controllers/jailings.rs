@@ -25,7 +25,7 @@ use crate::{
 const JAILINGS_MAX: usize = 64;
 
 /// The condition reason while changes are suspended.
-pub const WORD: &str = "JailedValidator";
+pub const REASON: &str = "JailedValidator";
 
 /// Explains why a node is not fenced.
 const WITHHELD: &str = "too little voting power would remain to finalize blocks; to fence it anyway, set spec.signing of the BizraNode to Fenced";
@@ -33,15 +33,15 @@ const WITHHELD: &str = "too little voting power would remain to finalize blocks;
 /// The jailings to record in the Network's status: the existing ones that are still needed, and new ones reported by
 /// Validators.
 pub fn known(network: &Network, observed: &Observed) -> Vec<Jailing> {
-    let told: Vec<Jailing> = observed.validators.iter().filter_map(of_validator).collect();
+    let reported: Vec<Jailing> = observed.validators.iter().filter_map(of_validator).collect();
     let is_needed = |jailing: &Jailing| {
         !is_acknowledged(network, jailing)
-            || told.iter().any(|told| told.id == jailing.id)
+            || reported.iter().any(|reported| reported.id == jailing.id)
             || observed.nodes.iter().any(|node| has_key(node, None, &jailing.public_key))
     };
     let mut known = network.status.as_ref().map(|status| status.jailings.clone()).unwrap_or_default();
     known.retain(is_needed);
-    let new = told.iter().filter(|told| known.iter().all(|known| known.id != told.id));
+    let new = reported.iter().filter(|reported| known.iter().all(|known| known.id != reported.id));
     let new: Vec<Jailing> = new.cloned().collect();
     known.extend(new);
     known.truncate(JAILINGS_MAX);
@@ -63,8 +63,9 @@ pub fn bounded(
     observed: &Observed,
     census: Option<&Census>,
 ) -> Vec<Jailing> {
-    let noted = network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default();
-    let is_fenced = |jailing: &Jailing| noted.iter().any(|noted| noted.id == jailing.id && !noted.fence_withheld);
+    let recorded = network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default();
+    let is_fenced =
+        |jailing: &Jailing| recorded.iter().any(|recorded| recorded.id == jailing.id && !recorded.fence_withheld);
     let mut fenced: BTreeSet<String> =
         jailings.iter().filter(|jailing| is_fenced(jailing)).flat_map(|jailing| holders(jailing, observed)).collect();
     for jailing in jailings.iter_mut().filter(|jailing| !is_fenced(jailing)) {
@@ -83,17 +84,17 @@ pub fn bounded(
 
 /// Names of the nodes known to have the jailed key.
 fn holders(jailing: &Jailing, observed: &Observed) -> BTreeSet<String> {
-    let has_it = |node: &&BizraNode| {
-        let said = observed.words.get(&node.name_any()).and_then(|word| word.status());
-        has_key(node, said, &jailing.public_key)
+    let holds_key = |node: &&BizraNode| {
+        let polled = observed.statuses.get(&node.name_any()).and_then(|reported| reported.status());
+        has_key(node, polled, &jailing.public_key)
     };
-    observed.nodes.iter().filter(has_it).map(kube::ResourceExt::name_any).collect()
+    observed.nodes.iter().filter(holds_key).map(kube::ResourceExt::name_any).collect()
 }
 
 /// Checks both the polled key and the key recorded in the status.
-fn has_key(node: &BizraNode, said: Option<&NodeStatus>, key: &str) -> bool {
+fn has_key(node: &BizraNode, polled: Option<&NodeStatus>, key: &str) -> bool {
     let known = node.status.as_ref().and_then(|status| status.public_key.as_deref());
-    [known, said.map(|said| said.public_key.as_str())].contains(&Some(key))
+    [known, polled.map(|polled| polled.public_key.as_str())].contains(&Some(key))
 }
 
 fn is_acknowledged(network: &Network, jailing: &Jailing) -> bool {
@@ -101,7 +102,7 @@ fn is_acknowledged(network: &Network, jailing: &Jailing) -> bool {
 }
 
 /// The reason to suspend automatic changes, if any of these jailings is unacknowledged.
-pub fn standstill(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
+pub fn suspension(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
     let waiting: Vec<&Jailing> = jailings.iter().filter(|jailing| !is_acknowledged(network, jailing)).collect();
     let Jailing { validator, node, fence_withheld, .. } = waiting.first()?;
     let is_fenced = if *fence_withheld { format!("is not fenced, because {WITHHELD}") } else { "is fenced".to_owned() };
@@ -110,35 +111,35 @@ pub fn standstill(network: &Network, jailings: &[Jailing]) -> Option<Reason> {
         "Validator {validator} is jailed for signing two conflicting votes; its node {node} {is_fenced}; changes to other validators are suspended: find out why the key signed twice, then add to spec.acknowledgedJailings: {}",
         ids.join(", ")
     );
-    Some(Reason::new(WORD, message))
+    Some(Reason::new(REASON, message))
 }
 
-/// Like [`standstill`], for the jailings in the Network's status.
-pub fn standstill_of(network: &Network) -> Option<Reason> {
-    standstill(network, network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default())
+/// Like [`suspension`], for the jailings in the Network's status.
+pub fn suspension_of(network: &Network) -> Option<Reason> {
+    suspension(network, network.status.as_ref().map(|status| status.jailings.as_slice()).unwrap_or_default())
 }
 
 /// The recorded jailing of this node's key, if any.
-fn jailing_of<'a>(node: &BizraNode, network: Option<&'a Network>, said: Option<&NodeStatus>) -> Option<&'a Jailing> {
+fn jailing_of<'a>(node: &BizraNode, network: Option<&'a Network>, polled: Option<&NodeStatus>) -> Option<&'a Jailing> {
     let jailings = &network?.status.as_ref()?.jailings;
-    jailings.iter().find(|jailing| has_key(node, said, &jailing.public_key))
+    jailings.iter().find(|jailing| has_key(node, polled, &jailing.public_key))
 }
 
 /// Why a node may sign although its key is jailed.
-pub fn withheld(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
-    let Jailing { height, .. } = jailing_of(node, network, said).filter(|jailing| jailing.fence_withheld)?;
+pub fn withheld(node: &BizraNode, network: Option<&Network>, polled: Option<&NodeStatus>) -> Option<Reason> {
+    let Jailing { height, .. } = jailing_of(node, network, polled).filter(|jailing| jailing.fence_withheld)?;
     let message = format!("the chain jailed the node's key at height {height}, but the node is not fenced: {WITHHELD}");
     Some(Reason::new("FenceWithheld", message))
 }
 
 /// Why a node must not sign: its spec fences it, or the chain has jailed its key. A node that may have a jailed key
 /// stays fenced until it reports a different one.
-pub fn fence(node: &BizraNode, network: Option<&Network>, said: Option<&NodeStatus>) -> Option<Reason> {
+pub fn fence(node: &BizraNode, network: Option<&Network>, polled: Option<&NodeStatus>) -> Option<Reason> {
     if node.spec.signing == Signing::Fenced {
         return Some(Reason::new("Fenced", "signing is disabled because spec.signing is Fenced"));
     }
     let Jailing { height, validator, .. } =
-        jailing_of(node, network, said).filter(|jailing| !jailing.fence_withheld)?;
+        jailing_of(node, network, polled).filter(|jailing| !jailing.fence_withheld)?;
     let message = format!(
         "signing is disabled because the chain jailed the node's key (Validator {validator}) at height {height}; this key can never vote again"
     );

@@ -36,24 +36,24 @@ fn a_jailing_outlives_its_validator_until_it_is_acknowledged_and_no_node_has_the
     assert_eq!(known(&network, &observed), []);
     observed.validators.push(jailed(2, 77));
     observed.nodes.push(with_key(node(2), KEY));
-    let kept = known(&network, &observed);
+    let recorded = known(&network, &observed);
     let id = format!("{KEY}@77");
-    assert_eq!(kept.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(), [id.as_str()]);
-    let told = standstill(&network, &kept).unwrap();
-    assert!(told.message.contains("owner-2") && told.message.contains(&id), "{}", told.message);
+    assert_eq!(recorded.iter().map(|recorded| recorded.id.as_str()).collect::<Vec<_>>(), [id.as_str()]);
+    let reason = suspension(&network, &recorded).unwrap();
+    assert!(reason.message.contains("owner-2") && reason.message.contains(&id), "{}", reason.message);
 
-    network.status.get_or_insert_default().jailings.clone_from(&kept);
-    assert_eq!(known(&network, &observed), kept, "once");
+    network.status.get_or_insert_default().jailings.clone_from(&recorded);
+    assert_eq!(known(&network, &observed), recorded, "the jailing is recorded once");
     observed.validators.clear();
-    assert_eq!(known(&network, &observed), kept, "its Validator is gone");
+    assert_eq!(known(&network, &observed), recorded, "its Validator is gone");
     network.spec.acknowledged_jailings.push(id);
-    assert_eq!(known(&network, &observed), kept, "its key is still there");
-    assert_eq!(standstill(&network, &kept), None);
+    assert_eq!(known(&network, &observed), recorded, "a node still has the key");
+    assert_eq!(suspension(&network, &recorded), None);
     observed.nodes[0] = with_key(node(2), "06");
     assert_eq!(known(&network, &observed), []);
     // The same key at another height is another jailing, and not acknowledged.
     observed.validators.push(jailed(2, 78));
-    assert!(standstill(&network, &known(&network, &observed)).is_some());
+    assert!(suspension(&network, &known(&network, &observed)).is_some());
 }
 
 #[test]
@@ -61,17 +61,17 @@ fn a_node_is_fenced_for_as_long_as_it_may_have_the_jailed_key() {
     let (mut network, mut observed) = (network("demo-1"), network_observed());
     observed.validators.push(jailed(2, 77));
     network.status.get_or_insert_default().jailings = known(&network, &observed);
-    let word = |node: &BizraNode, said: Option<&str>| {
-        let said = said.map(|key| NodeStatus { public_key: key.to_owned(), ..NodeStatus::default() });
-        fence(node, Some(&network), said.as_ref()).map(|order| order.word)
+    let fence_code = |node: &BizraNode, polled: Option<&str>| {
+        let polled = polled.map(|key| NodeStatus { public_key: key.to_owned(), ..NodeStatus::default() });
+        fence(node, Some(&network), polled.as_ref()).map(|reason| reason.code)
     };
     let jailed = Some("Jailed".to_owned());
     let (known, other) = (with_key(node(2), KEY), with_key(node(2), "06"));
-    assert_eq!(word(&known, None), jailed);
-    assert_eq!(word(&known, Some("06")), jailed, "its volume was replaced, but its status is not updated yet");
-    assert_eq!(word(&other, Some(KEY)), jailed);
-    assert_eq!(word(&other, Some("06")), None);
-    assert_eq!(word(&node(3), None), None, "other nodes are not fenced");
+    assert_eq!(fence_code(&known, None), jailed);
+    assert_eq!(fence_code(&known, Some("06")), jailed, "its volume was replaced, but its status is not updated yet");
+    assert_eq!(fence_code(&other, Some(KEY)), jailed);
+    assert_eq!(fence_code(&other, Some("06")), None);
+    assert_eq!(fence_code(&node(3), None), None, "other nodes are not fenced");
     network.spec.acknowledged_jailings.push(format!("{KEY}@77"));
     assert!(fence(&known, Some(&network), None).is_some(), "acknowledged, and still jailed");
 }
@@ -86,7 +86,7 @@ fn seven(jailings: &[i32]) -> Observed {
     let mut observed = network_observed();
     for ordinal in 0..7 {
         let node = with_key(node(ordinal), &key(ordinal));
-        let said = NodeStatus {
+        let polled = NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: SigningState::Allowed.into(),
             public_key: key(ordinal),
@@ -94,7 +94,7 @@ fn seven(jailings: &[i32]) -> Observed {
             total_power: 7,
             ..NodeStatus::default()
         };
-        observed.words.insert(node.name_any(), ReportedStatus::Status(Box::new(said)));
+        observed.statuses.insert(node.name_any(), ReportedStatus::Status(Box::new(polled)));
         observed.nodes.push(node);
         observed.pods.push(running(ordinal));
     }
@@ -109,7 +109,7 @@ fn seven(jailings: &[i32]) -> Observed {
 /// Records the observed jailings in the Network's status, and returns the nodes that are fenced.
 fn fenced(network: &mut Network, observed: &Observed) -> Vec<i32> {
     let nodes: Vec<&BizraNode> = observed.nodes.iter().collect();
-    let census = Census::take(None, &nodes, &observed.pods, &observed.words, Freshness::Polled);
+    let census = Census::take(None, &nodes, &observed.pods, &observed.statuses, Freshness::Polled);
     let jailings = bounded(known(network, observed), network, observed, Some(&census));
     network.status.get_or_insert_default().jailings = jailings;
     let fenced = (0..).zip(&observed.nodes).filter(|(_, node)| fence(node, Some(network), None).is_some());
@@ -117,15 +117,17 @@ fn fenced(network: &mut Network, observed: &Observed) -> Vec<i32> {
 }
 
 #[test]
-fn fences_that_nobody_ordered_never_stop_the_chain() {
+fn automatic_fences_never_halt_the_chain() {
     let mut network = network("demo-1");
     assert_eq!(fenced(&mut network, &seven(&[0, 1, 2, 3, 4, 5, 6])), [0, 1], "less than a third");
-    assert_eq!(fenced(&mut network, &seven(&[0, 1, 2, 3, 4, 5, 6])), [0, 1], "and so it stays");
-    let told = |ordinal: i32| withheld(&node(ordinal), Some(&network), Some(&said_key(ordinal))).map(|told| told.word);
-    assert_eq!((told(1), told(2)), (None, Some("FenceWithheld".to_owned())));
+    assert_eq!(fenced(&mut network, &seven(&[0, 1, 2, 3, 4, 5, 6])), [0, 1], "the same nodes stay fenced");
+    let withheld_code = |ordinal: i32| {
+        withheld(&node(ordinal), Some(&network), Some(&status_with_key(ordinal))).map(|reason| reason.code)
+    };
+    assert_eq!((withheld_code(1), withheld_code(2)), (None, Some("FenceWithheld".to_owned())));
     network.spec.acknowledged_jailings = [0, 1].map(|ordinal| format!("{}@77", key(ordinal))).to_vec();
-    let standstill = standstill_of(&network).unwrap().message;
-    assert!(standstill.contains("demo-v2 is not fenced") && standstill.contains("spec.signing"), "{standstill}");
+    let suspension = suspension_of(&network).unwrap().message;
+    assert!(suspension.contains("demo-v2 is not fenced") && suspension.contains("spec.signing"), "{suspension}");
 }
 
 #[test]
@@ -133,13 +135,13 @@ fn no_node_is_fenced_automatically_while_the_others_lack_a_quorum() {
     let mut network = network("demo-1");
     let mut observed = seven(&[0]);
     for silent in ["demo-v5", "demo-v6"] {
-        observed.words.insert(silent.to_owned(), ReportedStatus::Unknown("no answer".to_owned()));
+        observed.statuses.insert(silent.to_owned(), ReportedStatus::Unknown("no response".to_owned()));
     }
     assert_eq!(fenced(&mut network, &observed), Vec::<i32>::new());
-    assert_eq!(fenced(&mut network, &seven(&[0])), [0], "they are back");
+    assert_eq!(fenced(&mut network, &seven(&[0])), [0], "the other nodes respond again");
     assert_eq!(fenced(&mut network, &observed), [0], "a jailed key never votes again");
 }
 
-fn said_key(ordinal: i32) -> NodeStatus {
+fn status_with_key(ordinal: i32) -> NodeStatus {
     NodeStatus { public_key: key(ordinal), ..NodeStatus::default() }
 }

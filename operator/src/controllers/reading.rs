@@ -7,11 +7,11 @@ use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Pod, serde::de::DeserializeOwned};
 use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
 
-use super::{Context, ReconcileError, caches::Kept};
+use super::{Context, ReconcileError, caches::CachedKind};
 use crate::{
     domain::quorum::PodSummary,
     resources::labels,
-    runtime::{Answer, Cached as _, WatchTimeouts, find, key_of, named, workers::aside},
+    runtime::{Cached as _, Lookup, WatchTimeouts, find, key_of, named, workers::without_slot},
 };
 
 /// How long a read waits for a watch to deliver this process's write before it queries the API server. Watches lag when
@@ -29,7 +29,7 @@ pub enum Source {
 }
 
 /// Reads one object.
-pub(super) async fn one<K: Kept>(
+pub(super) async fn one<K: CachedKind>(
     context: &Context,
     source: Source,
     namespace: &str,
@@ -41,7 +41,7 @@ pub(super) async fn one<K: Kept>(
 
 /// Reads one object and trusts a cache miss. Use it when a false miss overwrites nothing: either the object is created
 /// elsewhere and the watch will deliver it, or a create request would detect it.
-pub(super) async fn if_watched<K: Kept>(
+pub(super) async fn if_watched<K: CachedKind>(
     context: &Context,
     source: Source,
     namespace: &str,
@@ -51,26 +51,26 @@ pub(super) async fn if_watched<K: Kept>(
     read(context, source, namespace, name, what, true).await
 }
 
-async fn read<K: Kept>(
+async fn read<K: CachedKind>(
     context: &Context,
     source: Source,
     namespace: &str,
     name: &str,
     what: &'static str,
-    believes_absence: bool,
+    trusts_miss: bool,
 ) -> Result<Option<K>, ReconcileError> {
     let cache = K::cache(&context.caches);
     let key = (namespace.to_owned(), name.to_owned());
     if source == Source::Cache {
-        let mut answer = cache.look(&key);
-        if matches!(answer, Answer::Behind) && aside(cache.catch_up(&key, CATCH_UP_TIMEOUTS)).await {
-            answer = cache.look(&key);
+        let mut lookup = cache.lookup(&key);
+        if matches!(lookup, Lookup::Behind) && without_slot(cache.catch_up(&key, CATCH_UP_TIMEOUTS)).await {
+            lookup = cache.lookup(&key);
         }
-        let found = match answer {
-            Answer::Known(object) => Some(Some(Arc::unwrap_or_clone(object))),
-            Answer::Gone => Some(None),
-            Answer::Absent if believes_absence => Some(None),
-            Answer::Absent | Answer::Behind => None,
+        let found = match lookup {
+            Lookup::Known(object) => Some(Some(Arc::unwrap_or_clone(object))),
+            Lookup::Gone => Some(None),
+            Lookup::Absent if trusts_miss => Some(None),
+            Lookup::Absent | Lookup::Behind => None,
         };
         if let Some(found) = found {
             context.metrics.cache_reads.with_label_values(&["cached"]).inc();
@@ -88,7 +88,7 @@ async fn read<K: Kept>(
 }
 
 /// Reads all objects of a network.
-pub(super) async fn of_network<K: Kept>(
+pub(super) async fn of_network<K: CachedKind>(
     context: &Context,
     source: Source,
     namespace: &str,
@@ -100,7 +100,7 @@ pub(super) async fn of_network<K: Kept>(
 
 /// Reads all objects of a network, and any others with these names. Only for our own kinds, whose watches and lists are
 /// unfiltered.
-pub(super) async fn of_network_or_named<K: Kept>(
+pub(super) async fn of_network_or_named<K: CachedKind>(
     context: &Context,
     source: Source,
     (namespace, network): (&str, &str),
@@ -108,8 +108,8 @@ pub(super) async fn of_network_or_named<K: Kept>(
     what: &'static str,
 ) -> Result<Vec<K>, ReconcileError> {
     if source == Source::Live {
-        let is_meant = |object: &K| object.network() == Some(network) || names.contains(&object.name_any());
-        return live(context, namespace, "", what, is_meant).await;
+        let is_selected = |object: &K| object.network() == Some(network) || names.contains(&object.name_any());
+        return live(context, namespace, "", what, is_selected).await;
     }
     let mut objects: Vec<K> = of_network(context, source, namespace, network, what).await?;
     for name in names {
@@ -122,26 +122,26 @@ pub(super) async fn of_network_or_named<K: Kept>(
 
 /// Reads the objects of a network whose names match `is_meant`. In a network of a hundred nodes, most are irrelevant to
 /// a given validator.
-pub(super) async fn some_of_network<K: Kept>(
+pub(super) async fn some_of_network<K: CachedKind>(
     context: &Context,
     source: Source,
     (namespace, network): (&str, &str),
     what: &'static str,
-    is_meant: impl Fn(&str) -> bool,
+    is_selected: impl Fn(&str) -> bool,
 ) -> Result<Vec<K>, ReconcileError> {
     let cache = K::cache(&context.caches);
     if source == Source::Cache {
         context.metrics.cache_reads.with_label_values(&["cached"]).inc();
-        let objects = cache.some_of_network(namespace, network, &is_meant).into_iter();
+        let objects = cache.some_of_network(namespace, network, &is_selected).into_iter();
         let mut objects: Vec<K> = objects.map(Arc::unwrap_or_clone).collect();
         // Objects that this process wrote are read individually if the watch has not delivered them in time.
-        for key in cache.behind(namespace).into_iter().filter(|key| is_meant(&key.1)) {
-            let told = objects.iter().position(|object| key_of(object) == key);
+        for key in cache.behind(namespace).into_iter().filter(|key| is_selected(&key.1)) {
+            let position = objects.iter().position(|object| key_of(object) == key);
             let now = one::<K>(context, source, namespace, &key.1, what).await?;
             let now = now.filter(|object| object.network() == Some(network));
-            match (told, now) {
-                (Some(place), Some(now)) => objects[place] = now,
-                (Some(place), None) => drop(objects.remove(place)),
+            match (position, now) {
+                (Some(index), Some(now)) => objects[index] = now,
+                (Some(index), None) => drop(objects.remove(index)),
                 (None, Some(now)) => objects.push(now),
                 (None, None) => {}
             }
@@ -150,43 +150,43 @@ pub(super) async fn some_of_network<K: Kept>(
         return Ok(objects);
     }
     let selector = if K::SELECTOR.is_empty() { String::new() } else { format!("{}={network}", labels::NETWORK) };
-    let is_meant = |object: &K| object.network() == Some(network) && is_meant(&object.name_any());
-    live(context, namespace, &selector, what, is_meant).await
+    let is_selected = |object: &K| object.network() == Some(network) && is_selected(&object.name_any());
+    live(context, namespace, &selector, what, is_selected).await
 }
 
 /// The matching objects from one live list, pruned as in the cache.
-async fn live<K: Kept>(
+async fn live<K: CachedKind>(
     context: &Context,
     namespace: &str,
     selector: &str,
     what: &'static str,
-    is_meant: impl Fn(&K) -> bool,
+    is_selected: impl Fn(&K) -> bool,
 ) -> Result<Vec<K>, ReconcileError> {
     context.metrics.cache_reads.with_label_values(&["live"]).inc();
     let mut objects = list::<K>(&context.client, namespace, selector, what).await?;
     objects.retain_mut(|object| {
         object.prune();
-        is_meant(object)
+        is_selected(object)
     });
     Ok(objects)
 }
 
 /// A cached summary of every pod of a network, by name.
-pub(super) async fn sightings(
+pub(super) async fn pod_summaries(
     context: &Context,
     namespace: &str,
     network: &str,
 ) -> Result<BTreeMap<String, PodSummary>, ReconcileError> {
     let cache = &context.caches.pods;
-    let mut seen = cache.briefs_of_network(namespace, network);
+    let mut summaries = cache.summaries_of_network(namespace, network);
     for (_, name) in cache.behind(namespace) {
         let now: Option<Pod> = one(context, Source::Cache, namespace, &name, "the pods").await?;
         match now.filter(|pod| pod.network() == Some(network)) {
-            Some(now) => drop(seen.insert(name, now.brief())),
-            None => drop(seen.remove(&name)),
+            Some(now) => drop(summaries.insert(name, now.summary())),
+            None => drop(summaries.remove(&name)),
         }
     }
-    Ok(seen)
+    Ok(summaries)
 }
 
 /// Reads one object live.

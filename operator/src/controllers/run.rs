@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{
     Action, Context, ReconcileError, bizra_node,
-    caches::Kept,
+    caches::CachedKind,
     network, node_pool, troubles, validator,
     wake::{Queues, Wakes},
 };
@@ -126,7 +126,7 @@ fn watch<K: Wakes>(
     watches.spawn(async move {
         let cache = K::cache(&context.caches);
         let changed = |change| {
-            troubles::tell(&change, K::conditions, &context.metrics.trouble);
+            troubles::export(&change, K::conditions, &context.metrics.active_faults);
             K::wake(&change, &context, &queues);
         };
         follow(context.client.clone(), namespace, cache, changed, || listed.add_permits(1)).await;
@@ -153,21 +153,21 @@ async fn work<K, F>(
     reconcile: fn(Arc<K>, Arc<Context>) -> F,
 ) -> Result<(), RunError>
 where
-    K: Kept,
+    K: CachedKind,
     F: Future<Output = Result<Action, ReconcileError>> + Send + 'static,
 {
     let waiting = context.metrics.queue_seconds.with_label_values(&[kind]);
-    let (workers, mut begun) = (Workers::new(context.settings.concurrency.into()), JoinSet::new());
+    let (workers, mut running) = (Workers::new(context.settings.concurrency.into()), JoinSet::new());
     let panicked = |_| RunError::Ended("worker");
     loop {
         let (key, due_for) = tokio::select! {
             biased;
             () = stop.clone() => break,
-            Some(ended) = begun.join_next() => {
+            Some(ended) = running.join_next() => {
                 ended.map_err(panicked)?;
                 continue;
             }
-            next = queue(queues).next(), if begun.len() < workers.begun_max() => next,
+            next = queue(queues).next(), if running.len() < workers.started_max() => next,
         };
         let taken = Instant::now();
         let worker = tokio::select! {
@@ -178,7 +178,7 @@ where
         waiting.observe(waited.as_secs_f64());
         context.waited(waited);
         let (context, queues) = (Arc::clone(context), Arc::clone(queues));
-        begun.spawn(worker.run(async move {
+        running.spawn(worker.run(async move {
             let started = Instant::now();
             let again = match K::cache(&context.caches).last_watched(&key) {
                 Some(object) => Box::pin(measured(kind, object, &context, reconcile)).await,
@@ -187,7 +187,7 @@ where
             queue(&queues).done(key, started.elapsed(), again);
         }));
     }
-    while let Some(ended) = begun.join_next().await {
+    while let Some(ended) = running.join_next().await {
         ended.map_err(panicked)?;
     }
     Ok(())

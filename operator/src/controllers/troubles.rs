@@ -6,11 +6,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use prometheus::IntGaugeVec;
 
-use super::caches::Kept;
+use super::caches::CachedKind;
 use crate::{api::condition, runtime::Change};
 
 /// Condition types and statuses that indicate a fault that will not clear on its own, or not soon.
-const TROUBLES: [(&str, &str); 4] = [
+const FAULTS: [(&str, &str); 4] = [
     (condition::QUORUM_SAFE, "False"),
     (condition::STALLED, "True"),
     (condition::DEGRADED, "True"),
@@ -18,8 +18,8 @@ const TROUBLES: [(&str, &str); 4] = [
 ];
 
 /// Updates the gauge from an object's conditions. `conditions` returns an empty slice for kinds that have none.
-pub(super) fn tell<K: Kept>(change: &Change<K>, conditions: fn(&K) -> &[Condition], gauge: &IntGaugeVec) {
-    let (before, now) = (troubles(change.old.as_deref(), conditions), troubles(change.new.as_deref(), conditions));
+pub(super) fn export<K: CachedKind>(change: &Change<K>, conditions: fn(&K) -> &[Condition], gauge: &IntGaugeVec) {
+    let (before, now) = (faults(change.old.as_deref(), conditions), faults(change.new.as_deref(), conditions));
     // The common case: this function runs for every change to every object.
     if before == now {
         return;
@@ -37,9 +37,9 @@ pub(super) fn tell<K: Kept>(change: &Change<K>, conditions: fn(&K) -> &[Conditio
 }
 
 /// Type and reason of each condition that indicates a fault.
-fn troubles<K>(object: Option<&K>, conditions: fn(&K) -> &[Condition]) -> BTreeSet<(&str, &str)> {
+fn faults<K>(object: Option<&K>, conditions: fn(&K) -> &[Condition]) -> BTreeSet<(&str, &str)> {
     let conditions = object.map_or(&[][..], conditions).iter();
-    let wrong = conditions.filter(|now| TROUBLES.contains(&(now.type_.as_str(), now.status.as_str())));
+    let wrong = conditions.filter(|now| FAULTS.contains(&(now.type_.as_str(), now.status.as_str())));
     wrong.map(|now| (now.type_.as_str(), now.reason.as_str())).collect()
 }
 
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn a_series_exists_for_as_long_as_the_fault_lasts() {
         let labels = ["namespace", "kind", "name", "condition", "reason"];
-        let gauge = IntGaugeVec::new(Opts::new("trouble", "Of a test."), &labels).unwrap();
+        let gauge = IntGaugeVec::new(Opts::new("faults", "A test gauge."), &labels).unwrap();
         let reasons = || -> Vec<String> {
             let families = gauge.collect();
             let series = families.iter().flat_map(MetricFamily::get_metric);
@@ -96,7 +96,7 @@ mod tests {
         let mut seen = Vec::new();
         for pair in stages.windows(2) {
             let change = Change { old: pair[0].clone(), new: pair[1].clone(), is_own_report: true };
-            tell(&change, Wakes::conditions, &gauge);
+            export(&change, Wakes::conditions, &gauge);
             seen.push(reasons());
         }
         assert_eq!(seen, [vec![], vec!["WriteRefused".to_owned()], vec!["NoQuorum".to_owned()], vec![]]);

@@ -13,7 +13,7 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt as _};
 use std::{sync::Arc, time::Duration};
 
-use super::{Context, bizra_node::report::without_numbers, caches::Kept, validator::replacement};
+use super::{Context, bizra_node::report::without_counters, caches::CachedKind, validator::replacement};
 use crate::{
     api::{BizraNode, Network, NodePool, Validator},
     planted::{self, Bug},
@@ -84,10 +84,10 @@ impl Queues {
         metadata: &ObjectMeta,
         network: &str,
         delay: Duration,
-        is_meant: impl Fn(&BizraNode) -> bool,
+        is_selected: impl Fn(&BizraNode) -> bool,
     ) {
         for node in context.caches.nodes.of_network(metadata.namespace.as_deref().unwrap_or_default(), network) {
-            if is_meant(&node) {
+            if is_selected(&node) {
                 self.nodes.wake(key_of(node.as_ref()), delay);
             }
         }
@@ -95,7 +95,7 @@ impl Queues {
 }
 
 /// A kind whose changes trigger reconciles.
-pub(super) trait Wakes: Kept {
+pub(super) trait Wakes: CachedKind {
     /// Enqueues the objects that the change affects, and drops the state of deleted objects.
     fn wake(change: &Change<Self>, context: &Context, queues: &Queues);
 
@@ -120,15 +120,15 @@ impl Wakes for Network {
             // Include our own status writes: a permit is acted on by the reconcile after the one that granted it.
             queues.network(&network.metadata, network.metadata.name.as_deref());
         }
-        let orders = |network: &Self| {
+        let shared_state = |network: &Self| {
             let status = network.status.as_ref();
             let permit = status.and_then(|status| status.permit.clone());
             (permit, status.map(|status| (status.jailings.clone(), status.operator.clone())))
         };
         let is_same = |old: &Self, new: &Self| {
-            is_same(&old.metadata, &new.metadata) && old.spec == new.spec && orders(old) == orders(new)
+            is_same(&old.metadata, &new.metadata) && old.spec == new.spec && shared_state(old) == shared_state(new)
         };
-        if !compares(change, is_same) {
+        if !is_unchanged(change, is_same) {
             queues.nodes_of(context, &network.metadata, &network.name_any());
             queues.pools_of(context, &network.metadata, &network.name_any());
             queues.validators_of(context, &network.metadata, &network.name_any(), None);
@@ -161,15 +161,15 @@ impl Wakes for BizraNode {
         if change.new.is_none() {
             context.probes.forget(&key_of(node.as_ref()));
             context.forget(&node.uid().unwrap_or_default());
-        } else if !change.is_own_report || orders_repair(change) {
+        } else if !change.is_own_report || changes_repair(change) {
             queues.node(&node.metadata, &node.name_any());
         }
         let is_validator = |node: &Self| owner_of::<Network>(&node.metadata).is_some();
-        let is_there = |node: &Option<Arc<Self>>| {
+        let live_uid = |node: &Option<Arc<Self>>| {
             let node = node.as_ref()?;
             node.metadata.deletion_timestamp.is_none().then(|| node.uid())
         };
-        if is_there(&change.old) != is_there(&change.new) {
+        if live_uid(&change.old) != live_uid(&change.new) {
             // Validators list the full nodes as peers, and every voting node lists the other voting nodes.
             let network = &node.spec.network_ref.name;
             let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
@@ -181,11 +181,11 @@ impl Wakes for BizraNode {
             let lists = |node: &Self| is_validator(node) || votes(node);
             queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists);
         }
-        let told = |node: &Self| node.status.as_ref().map(without_numbers);
+        let relevant = |node: &Self| node.status.as_ref().map(without_counters);
         let is_same = |old: &Self, new: &Self| {
-            is_same(&old.metadata, &new.metadata) && old.spec == new.spec && told(old) == told(new)
+            is_same(&old.metadata, &new.metadata) && old.spec == new.spec && relevant(old) == relevant(new)
         };
-        if !compares(change, is_same) {
+        if !is_unchanged(change, is_same) {
             let network = &node.spec.network_ref.name;
             queues.network(&node.metadata, Some(network));
             queues.validators_of(context, &node.metadata, network, Some(&node.name_any()));
@@ -209,23 +209,23 @@ impl Wakes for Validator {
             queues.validators.wake(key_of(validator.as_ref()), NODE_DELAY);
         }
         // A Network adds and removes its own validators one at a time, so it needs to see their progress.
-        let told = |validator: &Self| {
+        let relevant = |validator: &Self| {
             let status = validator.status.as_ref();
             (status.map(|status| status.conditions.clone()), status.and_then(|status| status.power.clone()))
         };
-        let is_same = |old: &Self, new: &Self| is_same(&old.metadata, &new.metadata) && told(old) == told(new);
-        if owner_of::<Network>(&validator.metadata).is_some() && !compares(change, is_same) {
+        let is_same = |old: &Self, new: &Self| is_same(&old.metadata, &new.metadata) && relevant(old) == relevant(new);
+        if owner_of::<Network>(&validator.metadata).is_some() && !is_unchanged(change, is_same) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));
         }
         // Node controllers use this to learn which nodes vote and whose keys can be rotated. They also reread it
         // periodically, so changes to numbers and transactions need not enqueue them.
-        let told = |validator: &Option<Arc<Self>>| {
+        let relevant = |validator: &Option<Arc<Self>>| {
             let validator = validator.as_ref()?;
             let nodes: Vec<String> = replacement::nodes(validator).map(str::to_owned).collect();
             let rotates = nodes.iter().map(|node| replacement::may_rotate(validator, node)).collect::<Vec<_>>();
             Some((nodes, rotates))
         };
-        if told(&change.old) != told(&change.new) {
+        if relevant(&change.old) != relevant(&change.new) {
             queues.nodes_of(context, &validator.metadata, &validator.spec.network_ref.name);
         }
         let jailed = |validator: &Option<Arc<Self>>| validator.as_ref()?.status.as_ref()?.jailed_at;
@@ -243,7 +243,7 @@ impl Wakes for Pod {
         if planted::is(Bug::LossUnnoticed) && change.old.is_some() {
             return;
         }
-        if !compares(change, is_same) {
+        if !is_unchanged(change, is_same) {
             of_node(change, queues);
             of_network(change, queues);
         }
@@ -303,7 +303,7 @@ impl Wakes for PodDisruptionBudget {
     fn wake(change: &Change<Self>, _: &Context, queues: &Queues) {
         // Its status changes with every pod.
         let is_same = |old: &Self, new: &Self| is_same(&old.metadata, &new.metadata) && old.spec == new.spec;
-        if !compares(change, is_same) {
+        if !is_unchanged(change, is_same) {
             of_network(change, queues);
         }
     }
@@ -319,7 +319,7 @@ impl Wakes for HorizontalPodAutoscaler {
     fn wake(change: &Change<Self>, _: &Context, queues: &Queues) {
         // Its status changes all the time.
         let is_same = |old: &Self, new: &Self| is_same(&old.metadata, &new.metadata) && old.spec == new.spec;
-        if !compares(change, is_same) {
+        if !is_unchanged(change, is_same) {
             of_network(change, queues);
         }
     }
@@ -327,13 +327,13 @@ impl Wakes for HorizontalPodAutoscaler {
 
 /// True if the recorded repair changed. A repair is executed when it is read back, so this status write must enqueue
 /// its own node.
-fn orders_repair(change: &Change<BizraNode>) -> bool {
+fn changes_repair(change: &Change<BizraNode>) -> bool {
     let repair = |node: &Option<Arc<BizraNode>>| node.as_ref()?.status.as_ref()?.repair.clone();
     repair(&change.old) != repair(&change.new)
 }
 
 /// True if the object exists before and after the change, and `is_same` holds.
-fn compares<K>(change: &Change<K>, is_same: impl Fn(&K, &K) -> bool) -> bool {
+fn is_unchanged<K>(change: &Change<K>, is_same: impl Fn(&K, &K) -> bool) -> bool {
     matches!((&change.old, &change.new), (Some(old), Some(new)) if is_same(old, new))
 }
 
@@ -347,7 +347,7 @@ fn is_same(old: &ObjectMeta, new: &ObjectMeta) -> bool {
 }
 
 /// Enqueues the nodes that the old and new object refer to. Returns false if there are none.
-fn of_node<K: Kept>(change: &Change<K>, queues: &Queues) -> bool {
+fn of_node<K: CachedKind>(change: &Change<K>, queues: &Queues) -> bool {
     let mut is_of_node = false;
     for object in change.old.iter().chain(&change.new) {
         if let Some(node) = node_of(object.meta()) {
@@ -359,7 +359,7 @@ fn of_node<K: Kept>(change: &Change<K>, queues: &Queues) -> bool {
 }
 
 /// Enqueues the pool or network that an object belongs to.
-fn of_network<K: Kept>(change: &Change<K>, queues: &Queues) {
+fn of_network<K: CachedKind>(change: &Change<K>, queues: &Queues) {
     for object in change.old.iter().chain(&change.new) {
         match pod::label(object.meta(), labels::POOL) {
             Some(pool) => queues.pool(object.meta(), pool),
@@ -402,9 +402,9 @@ mod tests {
             Some(Arc::new(node))
         };
         let change = |old, new| Change { old, new, is_own_report: true };
-        assert!(orders_repair(&change(reported(1, false), reported(1, true))));
-        assert!(orders_repair(&change(reported(1, true), reported(2, false))));
-        assert!(!orders_repair(&change(reported(1, true), reported(2, true))));
-        assert!(!orders_repair(&change(reported(1, false), reported(2, false))));
+        assert!(changes_repair(&change(reported(1, false), reported(1, true))));
+        assert!(changes_repair(&change(reported(1, true), reported(2, false))));
+        assert!(!changes_repair(&change(reported(1, true), reported(2, true))));
+        assert!(!changes_repair(&change(reported(1, false), reported(2, false))));
     }
 }

@@ -7,7 +7,7 @@ use k8s_openapi::{
 
 use crate::{
     api::condition,
-    runtime::{Announcement, Severity, WriteError, shorten},
+    runtime::{NewEvent, Severity, WriteError, shorten},
 };
 
 /// Maximum length of a condition message, in bytes.
@@ -42,22 +42,22 @@ impl From<bool> for ConditionStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
     /// The reason, in `CamelCase`.
-    pub word: String,
+    pub code: String,
     /// The current state and, if action is needed, the remedy.
     pub message: String,
 }
 
 impl Reason {
     /// Creates a reason.
-    pub fn new(word: &str, message: impl Into<String>) -> Self {
-        Self { word: word.to_owned(), message: message.into() }
+    pub fn new(code: &str, message: impl Into<String>) -> Self {
+        Self { code: code.to_owned(), message: message.into() }
     }
 }
 
-impl From<Reason> for Announcement {
+impl From<Reason> for NewEvent {
     /// Creates a `Normal` event.
     fn from(reason: Reason) -> Self {
-        Self { severity: Severity::Normal, reason: reason.word, note: reason.message }
+        Self { severity: Severity::Normal, reason: reason.code, note: reason.message }
     }
 }
 
@@ -81,7 +81,7 @@ impl<'a> Conditions<'a> {
         self.new.push(Condition {
             type_: type_.to_owned(),
             status: status.text().to_owned(),
-            reason: reason.word.clone(),
+            reason: reason.code.clone(),
             message: shorten(&reason.message, MESSAGE_MAX_BYTES),
             observed_generation: Some(self.generation),
             last_transition_time: kept.map_or(Time(self.now), |old| old.last_transition_time.clone()),
@@ -90,12 +90,12 @@ impl<'a> Conditions<'a> {
 
     /// Sets `Reconciling` and `Stalled`.
     pub fn set_progress(&mut self, progress: &ReconcileProgress<'_>) {
-        let ReconcileProgress { ready, reason, is_done, behind, failure, stalled, order } = progress;
-        let (truth, reconciling) = match (failure, stalled, order) {
+        let ReconcileProgress { ready, reason, is_done, behind, failure, stalled, suspended_by } = progress;
+        let (condition_status, reconciling) = match (failure, stalled, suspended_by) {
             (Some(failure), _, _) => (ConditionStatus::True, &Reason::new("WriteFailed", failure.clone())),
             (None, Some(_), _) => (ConditionStatus::False, &Reason::new("Stalled", "see the Stalled condition")),
             // An object that is paused or hibernated on request is not progressing toward anything.
-            (None, None, Some(order)) => (ConditionStatus::False, *order),
+            (None, None, Some(suspended_by)) => (ConditionStatus::False, *suspended_by),
             // Everything is ready but not yet up to date: a rolling update is in progress.
             (None, None, None) if *ready && behind.is_some() => (ConditionStatus::True, behind.unwrap_or(reason)),
             (None, None, None) if *ready && *is_done => {
@@ -103,7 +103,7 @@ impl<'a> Conditions<'a> {
             }
             (None, None, None) => (ConditionStatus::from(!ready), *reason),
         };
-        self.set(condition::RECONCILING, truth, reconciling);
+        self.set(condition::RECONCILING, condition_status, reconciling);
         match stalled {
             Some(reason) => self.set(condition::STALLED, ConditionStatus::True, reason),
             None => self.set(
@@ -140,7 +140,7 @@ pub struct ReconcileProgress<'a> {
     /// A problem that requires manual action.
     pub stalled: Option<&'a Reason>,
     /// The override, such as a pause, that suspends reconciliation.
-    pub order: Option<&'a Reason>,
+    pub suspended_by: Option<&'a Reason>,
 }
 
 /// The condition of a type.
@@ -166,7 +166,7 @@ const ABNORMAL: [(&str, &str); 7] = [
 
 /// Reasons of a node that is starting normally. They appear only in the status: events for them would be half of all
 /// writes during the initial provisioning.
-const STEPS: [&str; 8] = [
+const STARTUP_STEPS: [&str; 8] = [
     "VolumePending",
     "PodMissing",
     "PodPending",
@@ -178,27 +178,27 @@ const STEPS: [&str; 8] = [
 ];
 
 /// True if the object is not ready only because of a normal startup step.
-pub fn is_step(ready: Option<&Condition>) -> bool {
-    ready.is_some_and(|ready| ready.status != "True" && STEPS.contains(&ready.reason.as_str()))
+pub fn is_startup_step(ready: Option<&Condition>) -> bool {
+    ready.is_some_and(|ready| ready.status != "True" && STARTUP_STEPS.contains(&ready.reason.as_str()))
 }
 
 /// Returns the events for a change in the status or reason of `Ready` and the abnormal conditions. Moving between
 /// startup steps emits no event, but falling back from ready does.
-pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> {
+pub fn condition_events(old: &[Condition], new: &[Condition]) -> Vec<NewEvent> {
     let changed = |type_: &str| {
         let (before, now) = (find(old, type_), find(new, type_));
-        let told = |condition: &Condition| (condition.status.clone(), condition.reason.clone());
-        before.map(told) != now.map(told)
+        let summarize = |condition: &Condition| (condition.status.clone(), condition.reason.clone());
+        before.map(summarize) != now.map(summarize)
     };
-    let extraordinary =
-        ABNORMAL.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, word)| match find(new, type_) {
+    let abnormal =
+        ABNORMAL.into_iter().filter(|(type_, _)| changed(type_)).map(|(type_, code)| match find(new, type_) {
             Some(now) => {
-                let is_trouble =
+                let is_fault =
                     matches!(type_, condition::DEGRADED | condition::POWER_CONCENTRATED | condition::JAILED_VALIDATOR);
-                let severity = if is_trouble { Severity::Warning } else { Severity::Normal };
-                Announcement { severity, reason: now.reason.clone(), note: now.message.clone() }
+                let severity = if is_fault { Severity::Warning } else { Severity::Normal };
+                NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() }
             }
-            None => Announcement::from(Reason::new(word, format!("the {type_} condition has cleared"))),
+            None => NewEvent::from(Reason::new(code, format!("the {type_} condition has cleared"))),
         });
     [condition::READY, condition::STALLED, condition::QUORUM_SAFE, condition::KEY_NOT_IN_GENESIS]
         .into_iter()
@@ -208,7 +208,10 @@ pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> 
             if before.is_some_and(|before| before.status == now.status && before.reason == now.reason) {
                 return None;
             }
-            if type_ == condition::READY && is_step(Some(now)) && before.is_none_or(|before| before.status != "True") {
+            if type_ == condition::READY
+                && is_startup_step(Some(now))
+                && before.is_none_or(|before| before.status != "True")
+            {
                 return None;
             }
             let abnormal_if_true = matches!(type_, condition::STALLED | condition::KEY_NOT_IN_GENESIS);
@@ -222,9 +225,9 @@ pub fn announcements(old: &[Condition], new: &[Condition]) -> Vec<Announcement> 
             } else {
                 Severity::Warning
             };
-            Some(Announcement { severity, reason: now.reason.clone(), note: now.message.clone() })
+            Some(NewEvent { severity, reason: now.reason.clone(), note: now.message.clone() })
         })
-        .chain(extraordinary)
+        .chain(abnormal)
         .collect()
 }
 
@@ -247,46 +250,54 @@ mod tests {
         third.set(condition::READY, ConditionStatus::True, &Reason::new("InSync", "in sync"));
         let third = third.finish();
         assert_eq!(third[0].last_transition_time, Time(late));
-        assert_eq!(announcements(&second, &third).len(), 1);
-        assert_eq!(announcements(&third, &third), Vec::new());
+        assert_eq!(condition_events(&second, &third).len(), 1);
+        assert_eq!(condition_events(&third, &third), Vec::new());
     }
 
     #[test]
     fn a_ready_but_outdated_object_is_reconciling() {
         let (ready, rolling) = (Reason::new("AllValidatorsReady", "m"), Reason::new("RollingUpdate", "m"));
-        let told = |behind, order| {
+        let summarize = |behind, suspended_by| {
             let mut conditions = Conditions::new(&[], 1, Timestamp::default());
             let (failure, stalled) = (None, None);
-            let headway =
-                ReconcileProgress { ready: true, reason: &ready, is_done: true, behind, failure, stalled, order };
-            conditions.set_progress(&headway);
-            let told = conditions.finish();
-            find(&told, condition::RECONCILING)
-                .map(|told| format!("{}/{}", told.status, told.reason))
+            let progress = ReconcileProgress {
+                ready: true,
+                reason: &ready,
+                is_done: true,
+                behind,
+                failure,
+                stalled,
+                suspended_by,
+            };
+            conditions.set_progress(&progress);
+            let conditions = conditions.finish();
+            find(&conditions, condition::RECONCILING)
+                .map(|found| format!("{}/{}", found.status, found.reason))
                 .unwrap_or_default()
         };
-        assert_eq!(told(None, None), "False/AsSpecified");
-        assert_eq!(told(Some(&rolling), None), "True/RollingUpdate");
-        assert_eq!(told(Some(&rolling), Some(&Reason::new("Paused", "m"))), "False/Paused");
+        assert_eq!(summarize(None, None), "False/AsSpecified");
+        assert_eq!(summarize(Some(&rolling), None), "True/RollingUpdate");
+        assert_eq!(summarize(Some(&rolling), Some(&Reason::new("Paused", "m"))), "False/Paused");
     }
 
     #[test]
     fn startup_steps_emit_no_events_but_faults_and_regressions_do() {
-        let told = |conditions: &[Condition], truth, word: &str| {
+        let summarize = |conditions: &[Condition], condition_status, code: &str| {
             let mut next = Conditions::new(conditions, 1, Timestamp::default());
-            next.set(condition::READY, truth, &Reason::new(word, ""));
+            next.set(condition::READY, condition_status, &Reason::new(code, ""));
             let next = next.finish();
-            let words: Vec<String> = announcements(conditions, &next).into_iter().map(|news| news.reason).collect();
-            (words, next)
+            let reasons: Vec<String> =
+                condition_events(conditions, &next).into_iter().map(|event| event.reason).collect();
+            (reasons, next)
         };
         let none = Vec::<String>::new();
-        let (first, pending) = told(&[], ConditionStatus::False, "VolumePending");
+        let (first, pending) = summarize(&[], ConditionStatus::False, "VolumePending");
         assert_eq!(first, none);
-        let (next, pending) = told(&pending, ConditionStatus::Unknown, "Unasked");
+        let (next, pending) = summarize(&pending, ConditionStatus::Unknown, "Unasked");
         assert_eq!(next, none);
-        assert_eq!(told(&pending, ConditionStatus::False, "Unschedulable").0, ["Unschedulable"]);
-        let (up, ready) = told(&pending, ConditionStatus::True, "InSync");
+        assert_eq!(summarize(&pending, ConditionStatus::False, "Unschedulable").0, ["Unschedulable"]);
+        let (up, ready) = summarize(&pending, ConditionStatus::True, "InSync");
         assert_eq!(up, ["InSync"]);
-        assert_eq!(told(&ready, ConditionStatus::False, "CatchingUp").0, ["CatchingUp"]);
+        assert_eq!(summarize(&ready, ConditionStatus::False, "CatchingUp").0, ["CatchingUp"]);
     }
 }

@@ -22,7 +22,7 @@ pub struct Loss {
 /// Returns the loss of the pod's host, if the host is unreachable or was removed from the cluster with a volume that no
 /// other host can use.
 pub fn loss(pod: &Pod) -> Option<Loss> {
-    let out_of_sight = || {
+    let unreachable = || {
         let since = unreachable_since(pod)?;
         let what = format!("host {} has been unreachable since {since}", host(pod));
         Some(Loss { since, what, is_certain: false })
@@ -31,7 +31,7 @@ pub fn loss(pod: &Pod) -> Option<Loss> {
         let since = stranded_since(pod)?;
         Some(Loss { since, what: format!("the host of its volume has been gone since {since}"), is_certain: true })
     };
-    out_of_sight().or_else(gone)
+    unreachable().or_else(gone)
 }
 
 /// Returns the time since which the pod's host has been unreachable, if it is.
@@ -52,23 +52,23 @@ fn unreachable_since(pod: &Pod) -> Option<Timestamp> {
 /// cordoned or full appears with that reason in the scheduler's message.
 fn stranded_since(pod: &Pod) -> Option<Timestamp> {
     let scheduled = condition(pod, "PodScheduled").filter(|condition| condition.status == "False")?;
-    let said = scheduled.message.as_deref().filter(|_| scheduled.reason.as_deref() == Some("Unschedulable"))?;
-    is_for_its_volume_alone(said).then(|| scheduled.last_transition_time.as_ref().map(|time| time.0))?
+    let message = scheduled.message.as_deref().filter(|_| scheduled.reason.as_deref() == Some("Unschedulable"))?;
+    is_for_its_volume_alone(message).then(|| scheduled.last_transition_time.as_ref().map(|time| time.0))?
 }
 
 /// Parses a message such as
 /// `0/4 nodes are available: 1 node(s) had untolerated taint {…}, 3 node(s) had volume node affinity conflict. …`.
 /// Taints and selectors are ignored, because they exclude hosts that never ran the pod.
-fn is_for_its_volume_alone(said: &str) -> bool {
-    let Some((_, reasons)) = said.split_once("available: ") else { return false };
+fn is_for_its_volume_alone(message: &str) -> bool {
+    let Some((_, reasons)) = message.split_once("available: ") else { return false };
     let reasons = reasons.split_once(". ").map_or(reasons, |(reasons, _)| reasons);
     let is_of_volume = |reason: &str| {
         reason.contains("volume node affinity conflict") || reason.contains("match PersistentVolume's node affinity")
     };
-    let says_nothing =
+    let is_irrelevant =
         |reason: &str| reason.contains("untolerated taint") || reason.contains("match Pod's node affinity/selector");
     let mut reasons = reasons.split(", ");
-    reasons.clone().any(is_of_volume) && reasons.all(|reason| is_of_volume(reason) || says_nothing(reason))
+    reasons.clone().any(is_of_volume) && reasons.all(|reason| is_of_volume(reason) || is_irrelevant(reason))
 }
 
 fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
@@ -112,9 +112,9 @@ mod tests {
 
     #[test]
     fn a_stranded_volume_is_distinguished_from_cordoned_or_full_hosts() {
-        let waiting = |said: &str| {
+        let waiting = |message: &str| {
             loss(&pod(
-                &json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": said}]),
+                &json!([{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}]),
             ))
         };
         for gone in [
@@ -124,14 +124,14 @@ mod tests {
         ] {
             assert!(waiting(gone).is_some(), "{gone}");
         }
-        for there in [
+        for present in [
             "0/3 nodes are available: 1 node(s) were unschedulable, 2 node(s) had volume node affinity conflict.",
             "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had volume node affinity conflict.",
             "0/3 nodes are available: 3 node(s) had untolerated taint {dedicated: gpu}.",
             "no nodes available to schedule pods",
             "",
         ] {
-            assert_eq!(waiting(there), None, "{there}");
+            assert_eq!(waiting(present), None, "{present}");
         }
     }
 }

@@ -31,7 +31,7 @@ const BEHIND_BLOCKS: u64 = 64;
 
 /// A node's contribution to the quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum VotingState {
     /// The kubelet reports that the node is not running, or the node reports that it does not vote.
     NotVoting,
     /// Any other state: the node may be voting.
@@ -55,7 +55,7 @@ pub struct Voter {
     /// Name of the `BizraNode`.
     pub name: String,
     /// The node's contribution to the quorum.
-    pub standing: Standing,
+    pub voting_state: VotingState,
     /// Its power according to the chain, or else its last known power.
     pub power: u128,
     /// The finalized height that it last reported, or 0 if it has reported none.
@@ -109,14 +109,14 @@ pub struct PodSummary {
     /// The kubelet reports that the node container is running.
     pub runs: bool,
     /// The pod is terminating.
-    pub is_ending: bool,
+    pub is_terminating: bool,
 }
 
 impl PodSummary {
     /// Summarizes a pod.
     pub fn of(pod: &Pod) -> Self {
         let uid = pod.uid().unwrap_or_default();
-        Self { uid, runs: container_runs(pod), is_ending: pod.metadata.deletion_timestamp.is_some() }
+        Self { uid, runs: container_runs(pod), is_terminating: pod.metadata.deletion_timestamp.is_some() }
     }
 }
 
@@ -128,47 +128,48 @@ pub struct Census {
 }
 
 impl Census {
-    /// Evaluates every node that references the network. `words` maps node names to their reported status.
+    /// Evaluates every node that references the network. `statuses` maps node names to their reported status.
     pub fn take(
         genesis: Option<&Genesis>,
         nodes: &[&BizraNode],
         pods: &[Pod],
-        words: &BTreeMap<String, ReportedStatus>,
+        statuses: &BTreeMap<String, ReportedStatus>,
         freshness: Freshness,
     ) -> Self {
         let in_genesis = |name: &str| {
             let validator = genesis?.validators.iter().find(|validator| validator.name == name)?;
             validator.power().map(u128::from)
         };
-        let said = |name: &str| words.get(name)?.status();
+        let polled = |name: &str| statuses.get(name)?.status();
         let mut voters: Vec<Voter> = nodes
             .iter()
             .map(|node| {
                 let name = node.name_any();
-                let told = said(&name).filter(|said| said.total_power > 0).map(|said| u128::from(said.power));
-                let kept = || node.status.as_ref()?.power.as_ref()?.parse().ok();
-                let last = || if is_replaced(node) { None } else { in_genesis(&name).max(kept()) };
-                let power = told.unwrap_or_else(|| last().unwrap_or(0));
+                let verified =
+                    polled(&name).filter(|polled| polled.total_power > 0).map(|polled| u128::from(polled.power));
+                let recorded = || node.status.as_ref()?.power.as_ref()?.parse().ok();
+                let last = || if is_replaced(node) { None } else { in_genesis(&name).max(recorded()) };
+                let power = verified.unwrap_or_else(|| last().unwrap_or(0));
                 let pod = named(pods, &name);
-                let height = said(&name).map_or(0, |said| said.finalized_height);
-                Voter { standing: standing(node, pod, words.get(&name)), power, height, name }
+                let height = polled(&name).map_or(0, |polled| polled.finalized_height);
+                Voter { voting_state: voting_state(node, pod, statuses.get(&name)), power, height, name }
             })
             .collect();
         let by_genesis: u128 = genesis
             .map_or(0, |genesis| genesis.validators.iter().filter_map(GenesisValidator::power).map(u128::from).sum());
-        let by_chain = words.values().filter_map(|word| match word {
-            ReportedStatus::Status(said) if said.total_power > 0 => Some(u128::from(said.total_power)),
+        let by_chain = statuses.values().filter_map(|reported| match reported {
+            ReportedStatus::Status(polled) if polled.total_power > 0 => Some(u128::from(polled.total_power)),
             _ => None,
         });
         // The totals differ during an epoch change, when some nodes were weighed with the previous set. Using the
         // largest can only block a change.
         let total = by_chain.max().unwrap_or(by_genesis);
         if freshness == Freshness::Live {
-            let in_sync = voters.iter().filter(|voter| voter.standing == Standing::InSync);
+            let in_sync = voters.iter().filter(|voter| voter.voting_state == VotingState::InSync);
             let head = reached(in_sync.map(|voter| (voter.height, voter.power)), total).unwrap_or(0);
-            for voter in voters.iter_mut().filter(|voter| voter.standing == Standing::InSync) {
+            for voter in voters.iter_mut().filter(|voter| voter.voting_state == VotingState::InSync) {
                 if voter.height.saturating_add(BEHIND_BLOCKS) < head {
-                    voter.standing = Standing::Unknown;
+                    voter.voting_state = VotingState::Unknown;
                 }
             }
         }
@@ -176,8 +177,8 @@ impl Census {
     }
 
     /// The node's contribution to the quorum.
-    pub fn standing(&self, name: &str) -> Standing {
-        self.voters.iter().find(|voter| voter.name == name).map_or(Standing::Unknown, |voter| voter.standing)
+    pub fn voting_state(&self, name: &str) -> VotingState {
+        self.voters.iter().find(|voter| voter.name == name).map_or(VotingState::Unknown, |voter| voter.voting_state)
     }
 
     /// The name and power of every node that has power.
@@ -192,15 +193,16 @@ impl Census {
 
     /// Whether any node may vote.
     pub fn any_node_votes(&self) -> bool {
-        self.voters.iter().any(|voter| voter.standing != Standing::NotVoting && voter.power > 0)
+        self.voters.iter().any(|voter| voter.voting_state != VotingState::NotVoting && voter.power > 0)
     }
 
     /// Whether the database of this node, which had finalized `height`, may be moved aside and resynced from peers
     /// (G4). A quorum without the node must be in sync at that height or above. The caller must ensure that only one
     /// node resyncs at a time.
     pub fn may_resync(&self, name: &str, height: u64) -> Verdict {
-        let holds =
-            |voter: &&Voter| voter.name != name && voter.standing == Standing::InSync && voter.height >= height.max(1);
+        let holds = |voter: &&Voter| {
+            voter.name != name && voter.voting_state == VotingState::InSync && voter.height >= height.max(1)
+        };
         let claimed: u128 = self.voters.iter().map(|voter| voter.power).sum();
         let remaining: u128 = self.voters.iter().filter(holds).map(|voter| voter.power).sum();
         if claimed <= self.total && remaining * 3 > self.total * 2 {
@@ -216,7 +218,7 @@ impl Census {
     /// Whether this node may leave the validator set permanently. A quorum of the remaining set must be in sync.
     pub fn may_leave(&self, name: &str) -> Verdict {
         let power = self.voters.iter().filter(|voter| voter.name == name).map(|voter| voter.power).sum();
-        let others = self.voters.iter().filter(|voter| voter.name != name && voter.standing == Standing::InSync);
+        let others = self.voters.iter().filter(|voter| voter.name != name && voter.voting_state == VotingState::InSync);
         let in_sync: u128 = others.map(|voter| voter.power).sum();
         let total = self.total.saturating_sub(power);
         if in_sync * 3 > total * 2 {
@@ -231,21 +233,21 @@ impl Census {
     /// Whether these nodes may be fenced automatically, in addition to those already `fenced` that way. Together they
     /// must have less than a third of the power, and a quorum of the other nodes must be in sync.
     pub fn may_be_fenced(&self, nodes: &BTreeSet<String>, fenced: &BTreeSet<String>) -> bool {
-        let power = |is_meant: &dyn Fn(&Voter) -> bool| -> u128 {
-            self.voters.iter().filter(|voter| is_meant(voter)).map(|voter| voter.power).sum()
+        let power = |is_selected: &dyn Fn(&Voter) -> bool| -> u128 {
+            self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.power).sum()
         };
         let is_silent = |voter: &Voter| nodes.contains(&voter.name) || fenced.contains(&voter.name);
         let silent = power(&is_silent);
-        let in_sync = power(&|voter| !is_silent(voter) && voter.standing == Standing::InSync);
+        let in_sync = power(&|voter| !is_silent(voter) && voter.voting_state == VotingState::InSync);
         power(&|voter| nodes.contains(&voter.name)) == 0 || (silent * 3 < self.total && in_sync * 3 > self.total * 2)
     }
 
     /// Whether this node may be taken down now.
-    pub fn may_go(&self, name: &str) -> Verdict {
+    pub fn may_stop(&self, name: &str) -> Verdict {
         let Some(candidate) = self.voters.iter().find(|voter| voter.name == name) else {
             return Verdict::NotNow(Reason::new("WaitingForQuorum", format!("the state of {name} is unknown")));
         };
-        if candidate.standing == Standing::NotVoting {
+        if candidate.voting_state == VotingState::NotVoting {
             return Verdict::Safe;
         }
         let claimed: u128 = self.voters.iter().map(|voter| voter.power).sum();
@@ -257,7 +259,8 @@ impl Census {
             return Verdict::NotNow(Reason::new("PowersContradict", message));
         }
         let others = self.voters.iter().filter(|voter| voter.name != name);
-        let (in_sync, out): (Vec<&Voter>, Vec<&Voter>) = others.partition(|voter| voter.standing == Standing::InSync);
+        let (in_sync, out): (Vec<&Voter>, Vec<&Voter>) =
+            others.partition(|voter| voter.voting_state == VotingState::InSync);
         let remaining: u128 = in_sync.iter().map(|voter| voter.power).sum();
         if remaining * 3 > self.total * 2 {
             return Verdict::Safe;
@@ -281,27 +284,28 @@ impl Census {
 
 /// Derives a node's contribution to the quorum from the kubelet's report and its own. A node counts as fenced only if
 /// the fence is both requested and reported, because its report may predate an unfence.
-pub fn standing(node: &BizraNode, pod: Option<&Pod>, word: Option<&ReportedStatus>) -> Standing {
-    let Some(pod) = pod.filter(|pod| container_runs(pod)) else { return Standing::NotVoting };
-    match word {
-        Some(ReportedStatus::Status(said)) if never_votes(said) => Standing::NotVoting,
-        Some(ReportedStatus::Status(said))
-            if said.signing_state() == SigningState::Fenced && is_fence_requested(node) =>
+pub fn voting_state(node: &BizraNode, pod: Option<&Pod>, reported: Option<&ReportedStatus>) -> VotingState {
+    let Some(pod) = pod.filter(|pod| container_runs(pod)) else { return VotingState::NotVoting };
+    match reported {
+        Some(ReportedStatus::Status(polled)) if never_votes(polled) => VotingState::NotVoting,
+        Some(ReportedStatus::Status(polled))
+            if polled.signing_state() == SigningState::Fenced && is_fence_requested(node) =>
         {
-            Standing::NotVoting
+            VotingState::NotVoting
         }
-        Some(ReportedStatus::Status(said)) if pod.metadata.deletion_timestamp.is_none() && votes_in_sync(said) => {
-            Standing::InSync
+        Some(ReportedStatus::Status(polled)) if pod.metadata.deletion_timestamp.is_none() && votes_in_sync(polled) => {
+            VotingState::InSync
         }
-        _ => Standing::Unknown,
+        _ => VotingState::Unknown,
     }
 }
 
 /// True if the spec fences the node or its key is jailed. The fence for a jailed key is never lifted, so the status is
 /// a reliable source for it.
 fn is_fence_requested(node: &BizraNode) -> bool {
-    let told = node.status.as_ref().and_then(|status| find(&status.conditions, condition::FENCED));
-    node.spec.signing == Signing::Fenced || told.is_some_and(|told| told.status == "True" && told.reason == "Jailed")
+    let fenced = node.status.as_ref().and_then(|status| find(&status.conditions, condition::FENCED));
+    node.spec.signing == Signing::Fenced
+        || fenced.is_some_and(|fenced| fenced.status == "True" && fenced.reason == "Jailed")
 }
 
 /// True if the node's last known power is zero.
@@ -311,10 +315,10 @@ pub fn is_full_node(node: &BizraNode) -> bool {
 
 /// True if the node has no power according to any source, awaits no repair, and either is not running or reports that
 /// it does not vote. Further details of its pod cannot affect the other nodes.
-pub fn is_bystander(node: &BizraNode, seen: &PodSummary, word: &ReportedStatus) -> bool {
-    let says_so = matches!(word, ReportedStatus::Status(said) if never_votes(said) && said.power == 0);
+pub fn is_bystander(node: &BizraNode, summary: &PodSummary, reported: &ReportedStatus) -> bool {
+    let is_non_voting = matches!(reported, ReportedStatus::Status(polled) if never_votes(polled) && polled.power == 0);
     let awaits_repair = node.status.as_ref().is_some_and(|status| status.repair.is_some());
-    (!seen.runs || says_so) && !has_power(node) && !awaits_repair
+    (!summary.runs || is_non_voting) && !has_power(node) && !awaits_repair
 }
 
 /// True if the node's last known power is above zero.
@@ -323,8 +327,8 @@ pub fn has_power(node: &BizraNode) -> bool {
 }
 
 /// Whether the node has power according to its current report, or else according to its last known power.
-pub fn has_power_now(node: &BizraNode, said: Option<&NodeStatus>) -> bool {
-    said.filter(|said| said.total_power > 0).map_or_else(|| has_power(node), |said| said.power > 0)
+pub fn has_power_now(node: &BizraNode, polled: Option<&NodeStatus>) -> bool {
+    polled.filter(|polled| polled.total_power > 0).map_or_else(|| has_power(node), |polled| polled.power > 0)
 }
 
 /// True if another node validates in place of this one, whose key no longer has power.
@@ -332,18 +336,18 @@ pub fn is_replaced(node: &BizraNode) -> bool {
     node.status.as_ref().is_some_and(|status| is_true(&status.conditions, condition::REPLACED))
 }
 
-fn never_votes(said: &NodeStatus) -> bool {
-    match said.signing_state() {
+fn never_votes(polled: &NodeStatus) -> bool {
+    match polled.signing_state() {
         // A node does not know its role until its storage is open, and it must prove that it holds a key in the set.
-        SigningState::NotAValidator => said.total_power > 0,
+        SigningState::NotAValidator => polled.total_power > 0,
         SigningState::Refused => true,
         SigningState::Allowed | SigningState::Locked | SigningState::Fenced | SigningState::Unspecified => false,
     }
 }
 
-fn votes_in_sync(said: &NodeStatus) -> bool {
-    let is_weighed = said.total_power > 0;
-    is_weighed && said.sync_state() == SyncState::InSync && said.signing_state() == SigningState::Allowed
+fn votes_in_sync(polled: &NodeStatus) -> bool {
+    let is_weighed = polled.total_power > 0;
+    is_weighed && polled.sync_state() == SyncState::InSync && polled.signing_state() == SigningState::Allowed
 }
 
 /// True if the kubelet reports that the node container is running.

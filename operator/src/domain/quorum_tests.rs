@@ -4,7 +4,7 @@ use serde_json::json;
 use super::*;
 use crate::controllers::fixtures::{genesis_map, node, pod_of, report, running};
 
-fn says(power: u64, total: u64, height: u64) -> ReportedStatus {
+fn reporting(power: u64, total: u64, height: u64) -> ReportedStatus {
     ReportedStatus::Status(Box::new(NodeStatus {
         sync_state: SyncState::InSync.into(),
         signing_state: SigningState::Allowed.into(),
@@ -16,32 +16,34 @@ fn says(power: u64, total: u64, height: u64) -> ReportedStatus {
 }
 
 /// The census of running nodes that report these statuses.
-fn census(said: Vec<ReportedStatus>, freshness: Freshness) -> Census {
-    census_with(None, said, freshness)
+fn census(polled: Vec<ReportedStatus>, freshness: Freshness) -> Census {
+    census_with(None, polled, freshness)
 }
 
-fn census_with(genesis: Option<&Genesis>, said: Vec<ReportedStatus>, freshness: Freshness) -> Census {
-    let nodes: Vec<BizraNode> = (0..).zip(&said).map(|(ordinal, _)| node(ordinal)).collect();
-    let pods: Vec<Pod> = (0..).zip(&said).map(|(ordinal, _)| running(ordinal)).collect();
-    let words =
-        (0..).zip(said).map(|(ordinal, word): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), word)).collect();
-    Census::take(genesis, &nodes.iter().collect::<Vec<_>>(), &pods, &words, freshness)
+fn census_with(genesis: Option<&Genesis>, polled: Vec<ReportedStatus>, freshness: Freshness) -> Census {
+    let nodes: Vec<BizraNode> = (0..).zip(&polled).map(|(ordinal, _)| node(ordinal)).collect();
+    let pods: Vec<Pod> = (0..).zip(&polled).map(|(ordinal, _)| running(ordinal)).collect();
+    let statuses = (0..)
+        .zip(polled)
+        .map(|(ordinal, reported): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), reported))
+        .collect();
+    Census::take(genesis, &nodes.iter().collect::<Vec<_>>(), &pods, &statuses, freshness)
 }
 
 fn verdict(census: &Census) -> &'static str {
-    match census.may_go("demo-v0") {
+    match census.may_stop("demo-v0") {
         Verdict::Safe => "Safe",
-        Verdict::NotNow(reason) if reason.word == "PowersContradict" => "PowersContradict",
+        Verdict::NotNow(reason) if reason.code == "PowersContradict" => "PowersContradict",
         Verdict::NotNow(_) => "NotNow",
         Verdict::Never(_) => "Never",
     }
 }
 
 #[test]
-fn one_of_four_may_go_if_the_other_three_are_in_sync() {
-    let all: Vec<ReportedStatus> = (0..4).map(|_| says(1, 4, 9)).collect();
+fn one_of_four_may_stop_if_the_other_three_are_in_sync() {
+    let all: Vec<ReportedStatus> = (0..4).map(|_| reporting(1, 4, 9)).collect();
     assert_eq!(verdict(&census(all.clone(), Freshness::Polled)), "Safe");
-    let silent = ReportedStatus::Unknown("no answer".to_owned());
+    let silent = ReportedStatus::Unknown("no response".to_owned());
     let mut one_silent = all.clone();
     one_silent[2] = silent.clone();
     assert_eq!(verdict(&census(one_silent, Freshness::Polled)), "NotNow");
@@ -49,22 +51,23 @@ fn one_of_four_may_go_if_the_other_three_are_in_sync() {
     let mut candidate_silent = all;
     candidate_silent[0] = silent;
     let taken = census(candidate_silent, Freshness::Polled);
-    assert_eq!((verdict(&taken), taken.standing("demo-v0")), ("Safe", Standing::Unknown));
+    assert_eq!((verdict(&taken), taken.voting_state("demo-v0")), ("Safe", VotingState::Unknown));
 }
 
 #[test]
 fn a_replaced_node_has_no_power() {
-    let mut said: Vec<ReportedStatus> = (0..5).map(|_| says(1, 4, 9)).collect();
-    said[4] = ReportedStatus::Unknown("its host is lost".to_owned());
+    let mut polled: Vec<ReportedStatus> = (0..5).map(|_| reporting(1, 4, 9)).collect();
+    polled[4] = ReportedStatus::Unknown("its host is lost".to_owned());
     let mut nodes: Vec<BizraNode> = (0..5).map(node).collect();
     let replaced = json!({"type": "Replaced", "status": "True", "reason": "HostLost", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     let taken = |conditions: serde_json::Value, nodes: &mut Vec<BizraNode>| {
         let status = json!({"power": "1", "conditions": conditions});
         nodes[4].status = Some(serde_json::from_value(status).unwrap());
         let pods: Vec<Pod> = (0..5).map(running).collect();
-        let words =
-            (0..).zip(said.clone()).map(|(ordinal, word): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), word));
-        Census::take(None, &nodes.iter().collect::<Vec<_>>(), &pods, &words.collect(), Freshness::Polled)
+        let statuses = (0..)
+            .zip(polled.clone())
+            .map(|(ordinal, reported): (i32, ReportedStatus)| (format!("demo-v{ordinal}"), reported));
+        Census::take(None, &nodes.iter().collect::<Vec<_>>(), &pods, &statuses.collect(), Freshness::Polled)
     };
     assert_eq!(verdict(&taken(json!([]), &mut nodes)), "PowersContradict");
     assert_eq!(verdict(&taken(json!([replaced]), &mut nodes)), "Safe");
@@ -72,11 +75,11 @@ fn a_replaced_node_has_no_power() {
 
 #[test]
 fn exactly_two_thirds_is_no_quorum_and_a_node_with_a_third_is_never_safe_to_stop() {
-    assert_eq!(verdict(&census((0..3).map(|_| says(1, 3, 9)).collect(), Freshness::Polled)), "Never");
-    let powers = [2, 1, 1, 1].map(|power| says(power, 5, 9)).to_vec();
+    assert_eq!(verdict(&census((0..3).map(|_| reporting(1, 3, 9)).collect(), Freshness::Polled)), "Never");
+    let powers = [2, 1, 1, 1].map(|power| reporting(power, 5, 9)).to_vec();
     assert_eq!(verdict(&census(powers, Freshness::Polled)), "Never");
     // External validators, which the operator cannot query, count as not in sync.
-    assert_eq!(verdict(&census((0..4).map(|_| says(1, 5, 9)).collect(), Freshness::Polled)), "NotNow");
+    assert_eq!(verdict(&census((0..4).map(|_| reporting(1, 5, 9)).collect(), Freshness::Polled)), "NotNow");
 }
 
 #[test]
@@ -85,30 +88,30 @@ fn a_false_power_report_can_only_block_a_change() {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let map = genesis_map(&reports);
     let genesis = Genesis::parse(map.data.unwrap()["genesis.json"].as_bytes()).unwrap();
-    let boaster = [says(1, 4, 9), says(3, 4, 9), ReportedStatus::Unasked, ReportedStatus::Unasked].to_vec();
-    assert_eq!(verdict(&census_with(Some(&genesis), boaster, Freshness::Polled)), "PowersContradict");
-    let boaster = [says(1, 4, 9), says(9, 4, 9), says(1, 4, 9), says(1, 4, 9)].to_vec();
-    assert_eq!(verdict(&census(boaster, Freshness::Polled)), "PowersContradict");
+    let inflated = [reporting(1, 4, 9), reporting(3, 4, 9), ReportedStatus::Unasked, ReportedStatus::Unasked].to_vec();
+    assert_eq!(verdict(&census_with(Some(&genesis), inflated, Freshness::Polled)), "PowersContradict");
+    let inflated = [reporting(1, 4, 9), reporting(9, 4, 9), reporting(1, 4, 9), reporting(1, 4, 9)].to_vec();
+    assert_eq!(verdict(&census(inflated, Freshness::Polled)), "PowersContradict");
 }
 
 #[test]
 fn a_lagging_node_is_not_in_sync_and_one_node_cannot_make_others_appear_to_lag() {
-    let late = [says(1, 4, 1000), says(1, 4, 1000), says(1, 4, 1000), says(1, 4, 5)].to_vec();
+    let late = [reporting(1, 4, 1000), reporting(1, 4, 1000), reporting(1, 4, 1000), reporting(1, 4, 5)].to_vec();
     assert_eq!(verdict(&census(late.clone(), Freshness::Live)), "NotNow");
     assert_eq!(verdict(&census(late, Freshness::Polled)), "Safe");
-    let liar = [says(1, 4, 10), says(1, 4, 10), says(1, 4, 10), says(1, 4, u64::MAX)].to_vec();
-    assert_eq!(verdict(&census(liar, Freshness::Live)), "Safe");
+    let byzantine = [reporting(1, 4, 10), reporting(1, 4, 10), reporting(1, 4, 10), reporting(1, 4, u64::MAX)].to_vec();
+    assert_eq!(verdict(&census(byzantine, Freshness::Live)), "Safe");
 }
 
 #[test]
 fn a_stopped_node_may_go_regardless_of_the_others() {
-    let silent = || ReportedStatus::Unknown("no answer".to_owned());
+    let silent = || ReportedStatus::Unknown("no response".to_owned());
     let nodes: Vec<BizraNode> = (0..4).map(node).collect();
     let pods = [pod_of(0, None), running(1), running(2), running(3)];
-    let words = (0..4).map(|ordinal| (format!("demo-v{ordinal}"), silent())).collect();
-    let census = Census::take(None, &nodes.iter().collect::<Vec<_>>(), &pods, &words, Freshness::Polled);
-    assert_eq!((verdict(&census), census.standing("demo-v0")), ("Safe", Standing::NotVoting));
-    assert_eq!(census.standing("demo-v1"), Standing::Unknown);
+    let statuses = (0..4).map(|ordinal| (format!("demo-v{ordinal}"), silent())).collect();
+    let census = Census::take(None, &nodes.iter().collect::<Vec<_>>(), &pods, &statuses, Freshness::Polled);
+    assert_eq!((verdict(&census), census.voting_state("demo-v0")), ("Safe", VotingState::NotVoting));
+    assert_eq!(census.voting_state("demo-v1"), VotingState::Unknown);
 }
 
 #[test]
@@ -126,23 +129,23 @@ fn an_accepted_quorum_loss_covers_only_this_node() {
 
 #[test]
 fn a_node_stops_voting_once_its_fence_is_requested_and_reported() {
-    let mut said = says(1, 4, 9);
-    if let ReportedStatus::Status(said) = &mut said {
-        said.set_signing_state(SigningState::Fenced);
+    let mut polled = reporting(1, 4, 9);
+    if let ReportedStatus::Status(polled) = &mut polled {
+        polled.set_signing_state(SigningState::Fenced);
     }
     let mut node = node(0);
-    let standing = |node: &BizraNode, said: &ReportedStatus| standing(node, Some(&running(0)), Some(said));
-    assert_eq!(standing(&node, &said), Standing::Unknown, "an unfence may be in progress");
+    let voting_state = |node: &BizraNode, polled: &ReportedStatus| voting_state(node, Some(&running(0)), Some(polled));
+    assert_eq!(voting_state(&node, &polled), VotingState::Unknown, "an unfence may be in progress");
     node.spec.signing = Signing::Fenced;
-    assert_eq!(standing(&node, &said), Standing::NotVoting);
-    assert_eq!(standing(&node, &says(1, 4, 9)), Standing::InSync, "a fence may be in progress");
+    assert_eq!(voting_state(&node, &polled), VotingState::NotVoting);
+    assert_eq!(voting_state(&node, &reporting(1, 4, 9)), VotingState::InSync, "a fence may be in progress");
 }
 
 #[test]
 fn no_other_node_may_go_while_one_of_four_is_fenced() {
-    let mut said: Vec<ReportedStatus> = (0..4).map(|_| says(1, 4, 9)).collect();
-    if let ReportedStatus::Status(said) = &mut said[3] {
-        said.set_signing_state(SigningState::Fenced);
+    let mut polled: Vec<ReportedStatus> = (0..4).map(|_| reporting(1, 4, 9)).collect();
+    if let ReportedStatus::Status(polled) = &mut polled[3] {
+        polled.set_signing_state(SigningState::Fenced);
     }
-    assert_eq!(verdict(&census(said, Freshness::Polled)), "NotNow");
+    assert_eq!(verdict(&census(polled, Freshness::Polled)), "NotNow");
 }

@@ -64,23 +64,23 @@ fn total_power(voters: &[LedgerNode]) -> u64 {
 /// at that height is final.
 fn witnesses(mut voters: Vec<LedgerNode>) -> Result<(u64, Vec<LedgerNode>), LedgerError> {
     voters.retain(|voter| voter.power > 0 && voter.height > 0);
-    let told = voters.iter().map(|voter| (voter.height, voter.power.into()));
-    let height = reached(told, total_power(&voters).into()).ok_or(LedgerError::TooFew)?;
+    let heights = voters.iter().map(|voter| (voter.height, voter.power.into()));
+    let height = reached(heights, total_power(&voters).into()).ok_or(LedgerError::TooFew)?;
     voters.retain(|voter| voter.height >= height);
     Ok((height, voters))
 }
 
 /// The response on which more than a third of the power agrees.
-fn agreed<T: PartialEq>(answers: Vec<(u64, T)>, total: u64) -> Result<T, LedgerError> {
+fn agreed<T: PartialEq>(responses: Vec<(u64, T)>, total: u64) -> Result<T, LedgerError> {
     let mut counted: Vec<(u128, T)> = Vec::new();
-    for (power, answer) in answers {
-        match counted.iter_mut().find(|(_, known)| *known == answer) {
+    for (power, response) in responses {
+        match counted.iter_mut().find(|(_, known)| *known == response) {
             Some((sum, _)) => *sum += u128::from(power),
-            None => counted.push((power.into(), answer)),
+            None => counted.push((power.into(), response)),
         }
     }
     let found = counted.into_iter().find(|(power, _)| 3 * power > u128::from(total));
-    found.map(|(_, answer)| answer).ok_or(LedgerError::NoAgreement)
+    found.map(|(_, response)| response).ok_or(LedgerError::NoAgreement)
 }
 
 impl Ledger {
@@ -93,36 +93,36 @@ impl Ledger {
     pub async fn owner(&self, owner: Address, transaction: Option<TransactionId>) -> Result<OwnerView, LedgerError> {
         let (height, voters) = witnesses(self.voters.clone())?;
         let total = total_power(&voters);
-        let mut asked: FuturesUnordered<_> = voters
+        let mut requests: FuturesUnordered<_> = voters
             .into_iter()
             .map(|voter| async move {
-                let answer =
-                    tokio::time::timeout(REQUEST_TIMEOUT, ask(voter.channel, owner, transaction, height)).await;
-                answer.ok()?.ok().map(|answer| (voter.power, answer))
+                let response =
+                    tokio::time::timeout(REQUEST_TIMEOUT, query_owner(voter.channel, owner, transaction, height)).await;
+                response.ok()?.ok().map(|response| (voter.power, response))
             })
             .collect();
-        let mut answers = Vec::new();
-        while let Some(answer) = asked.next().await {
-            answers.extend(answer);
+        let mut responses = Vec::new();
+        while let Some(response) = requests.next().await {
+            responses.extend(response);
         }
-        agreed(answers, total)
+        agreed(responses, total)
     }
 
     /// Submits a signed transaction to every available node. Use [`Self::owner`] to find out whether it was applied.
     pub async fn submit(&self, transaction: &[u8]) {
-        let mut handed: FuturesUnordered<_> = self
+        let mut submissions: FuturesUnordered<_> = self
             .voters
             .iter()
             .map(|voter| async move {
                 let request = SubmitRequest { transactions: vec![transaction.to_vec().into()] };
                 let mut client = LedgerClient::new(voter.channel.clone());
-                let answer = tokio::time::timeout(REQUEST_TIMEOUT, client.submit(request)).await;
-                (voter.name.as_str(), answer)
+                let response = tokio::time::timeout(REQUEST_TIMEOUT, client.submit(request)).await;
+                (voter.name.as_str(), response)
             })
             .collect();
-        while let Some((node, answer)) = handed.next().await {
-            let rejection = match answer {
-                Ok(Ok(answer)) => answer.into_inner().admissions.into_iter().map(|one| one.rejection).collect(),
+        while let Some((node, response)) = submissions.next().await {
+            let rejection = match response {
+                Ok(Ok(response)) => response.into_inner().admissions.into_iter().map(|one| one.rejection).collect(),
                 Ok(Err(status)) => status.message().to_owned(),
                 Err(_) => "no response".to_owned(),
             };
@@ -133,7 +133,7 @@ impl Ledger {
     }
 }
 
-async fn ask(
+async fn query_owner(
     channel: Channel,
     owner: Address,
     transaction: Option<TransactionId>,
@@ -167,18 +167,19 @@ async fn ask(
 pub async fn prove_key(node: &str, channel: Channel, owner: Address) -> Result<KeyProof, LedgerError> {
     let refused = |why: String| LedgerError::NoProof { node: node.to_owned(), why };
     let mut client = AdminClient::new(channel);
-    let asked = client.prove_key(ProveKeyRequest { owner: owner.0.to_vec() });
-    let answer = tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| refused("no response".to_owned()))?;
-    let answer = answer.map_err(|status| refused(status.message().to_owned()))?.into_inner();
-    read_proof(answer).filter(|proof| proof.is_valid(owner)).ok_or_else(|| refused("the proof is invalid".to_owned()))
+    let requests = client.prove_key(ProveKeyRequest { owner: owner.0.to_vec() });
+    let response =
+        tokio::time::timeout(REQUEST_TIMEOUT, requests).await.map_err(|_| refused("no response".to_owned()))?;
+    let response = response.map_err(|status| refused(status.message().to_owned()))?.into_inner();
+    read_proof(response).filter(|proof| proof.is_valid(owner)).ok_or_else(|| refused("the proof is invalid".to_owned()))
 }
 
-fn read_proof(answer: v1::ProveKeyResponse) -> Option<KeyProof> {
+fn read_proof(response: v1::ProveKeyResponse) -> Option<KeyProof> {
     Some(KeyProof {
-        public_key: answer.public_key.try_into().ok()?,
-        height: answer.height,
-        block: Digest(answer.block.try_into().ok()?),
-        signature: Signature(answer.signature.try_into().ok()?),
+        public_key: response.public_key.try_into().ok()?,
+        height: response.height,
+        block: Digest(response.block.try_into().ok()?),
+        signature: Signature(response.signature.try_into().ok()?),
     })
 }
 
@@ -198,7 +199,7 @@ mod tests {
     async fn the_height_is_one_that_more_than_a_third_has_finalized() {
         let chosen = |voters: &[(u64, u64)]| {
             let voters = voters.iter().map(|&(power, height)| voter(power, height)).collect();
-            witnesses(voters).map(|(height, who)| (height, who.len()))
+            witnesses(voters).map(|(height, nodes)| (height, nodes.len()))
         };
         assert_eq!(chosen(&[(1, 9), (1, 8), (1, 7), (1, 6)]), Ok((8, 2)));
         assert_eq!(chosen(&[(1, 9), (1, 8), (1, 8)]), Ok((8, 3)));
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn one_liar_convinces_nobody() {
+    fn one_byzantine_node_cannot_decide_the_result() {
         assert_eq!(agreed(vec![(1, "lie"), (1, "truth"), (1, "truth")], 4), Ok("truth"));
         assert_eq!(agreed(vec![(1, "lie"), (1, "truth")], 4), Err(LedgerError::NoAgreement));
         assert_eq!(agreed(vec![(2, "truth")], 4), Ok("truth"));

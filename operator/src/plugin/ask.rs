@@ -23,7 +23,7 @@ use tokio::io::DuplexStream;
 
 use super::{
     NodeMetrics,
-    judge::{NetworkHealth, Node, Operator, judge},
+    judge::{NetworkHealth, Node, Operator, evaluate},
 };
 use crate::{
     api::{BizraNode, Network},
@@ -58,9 +58,12 @@ pub async fn ask(
 }
 
 /// Returns the status of one network.
-pub(super) async fn picture(client: &Client, (namespace, name): (&str, &str)) -> Result<NetworkHealth, QueryError> {
-    let pictures = ask(client, Some(namespace), Some(name)).await?;
-    pictures.into_iter().next().ok_or_else(|| QueryError::None(name.to_owned()))
+pub(super) async fn network_health(
+    client: &Client,
+    (namespace, name): (&str, &str),
+) -> Result<NetworkHealth, QueryError> {
+    let statuses = ask(client, Some(namespace), Some(name)).await?;
+    statuses.into_iter().next().ok_or_else(|| QueryError::None(name.to_owned()))
 }
 
 /// Returns the selected networks (at least one) and all nodes in the same namespaces.
@@ -98,18 +101,18 @@ where
 
 /// Selects the nodes that belong to the network.
 pub(super) fn nodes_of<'a>(network: &'a Network, nodes: &'a [BizraNode]) -> impl Iterator<Item = &'a BizraNode> {
-    let is_its = |node: &&BizraNode| {
+    let is_own = |node: &&BizraNode| {
         Some(&node.spec.network_ref.name) == network.metadata.name.as_ref() && node.namespace() == network.namespace()
     };
-    nodes.iter().filter(is_its)
+    nodes.iter().filter(is_own)
 }
 
 async fn network_status(client: &Client, network: &Network, nodes: &[BizraNode]) -> NetworkHealth {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &network.namespace().unwrap_or_default());
-    let asked = nodes_of(network, nodes)
+    let queries = nodes_of(network, nodes)
         .map(async |object| Node { object: object.clone(), samples: samples(&pods, &object.name_any()).await });
-    let (nodes, operator) = futures::join!(join_all(asked), operator(client, network));
-    judge(network, &nodes, &operator)
+    let (nodes, operator) = futures::join!(join_all(queries), operator(client, network));
+    evaluate(network, &nodes, &operator)
 }
 
 /// Determines whether an operator currently manages the network.
@@ -121,16 +124,18 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     let lease = match leases.get_opt(LEASE).await {
         Ok(lease) => lease.and_then(|lease| lease.spec),
         Err(error) => {
-            return Operator::Unknown(brief(&error, &format!("read leases in namespace {namespace}")));
+            return Operator::Unknown(describe_error(&error, &format!("read leases in namespace {namespace}")));
         }
     };
     // A single replica may run without leader election.
     let Some(lease) = lease else { return Operator::Unknown(format!("there is no lease in namespace {namespace}")) };
-    let silent = lease.renew_time.map_or(i64::MAX, |at| Timestamp::now().as_second() - at.0.as_second());
-    if silent > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
+    let idle_seconds = lease.renew_time.map_or(i64::MAX, |at| Timestamp::now().as_second() - at.0.as_second());
+    if idle_seconds > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
         || lease.holder_identity.is_none_or(|holder| holder.is_empty())
     {
-        return Operator::Absent(format!("no replica has held the lease in namespace {namespace} for {silent} s"));
+        return Operator::Absent(format!(
+            "no replica has held the lease in namespace {namespace} for {idle_seconds} s"
+        ));
     }
     Operator::Leading
 }
@@ -149,16 +154,16 @@ pub(super) async fn sample(pods: &Api<Pod>, name: &str) -> Result<NodeMetrics, S
 
 /// Fetches the metrics of a node as text.
 pub(super) async fn fetch_metrics(pods: &Api<Pod>, name: &str) -> Result<String, String> {
-    let asking = async {
+    let request = async {
         let port = bizra_proto::port::MONITORING;
         let mut forwarder = pods.portforward(name, &[port]).await.map_err(|error| match code(&error) {
             404 => "there is no pod".to_owned(),
-            _ => brief(&error, "forward ports of pods"),
+            _ => describe_error(&error, "forward ports of pods"),
         })?;
         let stream = forwarder.take_stream(port).ok_or("its port cannot be forwarded")?;
         metrics(stream).await.map_err(|error| format!("its metrics cannot be read: {error}"))
     };
-    tokio::time::timeout(REQUEST_TIMEOUT, asking).await.unwrap_or_else(|_| Err("it does not respond".to_owned()))
+    tokio::time::timeout(REQUEST_TIMEOUT, request).await.unwrap_or_else(|_| Err("it does not respond".to_owned()))
 }
 
 /// Requests `/metrics` over the stream.
@@ -182,7 +187,7 @@ pub(super) fn message(error: &kube::Error) -> String {
 }
 
 /// Describes an error for the user. `what` is the attempted action.
-pub(super) fn brief(error: &kube::Error, what: &str) -> String {
+pub(super) fn describe_error(error: &kube::Error, what: &str) -> String {
     if matches!(code(error), 401 | 403) { format!("your account has no permission to {what}") } else { message(error) }
 }
 

@@ -9,7 +9,7 @@ const NO_FILES: &str = ":4";
 /// Returns the candidates for the last word. `names` lists networks and nodes, and is called only where a name is
 /// expected.
 pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOnce() -> Vec<String>) -> String {
-    let (begun, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
+    let (prefix, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
     let chosen = before.iter().find_map(|word| command.find_subcommand(word));
     let described = |name: &str, about: Option<String>| format!("{name}\t{}", about.unwrap_or_default());
     let flag = |argument: &Arg| {
@@ -17,7 +17,7 @@ pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOn
         argument.get_long().map(|long| described(&format!("--{long}"), help))
     };
     let all: Vec<String> = match chosen {
-        _ if begun.starts_with('-') => {
+        _ if prefix.starts_with('-') => {
             let own = chosen.into_iter().flat_map(Command::get_arguments);
             own.chain(command.get_arguments()).filter_map(flag).collect()
         }
@@ -30,7 +30,7 @@ pub async fn complete(command: &Command, words: &[String], names: impl AsyncFnOn
                 .collect()
         }
     };
-    let mut lines: Vec<String> = all.into_iter().filter(|candidate| candidate.starts_with(begun)).collect();
+    let mut lines: Vec<String> = all.into_iter().filter(|candidate| candidate.starts_with(prefix)).collect();
     lines.push(NO_FILES.to_owned());
     lines.join("\n") + "\n"
 }

@@ -19,7 +19,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Operator, QueryError,
-    ask::{brief, list, networks, nodes_of, operator},
+    ask::{describe_error, list, networks, nodes_of, operator},
 };
 use crate::{
     api::{BizraNode, GROUP, Network, Reconciliation, ServiceBackends, Signing, condition, definitions},
@@ -73,7 +73,7 @@ pub async fn doctor(client: &Client, namespace: Option<&str>, name: Option<&str>
     let ours = definitions().map_err(kube::Error::SerdeError)?;
     let (classes, hosts, fields) =
         futures::join!(all::<StorageClass>(client), all::<Host>(client), unknown_fields(client, &ours));
-    let fields = fields.map_err(|error| brief(&error, "read the OpenAPI schema"));
+    let fields = fields.map_err(|error| describe_error(&error, "read the OpenAPI schema"));
     let mut findings = Vec::new();
     for network in networks {
         let namespace = network.namespace().unwrap_or_default();
@@ -104,7 +104,7 @@ where
     K: Resource<Scope = ClusterResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
 {
     let listed = Api::<K>::all(client.clone()).list(&ListParams::default()).await;
-    listed.map(|list| list.items).map_err(|error| brief(&error, &format!("list {}", K::plural(&()))))
+    listed.map(|list| list.items).map_err(|error| describe_error(&error, &format!("list {}", K::plural(&()))))
 }
 
 async fn in_namespace<K>(client: &Client, namespace: &str) -> Result<Vec<K>, String>
@@ -112,38 +112,38 @@ where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
 {
     let listed = list::<K>(client, Some(namespace)).await;
-    listed.map_err(|error| brief(&error, &format!("list {} in namespace {namespace}", K::plural(&()))))
+    listed.map_err(|error| describe_error(&error, &format!("list {} in namespace {namespace}", K::plural(&()))))
 }
 
 /// Runs all checks on the observed objects.
-pub fn examine(seen: &Observed) -> Findings {
-    let mut mistakes = spec_findings(seen);
+pub fn examine(observed: &Observed) -> Findings {
+    let mut mistakes = spec_findings(observed);
     let mut not_seen = Vec::new();
-    match &seen.operator {
+    match &observed.operator {
         Operator::Leading => {}
         Operator::Absent(why) => mistakes.push(format!("no operator is active: {why}; install or repair it")),
         Operator::Unknown(why) => not_seen.push(format!("operator status: {why}")),
     }
-    let mut look = |what: &str, found: Result<Vec<String>, String>| match found {
+    let mut record = |what: &str, found: Result<Vec<String>, String>| match found {
         Ok(found) => mistakes.extend(found),
         Err(why) => not_seen.push(format!("{what}: {why}")),
     };
-    look("definitions", seen.unknown_fields.clone().map(|fields| old_definitions(&fields)));
-    look("images", seen.pods.as_deref().map_err(ToOwned::to_owned).map(floating_images));
-    look("volumes", seen.classes.as_deref().map_err(ToOwned::to_owned).map(|classes| volumes(seen, classes)));
-    look("hosts", cordoned_hosts(seen));
-    look("disruption budgets", second_budgets(seen));
+    record("definitions", observed.unknown_fields.clone().map(|fields| outdated_crds(&fields)));
+    record("images", observed.pods.as_deref().map_err(ToOwned::to_owned).map(floating_images));
+    record("volumes", observed.classes.as_deref().map_err(ToOwned::to_owned).map(|classes| volumes(observed, classes)));
+    record("hosts", cordoned_hosts(observed));
+    record("disruption budgets", second_budgets(observed));
     Findings {
-        network: format!("{}/{}", seen.network.namespace().unwrap_or_default(), seen.network.name_any()),
+        network: format!("{}/{}", observed.network.namespace().unwrap_or_default(), observed.network.name_any()),
         mistakes,
         not_seen,
     }
 }
 
 /// Checks the specs of the network and its nodes.
-fn spec_findings(seen: &Observed) -> Vec<String> {
-    let (spec, mut found) = (&seen.network.spec, Vec::new());
-    let status = seen.network.status.clone().unwrap_or_default();
+fn spec_findings(observed: &Observed) -> Vec<String> {
+    let (spec, mut found) = (&observed.network.spec, Vec::new());
+    let status = observed.network.status.clone().unwrap_or_default();
     if spec.reconciliation == Reconciliation::Paused {
         found.push(
             "spec.reconciliation is Paused: nodes are not repaired, and certificates are not renewed; set it to Active"
@@ -163,7 +163,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     }
     let is_full_node =
         |node: &BizraNode| pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
-    if spec.service.backends == ServiceBackends::FullNodes && !seen.nodes.iter().any(is_full_node) {
+    if spec.service.backends == ServiceBackends::FullNodes && !observed.nodes.iter().any(is_full_node) {
         found.push(
             "spec.service.backends is FullNodes, but there are no full nodes to serve clients; create a NodePool"
                 .to_owned(),
@@ -174,7 +174,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     {
         found.push(condition.message.clone());
     }
-    for node in &seen.nodes {
+    for node in &observed.nodes {
         let name = node.name_any();
         if node.spec.reconciliation == Reconciliation::Paused {
             found.push(format!("spec.reconciliation of {name} is Paused: it is not repaired; set it to Active"));
@@ -185,7 +185,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
             ));
         }
     }
-    let versions: BTreeSet<&str> = seen
+    let versions: BTreeSet<&str> = observed
         .nodes
         .iter()
         .filter(|node| !is_full_node(node))
@@ -200,7 +200,7 @@ fn spec_findings(seen: &Observed) -> Vec<String> {
     found
 }
 
-fn old_definitions(fields: &[String]) -> Vec<String> {
+fn outdated_crds(fields: &[String]) -> Vec<String> {
     if fields.is_empty() {
         return Vec::new();
     }
@@ -218,13 +218,13 @@ fn floating_images(pods: &[Pod]) -> Vec<String> {
         let last = image.rsplit('/').next().unwrap_or_default();
         !last.contains('@') && last.split_once(':').is_none_or(|(_, tag)| tag == "latest")
     };
-    let tell = |image| format!("the image {image} may change at the next restart; specify a version or a digest");
-    images.into_iter().filter(is_floating).map(tell).collect()
+    let finding = |image| format!("the image {image} may change at the next restart; specify a version or a digest");
+    images.into_iter().filter(is_floating).map(finding).collect()
 }
 
 /// Checks that volumes can be provisioned and expanded.
-fn volumes(seen: &Observed, classes: &[StorageClass]) -> Vec<String> {
-    let storage = &seen.network.spec.template.storage;
+fn volumes(observed: &Observed, classes: &[StorageClass]) -> Vec<String> {
+    let storage = &observed.network.spec.template.storage;
     let is_default = |class: &StorageClass| class.annotations().get(DEFAULT_CLASS).is_some_and(|value| value == "true");
     let class = classes.iter().find(|class| match &storage.class_name {
         Some(name) => class.name_any() == *name,
@@ -241,7 +241,7 @@ fn volumes(seen: &Observed, classes: &[StorageClass]) -> Vec<String> {
                 "there is no storage class {name}: new volumes cannot be provisioned; set spec.storage.className"
             )]
         }
-        (None, None) if !seen.nodes.iter().all(has_volume) => {
+        (None, None) if !observed.nodes.iter().all(has_volume) => {
             vec!["the cluster has no default storage class; name one in spec.storage.className".to_owned()]
         }
         _ => Vec::new(),
@@ -249,10 +249,10 @@ fn volumes(seen: &Observed, classes: &[StorageClass]) -> Vec<String> {
 }
 
 /// Finds cordoned hosts, on which the pod of a node could not be recreated.
-fn cordoned_hosts(seen: &Observed) -> Result<Vec<String>, String> {
-    let (pods, hosts) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.hosts.as_ref().map_err(Clone::clone)?);
+fn cordoned_hosts(observed: &Observed) -> Result<Vec<String>, String> {
+    let (pods, hosts) = (observed.pods.as_ref().map_err(Clone::clone)?, observed.hosts.as_ref().map_err(Clone::clone)?);
     let is_cordoned = |host: &&Host| host.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
-    let tell = |host: &Host| {
+    let finding = |host: &Host| {
         let name = host.name_any();
         let here: Vec<String> = pods.iter().filter(|pod| hosts::host(pod) == name).map(ResourceExt::name_any).collect();
         (!here.is_empty()).then(|| {
@@ -262,13 +262,14 @@ fn cordoned_hosts(seen: &Observed) -> Result<Vec<String>, String> {
             )
         })
     };
-    Ok(hosts.iter().filter(is_cordoned).filter_map(tell).collect())
+    Ok(hosts.iter().filter(is_cordoned).filter_map(finding).collect())
 }
 
 /// Finds pods that a second disruption budget covers. Kubernetes does not evict such pods, which blocks drains and
 /// rolling updates.
-fn second_budgets(seen: &Observed) -> Result<Vec<String>, String> {
-    let (pods, budgets) = (seen.pods.as_ref().map_err(Clone::clone)?, seen.budgets.as_ref().map_err(Clone::clone)?);
+fn second_budgets(observed: &Observed) -> Result<Vec<String>, String> {
+    let (pods, budgets) =
+        (observed.pods.as_ref().map_err(Clone::clone)?, observed.budgets.as_ref().map_err(Clone::clone)?);
     let is_ours = |budget: &PodDisruptionBudget| {
         budget.metadata.owner_references.iter().flatten().any(|owner| owner.api_version.starts_with(GROUP))
     };

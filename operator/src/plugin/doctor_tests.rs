@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{controllers::fixtures, resources::budget};
 
-type Plant = fn(&mut Observed);
+type Inject = fn(&mut Observed);
 
 fn class(name: &str, can_grow: bool) -> StorageClass {
     let metadata = json!({"name": name, "annotations": {DEFAULT_CLASS: "true"}});
@@ -48,55 +48,59 @@ fn healthy() -> Observed {
 #[test]
 fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
     assert_eq!(examine(&healthy()), Findings { network: "default/demo".to_owned(), ..Findings::default() });
-    let planted: [(&str, Plant); 15] = [
-        ("no operator", |seen| seen.operator = Operator::Absent("it is gone".to_owned())),
-        ("drop Network.retention", |seen| seen.unknown_fields = Ok(vec!["Network.retention".to_owned()])),
-        ("certificates are not renewed", |seen| seen.network.spec.reconciliation = Reconciliation::Paused),
-        ("demo-v2 is Paused", |seen| seen.nodes[2].spec.reconciliation = Reconciliation::Paused),
-        ("demo-v1 is fenced", |seen| seen.nodes[1].spec.signing = Signing::Fenced),
-        ("stop the chain", |seen| seen.network.spec.allow_quorum_loss_for = Some("0123456789abcdef".to_owned())),
-        ("limits.cpu", |seen| {
-            let resources = json!({"limits": {"cpu": "1"}});
-            seen.network.spec.template.resources = Some(serde_json::from_value(resources).unwrap());
+    let cases: [(&str, Inject); 15] = [
+        ("no operator", |observed| observed.operator = Operator::Absent("it is gone".to_owned())),
+        ("drop Network.retention", |observed| observed.unknown_fields = Ok(vec!["Network.retention".to_owned()])),
+        ("certificates are not renewed", |observed| observed.network.spec.reconciliation = Reconciliation::Paused),
+        ("demo-v2 is Paused", |observed| observed.nodes[2].spec.reconciliation = Reconciliation::Paused),
+        ("demo-v1 is fenced", |observed| observed.nodes[1].spec.signing = Signing::Fenced),
+        ("stop the chain", |observed| {
+            observed.network.spec.allow_quorum_loss_for = Some("0123456789abcdef".to_owned())
         }),
-        ("create a NodePool", |seen| seen.network.spec.service.backends = ServiceBackends::FullNodes),
-        ("one host has it all", |seen| {
-            let status = seen.network.status.as_mut().unwrap();
+        ("limits.cpu", |observed| {
+            let resources = json!({"limits": {"cpu": "1"}});
+            observed.network.spec.template.resources = Some(serde_json::from_value(resources).unwrap());
+        }),
+        ("create a NodePool", |observed| observed.network.spec.service.backends = ServiceBackends::FullNodes),
+        ("one host has it all", |observed| {
+            let status = observed.network.status.as_mut().unwrap();
             status.conditions = conditions(&[("PowerConcentrated", "one host has it all")]);
         }),
-        ("1.0.0, 1.1.0", |seen| seen.nodes[3].status.as_mut().unwrap().version = Some("1.1.0".to_owned())),
-        ("registry:5000/bizra may change", |seen| {
-            let pod = &mut seen.pods.as_mut().unwrap()[0];
+        ("1.0.0, 1.1.0", |observed| observed.nodes[3].status.as_mut().unwrap().version = Some("1.1.0".to_owned())),
+        ("registry:5000/bizra may change", |observed| {
+            let pod = &mut observed.pods.as_mut().unwrap()[0];
             pod.spec.as_mut().unwrap().containers[0].image = Some("registry:5000/bizra".to_owned());
         }),
-        ("storage class fast cannot", |seen| {
+        ("storage class fast cannot", |observed| {
             let grow = json!({"limit": "1Ti"});
-            seen.network.spec.template.storage.auto_grow = Some(serde_json::from_value(grow).unwrap());
-            seen.classes = Ok(vec![class("fast", false)]);
+            observed.network.spec.template.storage.auto_grow = Some(serde_json::from_value(grow).unwrap());
+            observed.classes = Ok(vec![class("fast", false)]);
         }),
-        ("no storage class slow", |seen| seen.network.spec.template.storage.class_name = Some("slow".to_owned())),
-        ("host-2 is cordoned, so demo-v2", |seen| {
-            seen.hosts.as_mut().unwrap()[2].spec.as_mut().unwrap().unschedulable = Some(true);
+        ("no storage class slow", |observed| {
+            observed.network.spec.template.storage.class_name = Some("slow".to_owned())
         }),
-        ("PodDisruptionBudget mine", |seen| {
+        ("host-2 is cordoned, so demo-v2", |observed| {
+            observed.hosts.as_mut().unwrap()[2].spec.as_mut().unwrap().unschedulable = Some(true);
+        }),
+        ("PodDisruptionBudget mine", |observed| {
             let selector = json!({"matchExpressions": [{"key": labels::NETWORK, "operator": "Exists"}]});
             let budget = json!({"metadata": {"name": "mine"}, "spec": {"selector": selector}});
-            seen.budgets.as_mut().unwrap().push(serde_json::from_value(budget).unwrap());
+            observed.budgets.as_mut().unwrap().push(serde_json::from_value(budget).unwrap());
         }),
     ];
-    for (words, plant) in planted {
-        let mut seen = healthy();
-        plant(&mut seen);
-        let found = examine(&seen).mistakes;
-        assert!(found.len() == 1 && found[0].contains(words), "{words}: {found:?}");
+    for (expected, inject) in cases {
+        let mut observed = healthy();
+        inject(&mut observed);
+        let found = examine(&observed).mistakes;
+        assert!(found.len() == 1 && found[0].contains(expected), "{expected}: {found:?}");
     }
 }
 
 #[test]
 fn a_skipped_check_is_reported_but_is_not_a_finding() {
-    let refused = || "your account has no right to list it".to_owned();
-    let blind = Observed { hosts: Err(refused()), pods: Err(refused()), ..healthy() };
-    let findings = examine(&blind);
+    let refused = || "your account has no permission to list it".to_owned();
+    let restricted = Observed { hosts: Err(refused()), pods: Err(refused()), ..healthy() };
+    let findings = examine(&restricted);
     assert_eq!(findings.mistakes, Vec::<String>::new());
     assert_eq!(findings.not_seen.len(), 3, "images, hosts, budgets: {findings:?}");
     assert!(findings.show().starts_with("default/demo: no findings\n? not checked: images: your account"));

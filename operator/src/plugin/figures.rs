@@ -46,11 +46,11 @@ fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 impl NodeMetrics {
     /// Parses the Prometheus text format. Returns `None` if the metrics are not from a node.
     pub fn parse(text: &str) -> Option<Self> {
-        let figure =
+        let raw_value =
             |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map(str::trim);
-        let value = |name: &str| figure(name)?.parse::<f64>().ok();
-        let whole = |name: &str| figure(name)?.parse::<u64>().ok();
-        let labelled = |name: &str| {
+        let value = |name: &str| raw_value(name)?.parse::<f64>().ok();
+        let whole = |name: &str| raw_value(name)?.parse::<u64>().ok();
+        let labeled = |name: &str| {
             text.lines()
                 .find(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with('{') && rest.ends_with(" 1")))
         };
@@ -61,13 +61,13 @@ impl NodeMetrics {
             ready: value("bizra_ready")? > 0.0,
             power: whole("bizra_power"),
             total_power: whole("bizra_total_power"),
-            signing: labelled("bizra_signing_state").and_then(|line| label(line, "state")).map(ToOwned::to_owned),
+            signing: labeled("bizra_signing_state").and_then(|line| label(line, "state")).map(ToOwned::to_owned),
             stalled_seconds: value("bizra_consensus_stalled_seconds_total"),
             certificate_not_after_seconds: whole("bizra_certificate_not_after_seconds")
                 .and_then(|end| i64::try_from(end).ok())
                 .filter(|end| *end > 0),
             volume_used: value("bizra_volume_total_bytes").filter(|total| *total > 0.0).and_then(used),
-            version: labelled("bizra_build_info").and_then(|line| label(line, "version")).map(ToOwned::to_owned),
+            version: labeled("bizra_build_info").and_then(|line| label(line, "version")).map(ToOwned::to_owned),
             view: whole("bizra_view"),
             applied: whole("bizra_ledger_receipts_total{outcome=\"Applied\"}"),
             cpu_seconds: value("process_cpu_seconds_total"),

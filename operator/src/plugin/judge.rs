@@ -71,9 +71,9 @@ pub struct Power {
 }
 
 impl Power {
-    /// Whether a quorum remains if ready validators with power `away` also go down.
-    pub(super) fn is_quorum_without(self, away: u64) -> bool {
-        u128::from(self.ready.saturating_sub(away)) * 3 > u128::from(self.total) * 2
+    /// Whether a quorum remains if ready validators with power `lost` also go down.
+    pub(super) fn is_quorum_without(self, lost: u64) -> bool {
+        u128::from(self.ready.saturating_sub(lost)) * 3 > u128::from(self.total) * 2
     }
 }
 
@@ -98,7 +98,7 @@ pub struct NodeSample {
 }
 
 /// Evaluates the health of a network.
-pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkHealth {
+pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkHealth {
     let metadata = &network.metadata;
     let status = network.status.clone().unwrap_or_default();
     let samples: Vec<&[NodeMetrics; 2]> = nodes.iter().filter_map(|node| node.samples.as_ref().ok()).collect();
@@ -112,15 +112,15 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkH
     let power = power.or_else(|| reported_power(&status.quorum));
     let hibernated = is_true(&status.conditions, condition::HIBERNATED);
     // An isolated node also counts stalled seconds, so the chain has halted only if every node reports a stall.
-    let stands = !samples.is_empty()
+    let is_halted = !samples.is_empty()
         && samples.iter().all(|[before, now]| {
             now.network_height == before.network_height && now.stalled_seconds > before.stalled_seconds
         });
     if hibernated {
         troubles.push("the network is hibernated: spec.activity is Hibernated".to_owned());
-    } else if stands {
-        let who = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
-        troubles.push(format!("THE CHAIN IS HALTED{who}"));
+    } else if is_halted {
+        let detail = power.map_or_else(String::new, |power| format!("; {power}, more than two thirds are needed"));
+        troubles.push(format!("THE CHAIN IS HALTED{detail}"));
         verdict = Verdict::Trouble;
     } else if samples.is_empty() {
         let mut why: Vec<&str> =
@@ -144,8 +144,8 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkH
 
     if !hibernated {
         for node in nodes {
-            if let Some(trouble) = of_node(node, !samples.is_empty()) {
-                troubles.push(trouble);
+            if let Some(problem) = of_node(node, !samples.is_empty()) {
+                troubles.push(problem);
                 verdict = verdict.max(Verdict::Trouble);
             }
         }
@@ -172,7 +172,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkH
         .map(|sample| sample[1].height)
         .max()
         .or(status.height.and_then(|height| u64::try_from(height).ok()));
-    let heard = |node: &Node| NodeSample {
+    let node_sample = |node: &Node| NodeSample {
         name: node.object.metadata.name.clone().unwrap_or_default(),
         says: node.samples.as_ref().ok().map(|[_, now]| now.clone()),
         error: node.samples.as_ref().err().cloned(),
@@ -187,7 +187,7 @@ pub fn judge(network: &Network, nodes: &[Node], operator: &Operator) -> NetworkH
         troubles,
         height,
         power,
-        nodes: nodes.iter().map(heard).collect(),
+        nodes: nodes.iter().map(node_sample).collect(),
     }
 }
 
@@ -198,23 +198,23 @@ fn reported_power(quorum: &QuorumStatus) -> Option<Power> {
 }
 
 /// Describes a node's problem. A failed query alone is reported only if other nodes respond.
-fn of_node(node: &Node, others_answer: bool) -> Option<String> {
+fn of_node(node: &Node, others_respond: bool) -> Option<String> {
     let name = node.object.metadata.name.as_deref().unwrap_or_default();
     let conditions = node.object.status.as_ref().map_or(&[][..], |status| &status.conditions);
-    let said = find(conditions, condition::DEGRADED)
+    let operator_note = find(conditions, condition::DEGRADED)
         .or_else(|| find(conditions, condition::READY).filter(|ready| ready.status != "True"))
         .map(|condition| format!("; the operator reports: {}", condition.message))
         .unwrap_or_default();
     match &node.samples {
-        Err(_) if !others_answer && said.is_empty() => None,
-        Err(error) => Some(format!("{name} cannot be queried: {error}{said}")),
+        Err(_) if !others_respond && operator_note.is_empty() => None,
+        Err(error) => Some(format!("{name} cannot be queried: {error}{operator_note}")),
         Ok([_, now]) if now.signing.as_deref() == Some("Fenced") && now.power != Some(0) => {
-            Some(format!("{name} is fenced and signs nothing{said}"))
+            Some(format!("{name} is fenced and signs nothing{operator_note}"))
         }
         Ok([_, now]) if !now.ready && now.height < now.network_height => {
-            Some(format!("{name} is catching up, at {} of {}{said}", now.height, now.network_height))
+            Some(format!("{name} is catching up, at {} of {}{operator_note}", now.height, now.network_height))
         }
-        Ok([_, now]) if !now.ready => Some(format!("{name} is not in sync, or not able to vote{said}")),
+        Ok([_, now]) if !now.ready => Some(format!("{name} is not in sync, or not able to vote{operator_note}")),
         Ok(_) => None,
     }
 }
@@ -245,15 +245,15 @@ mod tests {
     }
 
     /// Four validators that finalize a block between their two samples, with `change` applied to each.
-    fn picture(change: impl Fn(usize, &mut Node)) -> NetworkHealth {
+    fn health(change: impl Fn(usize, &mut Node)) -> NetworkHealth {
         let mut nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
         nodes.iter_mut().enumerate().for_each(|(index, node)| change(index, node));
-        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
+        evaluate(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
     fn of(index: usize, change: impl Fn(&mut Node)) -> NetworkHealth {
-        picture(|at, node| {
+        health(|at, node| {
             if at == index {
                 change(node);
             }
@@ -262,14 +262,14 @@ mod tests {
 
     #[test]
     fn a_healthy_network_reports_no_problems() {
-        let picture = picture(|_, _| {});
-        assert_eq!((picture.verdict, picture.power), (Verdict::Well, Some(Power { ready: 400, total: 400 })));
+        let health = health(|_, _| {});
+        assert_eq!((health.verdict, health.power), (Verdict::Well, Some(Power { ready: 400, total: 400 })));
         let text = "default/demo: healthy\n\
                     chain demo-1, height 42, power in sync 400 of 400\n\
                     \n\
                     NODE     POWER  READY  HEIGHT  BEHIND  SIGNING  VOLUME  CERTIFICATE\n\
                     demo-v0  100    yes    42      0       Allowed  31 %    60 d\n";
-        assert!(show(&picture, Timestamp::UNIX_EPOCH).starts_with(text), "{}", show(&picture, Timestamp::UNIX_EPOCH));
+        assert!(show(&health, Timestamp::UNIX_EPOCH).starts_with(text), "{}", show(&health, Timestamp::UNIX_EPOCH));
     }
 
     #[test]
@@ -285,14 +285,14 @@ mod tests {
                 (sample.ready, sample.height) = (false, 7);
             }
         });
-        for (picture, why) in [
+        for (health, why) in [
             (gone, "demo-v1 cannot be queried: there is no pod"),
             (fenced, "demo-v1 is fenced and signs nothing"),
             (behind, "demo-v1 is catching up, at 7 of 42"),
         ] {
-            assert_eq!(picture.verdict, Verdict::Trouble);
-            assert!(picture.troubles[0].starts_with("one more validator down stops the chain"), "{picture:?}");
-            assert_eq!(picture.troubles[1], why);
+            assert_eq!(health.verdict, Verdict::Trouble);
+            assert!(health.troubles[0].starts_with("one more validator down stops the chain"), "{health:?}");
+            assert_eq!(health.troubles[1], why);
         }
     }
 
@@ -303,21 +303,21 @@ mod tests {
             (now.height, now.network_height, before.stalled_seconds, now.stalled_seconds) =
                 (41, 41, Some(9.0), Some(10.0));
         };
-        let halted = picture(
-            |index, node| if index < 2 { stall(node) } else { node.samples = Err("it does not answer".to_owned()) },
+        let halted = health(
+            |index, node| if index < 2 { stall(node) } else { node.samples = Err("it does not respond".to_owned()) },
         );
         assert!(halted.troubles[0].starts_with("THE CHAIN IS HALTED; validators with power 200 of 400"), "{halted:?}");
         // A single isolated node.
         let cut_off = of(2, stall);
-        assert!(cut_off.troubles.iter().all(|trouble| !trouble.contains("IS HALTED")), "{cut_off:?}");
+        assert!(cut_off.troubles.iter().all(|problem| !problem.contains("IS HALTED")), "{cut_off:?}");
     }
 
     #[test]
     fn health_is_unknown_if_no_node_responds() {
-        let picture = picture(|_, node| node.samples = Err("you have no right to".to_owned()));
-        assert_eq!((picture.verdict, picture.power, picture.height), (Verdict::Unknown, None, None));
-        assert_eq!(picture.troubles.len(), 1, "once for all nodes: {picture:?}");
-        let text = show(&picture, Timestamp::UNIX_EPOCH);
+        let health = health(|_, node| node.samples = Err("permission denied".to_owned()));
+        assert_eq!((health.verdict, health.power, health.height), (Verdict::Unknown, None, None));
+        assert_eq!(health.troubles.len(), 1, "once for all nodes: {health:?}");
+        let text = show(&health, Timestamp::UNIX_EPOCH);
         assert!(
             text.starts_with("default/demo: UNKNOWN\nchain demo-1, last known height ?, power in sync ?\n"),
             "{text}"
@@ -328,8 +328,8 @@ mod tests {
     fn an_absent_operator_is_a_problem_but_an_unknown_one_is_not() {
         let nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
-        let judged = |operator| judge(&fixtures::network("demo-1"), &nodes, &operator).verdict;
-        assert_eq!(judged(Operator::Absent("it is gone".to_owned())), Verdict::Trouble);
-        assert_eq!(judged(Operator::Unknown("no right".to_owned())), Verdict::Well);
+        let verdict_of = |operator| evaluate(&fixtures::network("demo-1"), &nodes, &operator).verdict;
+        assert_eq!(verdict_of(Operator::Absent("it is gone".to_owned())), Verdict::Trouble);
+        assert_eq!(verdict_of(Operator::Unknown("permission denied".to_owned())), Verdict::Well);
     }
 }

@@ -105,12 +105,12 @@ impl Line {
         let Ok(Value::Object(mut fields)) = serde_json::from_str(&self.text) else {
             return format!("{time} {} {}", self.node, self.text);
         };
-        let mut word = |name: &str| match fields.remove(name) {
+        let mut take_field = |name: &str| match fields.remove(name) {
             Some(Value::String(text)) => text,
             _ => String::new(),
         };
-        let (level, message) = (word("level"), word("message"));
-        let (_, _) = (word("timestamp"), word("target"));
+        let (level, message) = (take_field("level"), take_field("message"));
+        let (_, _) = (take_field("timestamp"), take_field("target"));
         let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), ToOwned::to_owned);
         let rest: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={}", plain(value))).collect();
         format!("{time} {} {level:>5} {message} {}", self.node, rest.join(" ")).trim_end().to_owned()
@@ -134,9 +134,9 @@ mod tests {
 
     #[test]
     fn text_output_is_short_and_json_output_is_complete() {
-        let said = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"a peer is away","peer":"demo-v2","target":"bizra_node::p2p","seconds":3}"#;
-        let line = read("demo-v0", &format!("2026-12-24T10:00:01.50012Z {said}")).unwrap();
-        assert_eq!(line.text(), "10:00:01.500 demo-v0  WARN a peer is away peer=demo-v2 seconds=3");
+        let logged = r#"{"timestamp":"2026-12-24T10:00:01.5Z","level":"WARN","message":"peer is down","peer":"demo-v2","target":"bizra_node::p2p","seconds":3}"#;
+        let line = read("demo-v0", &format!("2026-12-24T10:00:01.50012Z {logged}")).unwrap();
+        assert_eq!(line.text(), "10:00:01.500 demo-v0  WARN peer is down peer=demo-v2 seconds=3");
         let json: Value = serde_json::from_str(&line.json()).unwrap();
         assert_eq!((&json["node"], &json["seconds"]), (&Value::from("demo-v0"), &Value::from(3)));
 

@@ -17,5 +17,5 @@ pub mod wait;
 
 pub use ask::{QueryError, ask, names};
 pub use figures::NodeMetrics;
-pub use judge::{NetworkHealth, Node, NodeSample, Operator, Power, Verdict, judge};
+pub use judge::{NetworkHealth, Node, NodeSample, Operator, Power, Verdict, evaluate};
 pub use show::show;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     NetworkHealth, Operator, QueryError, Verdict,
-    ask::{list, message, operator, picture, sample},
+    ask::{list, message, network_health, operator, sample},
     folder::OutputDirError,
     wait::until,
 };
@@ -28,7 +28,7 @@ pub enum OrderError {
     Api(#[from] kube::Error),
     /// The network's status cannot be read.
     #[error(transparent)]
-    Ask(#[from] QueryError),
+    Query(#[from] QueryError),
 }
 
 impl From<OutputDirError> for OrderError {
@@ -38,16 +38,16 @@ impl From<OutputDirError> for OrderError {
 }
 
 /// Checks that the chain keeps its quorum without this node.
-pub fn check_quorum_without(picture: &NetworkHealth, name: &str) -> Result<(), String> {
-    if picture.verdict == Verdict::Unknown {
+pub fn check_quorum_without(health: &NetworkHealth, name: &str) -> Result<(), String> {
+    if health.verdict == Verdict::Unknown {
         return Err(format!(
             "no node could be queried, so it is unknown whether the chain keeps its quorum without {name}"
         ));
     }
-    let says = picture.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
+    let latest = health.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
     // A node that cannot vote is already missing from the quorum.
-    let own = says.filter(|sample| sample.ready).and_then(|sample| sample.power).unwrap_or(0);
-    match picture.power {
+    let own = latest.filter(|sample| sample.ready).and_then(|sample| sample.power).unwrap_or(0);
+    match health.power {
         _ if own == 0 => Ok(()),
         Some(power) if power.is_quorum_without(own) => Ok(()),
         Some(power) => Err(format!("without {name} the chain stops: {power}, more than two thirds are needed")),
@@ -66,8 +66,8 @@ pub async fn fence(
 ) -> Result<(), OrderError> {
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     if !force {
-        let picture = picture(client, (namespace, &node.spec.network_ref.name)).await?;
-        check_quorum_without(&picture, name)
+        let health = network_health(client, (namespace, &node.spec.network_ref.name)).await?;
+        check_quorum_without(&health, name)
             .map_err(|why| OrderError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
     sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
@@ -89,11 +89,11 @@ async fn sign(
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let seconds = timeout.as_secs();
-    let late = |why: &str| {
+    let timeout_message = |why: &str| {
         format!("spec.signing was updated, but {name} did not confirm the change within {seconds} s: {why}")
     };
-    until((Instant::now(), timeout), late, async || {
-        Ok(match sample(&pods, name).await.map(|figures| figures.signing) {
+    until((Instant::now(), timeout), timeout_message, async || {
+        Ok(match sample(&pods, name).await.map(|metrics| metrics.signing) {
             Ok(Some(state)) if is_done(&state) => None,
             Ok(Some(state)) => Some(format!("its signing state is {state}")),
             Ok(None) => Some("its version does not report a signing state".to_owned()),
@@ -104,12 +104,12 @@ async fn sign(
 }
 
 /// Restarts a node, or all nodes of a network one at a time, waiting for each to be in sync again. Reports every step
-/// to `tell`.
+/// to `on_step`.
 pub async fn restart(
     client: &Client,
     (namespace, name): (&str, &str),
     timeout: Duration,
-    mut tell: impl FnMut(String),
+    mut on_step: impl FnMut(String),
 ) -> Result<(), OrderError> {
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
     if nodes.iter().any(|node| node.name_any() == name) {
@@ -123,7 +123,7 @@ pub async fn restart(
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
     check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
     for node in &nodes {
-        restart_one(client, node, timeout, &mut tell).await?;
+        restart_one(client, node, timeout, &mut on_step).await?;
     }
     Ok(())
 }
@@ -152,19 +152,19 @@ async fn restart_one(
     client: &Client,
     node: &BizraNode,
     timeout: Duration,
-    tell: &mut impl FnMut(String),
+    on_step: &mut impl FnMut(String),
 ) -> Result<(), OrderError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let Some(before) = pods.get_opt(&name).await? else {
-        tell(format!("{name} has no pod"));
+        on_step(format!("{name} has no pod"));
         return Ok(());
     };
-    let (begun, seconds) = (Instant::now(), timeout.as_secs());
-    let late = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
-    until((begun, timeout), late, async || {
-        let picture = picture(client, (&namespace, &node.spec.network_ref.name)).await?;
-        if let Err(why) = check_quorum_without(&picture, &name) {
+    let (started, seconds) = (Instant::now(), timeout.as_secs());
+    let timeout_message = |why: &str| format!("{name} could not be evicted safely within {seconds} s: {why}");
+    until((started, timeout), timeout_message, async || {
+        let health = network_health(client, (&namespace, &node.spec.network_ref.name)).await?;
+        if let Err(why) = check_quorum_without(&health, &name) {
             return Ok(Some(why));
         }
         match pods.evict(&name, &EvictParams::default()).await {
@@ -175,20 +175,20 @@ async fn restart_one(
         }
     })
     .await?;
-    tell(format!("{name} is restarting"));
-    let late = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
-    until((begun, timeout), late, async || {
+    on_step(format!("{name} is restarting"));
+    let timeout_message = |why: &str| format!("{name} was not in sync within {seconds} s: {why}");
+    until((started, timeout), timeout_message, async || {
         if pods.get_opt(&name).await?.is_none_or(|pod| pod.uid() == before.uid()) {
             return Ok(Some("its pod is being recreated".to_owned()));
         }
         Ok(match sample(&pods, &name).await {
-            Ok(figures) if figures.ready => None,
-            Ok(figures) => Some(format!("it is at height {} of {}", figures.height, figures.network_height)),
+            Ok(metrics) if metrics.ready => None,
+            Ok(metrics) => Some(format!("it is at height {} of {}", metrics.height, metrics.network_height)),
             Err(why) => Some(why),
         })
     })
     .await?;
-    tell(format!("{name} is in sync after {} s", begun.elapsed().as_secs()));
+    on_step(format!("{name} is in sync after {} s", started.elapsed().as_secs()));
     Ok(())
 }
 
@@ -198,11 +198,11 @@ mod tests {
     use super::*;
     use crate::{
         controllers::fixtures,
-        plugin::{Node, NodeMetrics, judge},
+        plugin::{Node, NodeMetrics, evaluate},
     };
 
     /// Four validators of which the first `silent` do not vote.
-    fn seen(silent: usize) -> NetworkHealth {
+    fn health_with(silent: usize) -> NetworkHealth {
         let sample = |ready| NodeMetrics {
             height: 7,
             network_height: 7,
@@ -217,31 +217,31 @@ mod tests {
                 Node { object: fixtures::node(index), samples: Ok([sample(ready), sample(ready)]) }
             })
             .collect();
-        judge(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
+        evaluate(&fixtures::network("demo-1"), &nodes, &Operator::Leading)
     }
 
     #[test]
     fn a_node_that_the_quorum_needs_is_not_taken_down() {
-        assert_eq!(check_quorum_without(&seen(0), "demo-v1"), Ok(()));
-        let needed = check_quorum_without(&seen(1), "demo-v1").unwrap_err();
+        assert_eq!(check_quorum_without(&health_with(0), "demo-v1"), Ok(()));
+        let needed = check_quorum_without(&health_with(1), "demo-v1").unwrap_err();
         assert!(needed.starts_with("without demo-v1 the chain stops: validators with power 300 of 400"), "{needed}");
-        assert_eq!(check_quorum_without(&seen(1), "demo-v0"), Ok(()), "it does not vote anyway");
-        let silent = NetworkHealth { verdict: Verdict::Unknown, ..seen(0) };
+        assert_eq!(check_quorum_without(&health_with(1), "demo-v0"), Ok(()), "it does not vote anyway");
+        let silent = NetworkHealth { verdict: Verdict::Unknown, ..health_with(0) };
         assert!(check_quorum_without(&silent, "demo-v1").unwrap_err().contains("is unknown"));
     }
 
     #[test]
     fn a_pod_that_would_not_be_recreated_is_not_restarted() {
         let (mut network, mut node) = (fixtures::network("demo-1"), fixtures::node(1));
-        let judged = |network: &Network, node: &BizraNode, operator| {
+        let check = |network: &Network, node: &BizraNode, operator| {
             check_pods_are_recreated(network, std::slice::from_ref(node), &operator)
         };
-        assert_eq!(judged(&network, &node, Operator::Leading), Ok(()));
-        assert!(judged(&network, &node, Operator::Absent("it is gone".to_owned())).is_err());
+        assert_eq!(check(&network, &node, Operator::Leading), Ok(()));
+        assert!(check(&network, &node, Operator::Absent("it is gone".to_owned())).is_err());
         node.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("demo-v1"));
+        assert!(check(&network, &node, Operator::Leading).unwrap_err().contains("demo-v1"));
         node.spec.reconciliation = Reconciliation::Active;
         network.spec.reconciliation = Reconciliation::Paused;
-        assert!(judged(&network, &node, Operator::Leading).unwrap_err().contains("of the Network"));
+        assert!(check(&network, &node, Operator::Leading).unwrap_err().contains("of the Network"));
     }
 }

@@ -79,18 +79,18 @@ pub async fn survey(
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
     // Start all pods at once, so that volumes that are provisioned now land on different hosts.
-    let said = join_all(nodes.iter().map(|node| read(client, network, node, &image, timeout))).await;
+    let output = join_all(nodes.iter().map(|node| read(client, network, node, &image, timeout))).await;
     let mut surveyed = Vec::new();
-    for (node, said) in nodes.iter().zip(said) {
+    for (node, output) in nodes.iter().zip(output) {
         let name = node.name_any();
-        let said = match said {
+        let output = match output {
             Err(OrderError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
-            said => said?,
+            output => output?,
         };
-        if let Some(key) = &said.key {
+        if let Some(key) = &output.key {
             folder.write(&format!("{name}.json"), &serde_json::to_string_pretty(key).unwrap_or_default())?;
         }
-        let height = match said.report {
+        let height = match output.report {
             Ok(report) => {
                 folder.write(&format!("{name}.report.json"), &report)?;
                 let report: Value = serde_json::from_str(&report).unwrap_or_default();
@@ -99,7 +99,7 @@ pub async fn survey(
             Err(why) => Err(why),
         };
         let power = node.status.as_ref().and_then(|status| status.power.as_ref()?.parse().ok()).unwrap_or(1);
-        surveyed.push(Surveyed { name, power, height, has_key: said.key.is_some() });
+        surveyed.push(Surveyed { name, power, height, has_key: output.key.is_some() });
     }
     Ok(surveyed)
 }
@@ -115,10 +115,10 @@ async fn read(
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut volume_id = String::new();
-    let late = |why: &str| format!("{name}: {why}");
-    until((begun, timeout), late, async || {
+    let timeout_message = |why: &str| format!("{name}: {why}");
+    until((started, timeout), timeout_message, async || {
         if pods.get_opt(&name).await?.is_some() {
             return Ok(Some("its pod has not terminated".to_owned()));
         }
@@ -158,24 +158,24 @@ async fn read(
         Err(kube::Error::Api(status)) if status.code == 403 => {
             pods.create(&PostParams::default(), &build(true)?).await?;
         }
-        made => drop(made?),
+        created => drop(created?),
     }
     let name = survey::name(&name);
-    let said = listen(&pods, &name, (&volume_id, &network.spec.chain_id), (begun, timeout)).await;
+    let output = wait_for_output(&pods, &name, (&volume_id, &network.spec.chain_id), (started, timeout)).await;
     pods.delete(&name, &DeleteParams::default()).await?;
-    said
+    output
 }
 
 /// Waits for a pod to terminate and reads its output.
-async fn listen(
+async fn wait_for_output(
     pods: &Api<Pod>,
     name: &str,
     (volume_id, chain_id): (&str, &str),
     time: (Instant, Duration),
 ) -> Result<SurveyOutput, OrderError> {
     let mut pod = Pod::default();
-    let late = |why: &str| format!("its volume cannot be read: {why}");
-    until(time, late, async || {
+    let timeout_message = |why: &str| format!("its volume cannot be read: {why}");
+    until(time, timeout_message, async || {
         pod = pods.get(name).await?;
         let status = pod.status.clone().unwrap_or_default();
         let phase = status.phase.unwrap_or_default();
@@ -203,8 +203,8 @@ fn refusal(pod: &Pod) -> Option<String> {
     let failed = containers
         .find_map(|container| container.state.as_ref()?.terminated.as_ref().filter(|ended| ended.exit_code != 0))?;
     let message = failed.message.clone().unwrap_or_default();
-    let told = serde_json::from_str::<Termination>(&message).map(|termination| termination.message);
-    Some(told.unwrap_or(message))
+    let parsed = serde_json::from_str::<Termination>(&message).map(|termination| termination.message);
+    Some(parsed.unwrap_or(message))
 }
 
 /// Formats each node's result and the command to run next.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     QueryError, ask,
-    ask::{brief, fetch_metrics},
+    ask::{describe_error, fetch_metrics},
     doctor::doctor,
     folder::{OutputDir, OutputDirError},
     logs::{Selection, logs},
@@ -43,7 +43,7 @@ const LOG_LINES: i64 = 5_000;
 pub enum ReportError {
     /// There is no such network.
     #[error(transparent)]
-    Ask(#[from] QueryError),
+    Query(#[from] QueryError),
     /// The directory cannot be written.
     #[error(transparent)]
     Write(#[from] OutputDirError),
@@ -56,10 +56,10 @@ pub async fn report(
     folder: &Path,
     with_logs: bool,
 ) -> Result<(), ReportError> {
-    let pictures = ask(client, Some(namespace), Some(network)).await?;
+    let statuses = ask(client, Some(namespace), Some(network)).await?;
     let folder = OutputDir::create(folder)?;
     let pretty = |value: &Value| serde_json::to_string_pretty(value).unwrap_or_default() + "\n";
-    folder.write("status.json", &pretty(&json!(pictures)))?;
+    folder.write("status.json", &pretty(&json!(statuses)))?;
     let mut not_read = Vec::new();
     match doctor(client, Some(namespace), Some(network)).await {
         Ok(findings) => folder.write("doctor.json", &pretty(&json!(findings)))?,
@@ -74,11 +74,11 @@ pub async fn report(
                 redact(&mut objects);
                 folder.write(&format!("{plural}.json"), &pretty(&objects))?;
             }
-            Err(error) => not_read.push(format!("{plural}: {}", brief(&error, &format!("list {plural}")))),
+            Err(error) => not_read.push(format!("{plural}: {}", describe_error(&error, &format!("list {plural}")))),
         }
     }
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    for node in pictures.iter().flat_map(|picture| &picture.nodes) {
+    for node in statuses.iter().flat_map(|health| &health.nodes) {
         match fetch_metrics(&pods, &node.name).await {
             Ok(metrics) => folder.write(&format!("{}.metrics.txt", node.name), &metrics)?,
             Err(why) => not_read.push(format!("metrics of {}: {why}", node.name)),

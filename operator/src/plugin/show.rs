@@ -10,9 +10,9 @@ const HEAD: [&str; 8] = ["NODE", "POWER", "READY", "HEIGHT", "BEHIND", "SIGNING"
 const UNKNOWN: &str = "?";
 
 /// Formats a two-line summary, the problems, and a table with one row per node.
-pub fn show(picture: &NetworkHealth, now: Timestamp) -> String {
-    let NetworkHealth { network, chain_id, verdict, troubles, height, power, nodes } = picture;
-    let health = match verdict {
+pub fn show(health: &NetworkHealth, now: Timestamp) -> String {
+    let NetworkHealth { network, chain_id, verdict, troubles, height, power, nodes } = health;
+    let summary = match verdict {
         Verdict::Well => "healthy",
         Verdict::Trouble => "UNHEALTHY",
         Verdict::Unknown => "UNKNOWN",
@@ -20,12 +20,14 @@ pub fn show(picture: &NetworkHealth, now: Timestamp) -> String {
     let height = or_unknown(height.map(|height| height.to_string()));
     let power = or_unknown(power.map(|Power { ready, total }| format!("{ready} of {total}")));
     let when = if *verdict == Verdict::Unknown { "last known " } else { "" };
-    let mut lines =
-        vec![format!("{network}: {health}"), format!("chain {chain_id}, {when}height {height}, power in sync {power}")];
-    lines.extend(troubles.iter().map(|trouble| format!("! {trouble}")));
+    let mut lines = vec![
+        format!("{network}: {summary}"),
+        format!("chain {chain_id}, {when}height {height}, power in sync {power}"),
+    ];
+    lines.extend(troubles.iter().map(|problem| format!("! {problem}")));
     lines.push(String::new());
 
-    lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, sample| figures(sample, now).into())
+    lines.join("\n") + "\n" + &table(&HEAD, nodes, |_, sample| metric_cells(sample, now).into())
 }
 
 pub(super) fn or_unknown(value: Option<String>) -> String {
@@ -51,7 +53,7 @@ pub(super) fn table(head: &[&str], nodes: &[NodeSample], cells: impl Fn(&str, &N
 }
 
 /// The cells that follow a node's name.
-fn figures(sample: &NodeMetrics, now: Timestamp) -> [String; 7] {
+fn metric_cells(sample: &NodeMetrics, now: Timestamp) -> [String; 7] {
     let days = |end: i64| format!("{} d", (end - now.as_second()).max(0) / 86_400);
     [
         or_unknown(sample.power.map(|power| power.to_string())),

@@ -7,7 +7,7 @@ use std::{
 
 use kube::{Api, Client};
 
-use super::{ask::picture, order::OrderError};
+use super::{ask::network_health, order::OrderError};
 use crate::{
     api::{Network, condition},
     domain::conditions::find,
@@ -45,16 +45,16 @@ impl FromStr for Goal {
     }
 }
 
-/// Polls until the callback reports nothing missing. Once `timeout` has passed since `begun`, fails with the message
-/// that `late` builds from the last result.
+/// Polls until the callback reports nothing missing. Once `timeout` has passed since `started`, fails with the message
+/// that `timeout_message` builds from the last result.
 pub(super) async fn until(
-    (begun, timeout): (Instant, Duration),
-    late: impl Fn(&str) -> String,
-    mut look: impl AsyncFnMut() -> Result<Option<String>, OrderError>,
+    (started, timeout): (Instant, Duration),
+    timeout_message: impl Fn(&str) -> String,
+    mut check: impl AsyncFnMut() -> Result<Option<String>, OrderError>,
 ) -> Result<(), OrderError> {
-    while let Some(missing) = look().await? {
-        if begun.elapsed() >= timeout {
-            return Err(OrderError::Refused(late(&missing)));
+    while let Some(missing) = check().await? {
+        if started.elapsed() >= timeout {
+            return Err(OrderError::Refused(timeout_message(&missing)));
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -70,17 +70,17 @@ pub async fn wait(
 ) -> Result<(), OrderError> {
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
-    let late = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
-    until((Instant::now(), timeout), late, async || {
+    let timeout_message = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());
+    until((Instant::now(), timeout), timeout_message, async || {
         Ok(match goal {
             Goal::Ready => unmet(&networks.get(name).await?, condition::READY),
             Goal::Current => unmet(&networks.get(name).await?, condition::UP_TO_DATE),
             Goal::Progress | Goal::Height(_) => {
-                let picture = picture(client, (namespace, name)).await?;
-                let height = picture.height.unwrap_or(0);
+                let health = network_health(client, (namespace, name)).await?;
+                let height = health.height.unwrap_or(0);
                 let wanted = if let Goal::Height(height) = goal { height } else { *first.get_or_insert(height) + 1 };
                 (height < wanted).then(|| {
-                    let why = picture.troubles.first().map_or_else(String::new, |trouble| format!("; {trouble}"));
+                    let why = health.troubles.first().map_or_else(String::new, |problem| format!("; {problem}"));
                     format!("the chain is at height {height} and has not reached {wanted}{why}")
                 })
             }

@@ -137,10 +137,10 @@ impl Service<Uri> for Connector {
 }
 
 /// Requests the node's status.
-pub(super) async fn ask(channel: Channel) -> Result<NodeStatus, ProbeError> {
-    let answer = AdminClient::new(channel)
+pub(super) async fn get_status(channel: Channel) -> Result<NodeStatus, ProbeError> {
+    let response = AdminClient::new(channel)
         .get_status(GetStatusRequest {})
         .await
         .map_err(|status| ProbeError::Refused { code: status.code(), message: status.message().to_owned() })?;
-    answer.into_inner().status.ok_or(ProbeError::Empty)
+    response.into_inner().status.ok_or(ProbeError::Empty)
 }

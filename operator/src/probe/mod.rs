@@ -26,7 +26,7 @@ use tonic::transport::Channel;
 
 use crate::{
     certificates::Trust,
-    chain::{Chain, Holder, Mark, Validators, weigh},
+    chain::{Chain, KeyHolder, Mark, Validators, weigh},
 };
 
 /// Maximum requests per second across all nodes. If there are more nodes than this rate covers in one interval, each is
@@ -68,7 +68,7 @@ impl ReportedStatus {
     /// The response, if there is a usable one.
     pub fn status(&self) -> Option<&NodeStatus> {
         match self {
-            Self::Status(said) => Some(said),
+            Self::Status(polled) => Some(polled),
             Self::Unasked | Self::Unknown(_) => None,
         }
     }
@@ -121,12 +121,12 @@ struct Proof {
 
 struct Entry {
     target: ProbeTarget,
-    word: ReportedStatus,
+    reported: ReportedStatus,
     proof: Option<Proof>,
     pace: Pace,
     /// When the current pace took effect.
     known_since: Instant,
-    asked_at: Option<Instant>,
+    polled_at: Option<Instant>,
     connection: Option<Connection>,
     /// The furthest progress that the node in this pod has reported.
     furthest: Progress,
@@ -138,11 +138,11 @@ impl Entry {
     /// A node is polled rarely only if it has no power in this validator set and its response was weighed with this
     /// set's total.
     fn set_pace(&mut self, wanted: Pace, validators: Option<&Validators>) {
-        let has_no_say = |(said, validators): (&NodeStatus, &Validators)| {
-            said.total_power == validators.total()
-                && decode_hex(&said.public_key).is_some_and(|key| validators.power(&key).is_none())
+        let has_no_power = |(polled, validators): (&NodeStatus, &Validators)| {
+            polled.total_power == validators.total()
+                && decode_hex(&polled.public_key).is_some_and(|key| validators.power(&key).is_none())
         };
-        let pace = if self.word.status().zip(validators).is_some_and(has_no_say) { wanted } else { Pace::Usual };
+        let pace = if self.reported.status().zip(validators).is_some_and(has_no_power) { wanted } else { Pace::Usual };
         if pace != self.pace {
             (self.pace, self.known_since) = (pace, Instant::now());
         }
@@ -186,11 +186,11 @@ impl Probes {
             let known_since = Instant::now();
             let entry = Entry {
                 target,
-                word: ReportedStatus::Unasked,
+                reported: ReportedStatus::Unasked,
                 proof: None,
                 pace: Pace::Usual,
                 known_since,
-                asked_at: None,
+                polled_at: None,
                 connection: None,
                 furthest: Progress::default(),
                 progressed_at: known_since,
@@ -224,10 +224,10 @@ impl Probes {
         match entries.get(key) {
             Some(entry) if entry.target.pod_uid == pod_uid => {
                 let freshness = self.freshness.max(entry.pace.round(entries.len()) * FRESHNESS_ROUNDS);
-                if entry.asked_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
+                if entry.polled_at.map_or(entry.known_since, |at| at.max(entry.known_since)).elapsed() > freshness {
                     ReportedStatus::Unknown("there is no recent response".to_owned())
                 } else {
-                    entry.word.clone()
+                    entry.reported.clone()
                 }
             }
             _ => ReportedStatus::Unasked,
@@ -237,10 +237,10 @@ impl Probes {
     /// Like [`Self::latest`], for irreversible actions. If the last response dates from rare polling, the node is
     /// queried now.
     pub async fn recent(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
-        let rested =
-            |entry: &Entry| entry.pace == Pace::Rare || entry.asked_at.is_some_and(|at| at < entry.known_since);
-        let has_rested = self.entries.lock().unwrap_or_else(PoisonError::into_inner).get(key).is_some_and(rested);
-        if has_rested { self.ask_now(key, pod_uid).await } else { self.latest(key, pod_uid) }
+        let was_rare =
+            |entry: &Entry| entry.pace == Pace::Rare || entry.polled_at.is_some_and(|at| at < entry.known_since);
+        let is_outdated = self.entries.lock().unwrap_or_else(PoisonError::into_inner).get(key).is_some_and(was_rare);
+        if is_outdated { self.poll_now(key, pod_uid).await } else { self.latest(key, pod_uid) }
     }
 
     /// How long the node in this pod has made no progress while this operator has observed it.
@@ -257,12 +257,12 @@ impl Probes {
     }
 
     /// Queries the node in this pod now. Returns `Unasked` for an unknown pod.
-    pub async fn ask_now(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
+    pub async fn poll_now(&self, key: &NodeKey, pod_uid: &str) -> ReportedStatus {
         match self.probe(key).filter(|probe| probe.target.pod_uid == pod_uid) {
             Some(probe) => {
-                let answer = poller::put(&probe, LIVE_REQUEST_TIMEOUT).await;
+                let response = poller::send(&probe, LIVE_REQUEST_TIMEOUT).await;
                 let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-                self.weighed(&entries, &probe.key, &probe.target, answer.proof, answer.word)
+                self.weighed(&entries, &probe.key, &probe.target, response.proof, response.reported)
             }
             None => ReportedStatus::Unasked,
         }
@@ -325,11 +325,11 @@ impl Probes {
         node: &NodeKey,
         target: &ProbeTarget,
         proof: Option<Proof>,
-        word: ReportedStatus,
+        reported: ReportedStatus,
     ) -> ReportedStatus {
-        let ReportedStatus::Status(mut said) = word else { return word };
+        let ReportedStatus::Status(mut polled) = reported else { return reported };
         let validators = self.chain(&target.network_uid).and_then(|chain| chain.validators());
-        weigh(&mut said, validators.as_deref(), |key| {
+        weigh(&mut polled, validators.as_deref(), |key| {
             let namespace = entries.range((node.0.clone(), String::new())..).take_while(|(other, _)| other.0 == node.0);
             let others = namespace.filter(|(other, entry)| {
                 entry.proof.is_some_and(|proof| proof.key == *key)
@@ -338,13 +338,13 @@ impl Probes {
             });
             let first = others.filter_map(|(_, entry)| entry.proof).min();
             match (proof.filter(|proof| proof.key == *key), first) {
-                (Some(own), Some(first)) if first < own => Holder::Another,
-                (Some(_), _) => Holder::Itself,
-                (None, Some(_)) => Holder::Another,
-                (None, None) => Holder::Nobody,
+                (Some(own), Some(first)) if first < own => KeyHolder::Another,
+                (Some(_), _) => KeyHolder::Itself,
+                (None, Some(_)) => KeyHolder::Another,
+                (None, None) => KeyHolder::Unproven,
             }
         });
-        ReportedStatus::Status(said)
+        ReportedStatus::Status(polled)
     }
 
     fn trusted(&self, network_uid: &str) -> Option<Arc<Trusted>> {
@@ -396,14 +396,15 @@ impl Probes {
         let (now, mut validators) = (Instant::now(), 0);
         for (key, entry) in entries.iter() {
             validators += usize::from(entry.proof.is_some());
-            let has_room = entries.len() <= CONNECTIONS_MAX || (entry.proof.is_some() && validators <= CONNECTIONS_MAX);
-            let list = match (entry.asked_at, entry.pace) {
+            let is_within_limit =
+                entries.len() <= CONNECTIONS_MAX || (entry.proof.is_some() && validators <= CONNECTIONS_MAX);
+            let list = match (entry.polled_at, entry.pace) {
                 (None, _) => &mut newcomers,
                 (Some(at), _) if others_max == 0 || now.saturating_duration_since(at) < interval => continue,
                 (Some(_), Pace::Usual) => &mut usual,
                 (Some(_), Pace::Rare) => &mut rare,
             };
-            list.push((entry.asked_at, key, entry, if has_room { Keep::Yes } else { Keep::No }));
+            list.push((entry.polled_at, key, entry, if is_within_limit { Keep::Yes } else { Keep::No }));
         }
         usual.sort_unstable_by_key(|(at, ..)| *at);
         let share = (others_max * RARE_REQUESTS_PER_SECOND).div_ceil(REQUESTS_PER_SECOND);
@@ -418,23 +419,23 @@ impl Probes {
     }
 
     /// Stores a response. Returns true if it changed in a way that needs a reconcile.
-    fn record(&self, key: &NodeKey, target: &ProbeTarget, answer: ProbeResult) -> bool {
-        let ProbeResult { word, proof, connection } = answer;
+    fn record(&self, key: &NodeKey, target: &ProbeTarget, response: ProbeResult) -> bool {
+        let ProbeResult { reported, proof, connection } = response;
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let word = self.weighed(&entries, key, target, proof, word);
+        let reported = self.weighed(&entries, key, target, proof, reported);
         let Some(entry) = entries.get_mut(key).filter(|entry| entry.target == *target) else { return false };
-        let changed = significance(&entry.word) != significance(&word);
-        if let ReportedStatus::Status(said) = &word {
-            let chunks = said.snapshot.as_ref().map_or(0, |snapshot| snapshot.chunks);
-            let now = Progress { height: said.finalized_height, chunks };
+        let changed = significance(&entry.reported) != significance(&reported);
+        if let ReportedStatus::Status(polled) = &reported {
+            let chunks = polled.snapshot.as_ref().map_or(0, |snapshot| snapshot.chunks);
+            let now = Progress { height: polled.finalized_height, chunks };
             if now > entry.furthest {
                 entry.furthest = now;
                 entry.progressed_at = Instant::now();
             }
         }
-        entry.word = word;
+        entry.reported = reported;
         entry.proof = proof;
-        entry.asked_at = Some(Instant::now());
+        entry.polled_at = Some(Instant::now());
         entry.connection = connection;
         changed
     }
@@ -455,7 +456,7 @@ struct ProbeRequest {
 /// The result of a request.
 struct ProbeResult {
     /// The reported status, not yet weighed.
-    word: ReportedStatus,
+    reported: ReportedStatus,
     proof: Option<Proof>,
     /// The connection, if it can be reused.
     connection: Option<Connection>,
@@ -472,15 +473,15 @@ enum Keep {
 #[derive(PartialEq)]
 enum Significance<'a> {
     Unasked,
-    Silent,
-    Says { sync_state: i32, signing_state: i32, power: Option<u64>, version: &'a str, genesis_hash: &'a str },
+    Unknown,
+    Reported { sync_state: i32, signing_state: i32, power: Option<u64>, version: &'a str, genesis_hash: &'a str },
 }
 
-fn significance(word: &ReportedStatus) -> Significance<'_> {
-    match word {
+fn significance(reported: &ReportedStatus) -> Significance<'_> {
+    match reported {
         ReportedStatus::Unasked => Significance::Unasked,
-        ReportedStatus::Unknown(_) => Significance::Silent,
-        ReportedStatus::Status(status) => Significance::Says {
+        ReportedStatus::Unknown(_) => Significance::Unknown,
+        ReportedStatus::Status(status) => Significance::Reported {
             sync_state: status.sync_state,
             signing_state: status.signing_state,
             power: (status.total_power > 0).then_some(status.power),

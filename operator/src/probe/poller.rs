@@ -34,33 +34,34 @@ pub struct PollSettings {
 pub async fn poll_forever(
     probes: Arc<Probes>,
     settings: PollSettings,
-    answers: IntCounterVec,
+    counter: IntCounterVec,
     changed: mpsc::Sender<NodeKey>,
 ) {
-    let look = TICK_INTERVAL.min(settings.interval);
-    let others_max = REQUESTS_PER_SECOND * look.as_millis().max(1) as usize / 1000;
-    let mut looks = tokio::time::interval(look);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let tick = TICK_INTERVAL.min(settings.interval);
+    let others_max = REQUESTS_PER_SECOND * tick.as_millis().max(1) as usize / 1000;
+    let mut ticks = tokio::time::interval(tick);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut reviewed = BTreeMap::new();
     loop {
         let others_max = tokio::select! {
-            _ = looks.tick() => {
+            _ = ticks.tick() => {
                 probes.review_paces(&mut reviewed);
                 others_max.max(1)
             }
             () = probes.newcomer() => 0,
         };
         // Treat nodes that become due before the next tick as due now.
-        let interval = settings.interval.saturating_sub(look / 2);
+        let interval = settings.interval.saturating_sub(tick / 2);
         stream::iter(probes.due_probes(interval, others_max))
             .for_each_concurrent(settings.concurrency, |probe| {
-                let (probes, answers, changed) = (&probes, &answers, &changed);
+                let (probes, counter, changed) = (&probes, &counter, &changed);
                 async move {
-                    let mut answer = put(&probe, settings.timeout).await;
-                    let result = if matches!(answer.word, ReportedStatus::Status(_)) { "answered" } else { "silent" };
-                    answers.with_label_values(&[result]).inc();
-                    answer.connection = answer.connection.filter(|_| probe.keep == Keep::Yes);
-                    if probes.record(&probe.key, &probe.target, answer) {
+                    let mut response = send(&probe, settings.timeout).await;
+                    let result =
+                        if matches!(response.reported, ReportedStatus::Status(_)) { "answered" } else { "silent" };
+                    counter.with_label_values(&[result]).inc();
+                    response.connection = response.connection.filter(|_| probe.keep == Keep::Yes);
+                    if probes.record(&probe.key, &probe.target, response) {
                         // A full queue means that the controllers are behind. They will reconcile the node anyway.
                         let _ = changed.try_send(probe.key);
                     }
@@ -79,19 +80,19 @@ pub(super) fn connection(probe: &ProbeRequest) -> Result<Connection, ProbeError>
 }
 
 /// Requests the node's status, and then its proofs. Each of the two may take up to `timeout`.
-pub(super) async fn put(probe: &ProbeRequest, timeout: Duration) -> ProbeResult {
-    let silent = |why| ProbeResult { word: ReportedStatus::Unknown(why), proof: probe.proof, connection: None };
+pub(super) async fn send(probe: &ProbeRequest, timeout: Duration) -> ProbeResult {
+    let unknown = |why| ProbeResult { reported: ReportedStatus::Unknown(why), proof: probe.proof, connection: None };
     let connection = match connection(probe) {
         Ok(connection) => connection,
-        Err(error) => return silent(error.to_string()),
+        Err(error) => return unknown(error.to_string()),
     };
-    match tokio::time::timeout(timeout, client::ask(connection.channel.clone())).await {
+    match tokio::time::timeout(timeout, client::get_status(connection.channel.clone())).await {
         Ok(Ok(status)) => {
             let proof = witness::examine(probe, &connection.channel, &status, timeout).await;
-            ProbeResult { word: ReportedStatus::Status(Box::new(status)), proof, connection: Some(connection) }
+            ProbeResult { reported: ReportedStatus::Status(Box::new(status)), proof, connection: Some(connection) }
         }
         // The next round reconnects, in case the certificates have changed.
-        Ok(Err(error)) => silent(error.to_string()),
-        Err(_) => silent(format!("no response within {} s", timeout.as_secs())),
+        Ok(Err(error)) => unknown(error.to_string()),
+        Err(_) => unknown(format!("no response within {} s", timeout.as_secs())),
     }
 }

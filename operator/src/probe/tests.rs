@@ -12,8 +12,8 @@ fn status(height: u64) -> ReportedStatus {
     ReportedStatus::Status(Box::new(NodeStatus { finalized_height: height, sync_state: 3, ..NodeStatus::default() }))
 }
 
-fn answer(word: ReportedStatus) -> ProbeResult {
-    ProbeResult { word, proof: None, connection: None }
+fn response(reported: ReportedStatus) -> ProbeResult {
+    ProbeResult { reported, proof: None, connection: None }
 }
 
 #[test]
@@ -21,17 +21,17 @@ fn a_response_is_valid_only_for_its_pod_and_heights_trigger_no_reconcile() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
-    assert!(probes.record(&key, &target("pod-1"), answer(status(1))));
-    assert!(!probes.record(&key, &target("pod-1"), answer(status(2))));
+    assert!(probes.record(&key, &target("pod-1"), response(status(1))));
+    assert!(!probes.record(&key, &target("pod-1"), response(status(2))));
     assert_eq!(probes.latest(&key, "pod-1"), status(2));
     assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
     probes.ask(key.clone(), target("pod-2"));
-    assert!(!probes.record(&key, &target("pod-1"), answer(status(3))));
+    assert!(!probes.record(&key, &target("pod-1"), response(status(3))));
     assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
 }
 
 #[test]
-fn a_node_met_before_its_network_stays_unasked() {
+fn a_node_discovered_before_its_network_is_not_polled() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
@@ -55,19 +55,19 @@ fn new_nodes_are_polled_first_and_then_the_least_recently_polled() {
         probes.ask(key(name), target("pod-1"));
     }
     for name in ["c", "a"] {
-        probes.record(&key(name), &target("pod-1"), answer(status(1)));
+        probes.record(&key(name), &target("pod-1"), response(status(1)));
     }
-    let asked = |interval, others_max| {
+    let due = |interval, others_max| {
         let due_probes = probes.due_probes(interval, others_max);
         due_probes.into_iter().map(|probe| probe.key.1).collect::<Vec<_>>()
     };
-    assert_eq!(asked(Duration::ZERO, 1), ["b", "c"]);
-    assert_eq!(asked(Duration::ZERO, 9), ["b", "c", "a"]);
-    assert_eq!(asked(Duration::from_mins(1), 9), ["b"]);
+    assert_eq!(due(Duration::ZERO, 1), ["b", "c"]);
+    assert_eq!(due(Duration::ZERO, 9), ["b", "c", "a"]);
+    assert_eq!(due(Duration::from_mins(1), 9), ["b"]);
 }
 
 /// The status of one of a network's five nodes. Those with keys 1 to 4 are validators.
-fn claims(key: u8, power: u64, height: u64) -> ReportedStatus {
+fn reporting(key: u8, power: u64, height: u64) -> ReportedStatus {
     ReportedStatus::Status(Box::new(NodeStatus {
         public_key: hex::encode([key; 32]),
         power,
@@ -84,12 +84,12 @@ fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
     let record = |name: &str, key: u8, proven: Option<u8>| {
         probes.ask(node(name), target("pod-1"));
         let proof = proven.map(|key| Proof { at: Instant::now(), key: [key; 32] });
-        let word = claims(key, 1 << 62, u64::MAX);
-        probes.record(&node(name), &target("pod-1"), ProbeResult { word, proof, connection: None });
+        let reported = reporting(key, 1 << 62, u64::MAX);
+        probes.record(&node(name), &target("pod-1"), ProbeResult { reported, proof, connection: None });
     };
     let power = |name: &str| {
-        let word = probes.latest(&node(name), "pod-1");
-        word.status().map(|said| (said.power, said.total_power))
+        let reported = probes.latest(&node(name), "pod-1");
+        reported.status().map(|polled| (polled.power, polled.total_power))
     };
     record("v1", 1, Some(1));
     assert_eq!(power("v1"), Some((0, 0)), "there is no chain yet");
@@ -121,19 +121,19 @@ fn followers_are_polled_rarely_until_they_gain_power() {
     for key in (1..=100).rev() {
         let node = ("default".to_owned(), key.to_string());
         probes.ask(node.clone(), target("pod-1"));
-        probes.record(&node, &target("pod-1"), answer(claims(key, 0, 1)));
+        probes.record(&node, &target("pod-1"), response(reporting(key, 0, 1)));
         probes.set_pace(&node, Pace::Rare);
     }
     let mut reviewed = BTreeMap::new();
-    let mut asked = || {
+    let mut due = || {
         probes.review_paces(&mut reviewed);
         let due_probes = probes.due_probes(Duration::ZERO, REQUESTS_PER_SECOND);
         due_probes.into_iter().map(|probe| probe.key.1).collect::<Vec<_>>()
     };
-    assert_eq!(asked()[..5], ["4", "3", "2", "1", "100"]);
-    assert_eq!(asked().len(), 4 + RARE_REQUESTS_PER_SECOND);
+    assert_eq!(due()[..5], ["4", "3", "2", "1", "100"]);
+    assert_eq!(due().len(), 4 + RARE_REQUESTS_PER_SECOND);
     begin([1, 2, 3, 9]);
-    assert_eq!(asked()[0], "9");
+    assert_eq!(due()[0], "9");
 }
 
 #[tokio::test]
@@ -143,14 +143,14 @@ async fn an_irreversible_action_never_uses_a_rarely_polled_status() {
     probes.begin("n", &genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default()), Digest::default(), None);
     let node = ("default".to_owned(), "reader".to_owned());
     probes.ask(node.clone(), target("pod-1"));
-    let answers = || probes.record(&node, &target("pod-1"), answer(claims(9, 0, 1)));
-    answers();
+    let respond = || probes.record(&node, &target("pod-1"), response(reporting(9, 0, 1)));
+    respond();
     for pace in [Pace::Rare, Pace::Usual] {
         probes.set_pace(&node, pace);
         assert!(probes.latest(&node, "pod-1").status().is_some());
         assert_eq!(probes.recent(&node, "pod-1").await, ReportedStatus::Unasked, "{pace:?}");
     }
-    answers();
+    respond();
     assert!(probes.recent(&node, "pod-1").await.status().is_some());
 }
 
@@ -159,14 +159,14 @@ fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
-    probes.record(&key, &target("pod-1"), answer(status(7)));
+    probes.record(&key, &target("pod-1"), response(status(7)));
     std::thread::sleep(Duration::from_millis(5));
-    probes.record(&key, &target("pod-1"), answer(ReportedStatus::Unknown("no answer".to_owned())));
-    probes.record(&key, &target("pod-1"), answer(status(7)));
+    probes.record(&key, &target("pod-1"), response(ReportedStatus::Unknown("no response".to_owned())));
+    probes.record(&key, &target("pod-1"), response(status(7)));
     assert!(probes.idle(&key, "pod-1") >= Duration::from_millis(5));
     assert_eq!((probes.last_height(&key), probes.idle(&key, "pod-2")), (Some(7), Duration::ZERO));
     let before = Instant::now();
-    probes.record(&key, &target("pod-1"), answer(status(8)));
+    probes.record(&key, &target("pod-1"), response(status(8)));
     assert!(probes.idle(&key, "pod-1") <= before.elapsed());
 }
 
@@ -175,7 +175,7 @@ fn a_stale_response_is_unknown() {
     let probes = Probes::new(Duration::ZERO);
     let key = ("default".to_owned(), "demo-v0".to_owned());
     probes.ask(key.clone(), target("pod-1"));
-    probes.record(&key, &target("pod-1"), answer(status(1)));
+    probes.record(&key, &target("pod-1"), response(status(1)));
     std::thread::sleep(Duration::from_millis(2));
     assert!(matches!(probes.latest(&key, "pod-1"), ReportedStatus::Unknown(_)));
 }

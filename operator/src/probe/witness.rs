@@ -30,38 +30,39 @@ enum LinkOutcome {
 pub(super) async fn examine(
     probe: &ProbeRequest,
     channel: &Channel,
-    said: &NodeStatus,
+    status: &NodeStatus,
     timeout: Duration,
 ) -> Option<Proof> {
     let Some(chain) = &probe.chain else { return probe.proof };
-    let end = tokio::time::Instant::now() + timeout;
-    let way = tokio::time::timeout_at(end, follow(chain, channel, said.epoch)).await;
-    let proof = prove(probe, channel, said, chain);
-    let proof = tokio::time::timeout_at(end, proof).await.unwrap_or(probe.proof);
-    if matches!(way, Ok(Ok(LinkOutcome::Missing))) {
-        let told = tokio::time::timeout_at(end, tell(chain, channel, said.epoch, proof)).await;
-        if !matches!(told, Ok(Ok(()))) {
-            tracing::debug!(node = probe.key.1, epoch = said.epoch, "the node did not return its validator set");
+    let deadline = tokio::time::Instant::now() + timeout;
+    let outcome = tokio::time::timeout_at(deadline, follow(chain, channel, status.epoch)).await;
+    let proof = prove(probe, channel, status, chain);
+    let proof = tokio::time::timeout_at(deadline, proof).await.unwrap_or(probe.proof);
+    if matches!(outcome, Ok(Ok(LinkOutcome::Missing))) {
+        let response =
+            tokio::time::timeout_at(deadline, fetch_validator_set(chain, channel, status.epoch, proof)).await;
+        if !matches!(response, Ok(Ok(()))) {
+            tracing::debug!(node = probe.key.1, epoch = status.epoch, "the node did not return its validator set");
         }
     }
     proof
 }
 
 /// Follows the node's epoch links up to the epoch that it reports.
-async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<LinkOutcome, Status> {
+async fn follow(chain: &Chain, channel: &Channel, reported_epoch: u64) -> Result<LinkOutcome, Status> {
     let mut ledger = LedgerClient::new(channel.clone());
-    while let Some(from) = chain.next_link(said) {
+    while let Some(from) = chain.next_link(reported_epoch) {
         let request = GetEpochLinksRequest { from, limit: 0 };
         let links = ledger.get_epoch_links(request).await?.into_inner().links;
-        let mut is_further = false;
+        let mut has_advanced = false;
         for link in links {
             if !chain.follow(link) {
                 break;
             }
-            is_further = true;
+            has_advanced = true;
             tokio::task::yield_now().await;
         }
-        if !is_further {
+        if !has_advanced {
             return Ok(LinkOutcome::Missing);
         }
     }
@@ -70,13 +71,13 @@ async fn follow(chain: &Chain, channel: &Channel, said: u64) -> Result<LinkOutco
 
 /// Requests a proof of the node's key if that key belongs to a validator. The challenge is a fresh random address, so
 /// the node cannot replay another node's response.
-async fn prove(probe: &ProbeRequest, channel: &Channel, said: &NodeStatus, chain: &Chain) -> Option<Proof> {
-    let key: [u8; 32] = decode_hex(&said.public_key)?;
+async fn prove(probe: &ProbeRequest, channel: &Channel, status: &NodeStatus, chain: &Chain) -> Option<Proof> {
+    let key: [u8; 32] = decode_hex(&status.public_key)?;
     if let Some(proof) = probe.proof.filter(|proof| proof.key == key) {
         return Some(proof);
     }
-    let signs = !matches!(said.signing_state(), SigningState::Fenced | SigningState::Refused);
-    if chain.validators()?.power(&key).is_none() || said.sync_state() != SyncState::InSync || !signs {
+    let signs = !matches!(status.signing_state(), SigningState::Fenced | SigningState::Refused);
+    if chain.validators()?.power(&key).is_none() || status.sync_state() != SyncState::InSync || !signs {
         return None;
     }
     let mut address = [0; 32];
@@ -92,21 +93,26 @@ async fn prove(probe: &ProbeRequest, channel: &Channel, said: &NodeStatus, chain
 }
 
 /// Requests the validator set of an epoch that no link reaches.
-async fn tell(chain: &Chain, channel: &Channel, said: u64, proof: Option<Proof>) -> Result<(), Status> {
-    let sought = chain.sought();
-    if sought.is_none() && proof.is_none() {
+async fn fetch_validator_set(
+    chain: &Chain,
+    channel: &Channel,
+    reported_epoch: u64,
+    proof: Option<Proof>,
+) -> Result<(), Status> {
+    let awaited_set = chain.awaited_set();
+    if awaited_set.is_none() && proof.is_none() {
         return Ok(());
     }
-    let epoch = sought.map_or(said, |mark| mark.epoch);
+    let epoch = awaited_set.map_or(reported_epoch, |mark| mark.epoch);
     let request = GetValidatorSetRequest { epoch: Some(epoch) };
-    let told = LedgerClient::new(channel.clone()).get_validator_set(request).await.map(tonic::Response::into_inner);
-    if let Ok(set) = &told
+    let response = LedgerClient::new(channel.clone()).get_validator_set(request).await.map(tonic::Response::into_inner);
+    if let Ok(set) = &response
         && set.epoch == epoch
     {
-        chain.hear(proof.map(|proof| proof.key), epoch, &set.members);
+        chain.record_reported_set(proof.map(|proof| proof.key), epoch, &set.members);
     }
-    if sought.is_some() && chain.sought().is_some() {
-        chain.refuse(Instant::now());
+    if awaited_set.is_some() && chain.awaited_set().is_some() {
+        chain.record_missing_set(Instant::now());
     }
-    told.map(drop)
+    response.map(drop)
 }

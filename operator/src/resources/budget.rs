@@ -18,7 +18,7 @@ use crate::{
 
 /// The number of validators that must stay available: all except as many of the most powerful as together hold less
 /// than a third of the power.
-pub fn least_available(powers: &[u64]) -> i32 {
+pub fn min_available_validators(powers: &[u64]) -> i32 {
     let total: u128 = powers.iter().copied().map(u128::from).sum();
     let mut largest_first = powers.to_vec();
     largest_first.sort_unstable_by(|left, right| right.cmp(left));
@@ -44,7 +44,7 @@ pub fn disruption_budget(network: &Network, name: &str, namespace: &str, powers:
             owner_references: (!planted::is(Bug::BudgetUnowned)).then(|| vec![controlled_by(network)]),
             ..ObjectMeta::default()
         },
-        spec: Some(spec(selector, least_available(powers))),
+        spec: Some(spec(selector, min_available_validators(powers))),
         status: None,
     }
 }
@@ -84,17 +84,17 @@ fn spec(selector: BTreeMap<String, String>, least: i32) -> PodDisruptionBudgetSp
 
 #[cfg(test)]
 mod tests {
-    use super::least_available;
+    use super::min_available_validators;
 
     #[test]
     fn evictable_validators_hold_less_than_a_third() {
-        assert_eq!(least_available(&[1; 4]), 3);
-        assert_eq!(least_available(&[1; 6]), 5);
-        assert_eq!(least_available(&[1; 7]), 5);
-        assert_eq!(least_available(&[1; 31]), 21);
+        assert_eq!(min_available_validators(&[1; 4]), 3);
+        assert_eq!(min_available_validators(&[1; 6]), 5);
+        assert_eq!(min_available_validators(&[1; 7]), 5);
+        assert_eq!(min_available_validators(&[1; 31]), 21);
         // One holder of a third blocks drains.
-        assert_eq!(least_available(&[2, 1, 1, 1]), 4);
-        assert_eq!(least_available(&[1; 3]), 3);
-        assert_eq!(least_available(&[]), 0);
+        assert_eq!(min_available_validators(&[2, 1, 1, 1]), 4);
+        assert_eq!(min_available_validators(&[1; 3]), 3);
+        assert_eq!(min_available_validators(&[]), 0);
     }
 }

@@ -76,8 +76,8 @@ pub fn node_file(
     namespace: &str,
     network: &str,
     volume_id: &str,
-    neighbours: Neighbors<'_>,
-    wishes: NodeSettings<'_>,
+    neighbors: Neighbors<'_>,
+    settings: NodeSettings<'_>,
 ) -> Result<String, toml::ser::Error> {
     let certificates = Path::new(pod::CERTIFICATES_DIR);
     let peers = |names: &[String]| -> Vec<PeerConfiguration> {
@@ -93,11 +93,11 @@ pub fn node_file(
         data_dir: pod::DATA_DIR.into(),
         volume_id: volume_id.to_owned(),
         genesis_file: Path::new(pod::GENESIS_DIR).join(super::genesis::FILE),
-        signing: match wishes.signing {
+        signing: match settings.signing {
             Signing::Allowed => SigningConfiguration::Allowed,
             Signing::Fenced => SigningConfiguration::Fenced,
         },
-        allowed_origins: wishes.allowed_origins.to_vec(),
+        allowed_origins: settings.allowed_origins.to_vec(),
         history: None,
         traces: None,
         tls: TlsConfiguration {
@@ -106,15 +106,17 @@ pub fn node_file(
             operator_ca_file: certificates.join(OPERATOR_AUTHORITY),
         },
         listen: ListenConfiguration::default(),
-        retention: wishes.retention.map_or_else(RetentionConfiguration::default, |retention| RetentionConfiguration {
-            archive: false,
-            // The schema admits only positive numbers.
-            blocks: retention.blocks.unsigned_abs(),
+        retention: settings.retention.map_or_else(RetentionConfiguration::default, |retention| {
+            RetentionConfiguration {
+                archive: false,
+                // The schema admits only positive numbers.
+                blocks: retention.blocks.unsigned_abs(),
+            }
         }),
         sync: SyncConfiguration::default(),
-        peers: peers(neighbours.validators),
+        peers: peers(neighbors.validators),
     })?;
-    let followers = peers(neighbours.followers);
+    let followers = peers(neighbors.followers);
     if !followers.is_empty() {
         text.push_str(FOLLOWERS);
         text.push_str(&toml::to_string(&Peers { peers: followers })?);
@@ -161,11 +163,11 @@ mod tests {
         file_with(followers, NodeSettings { signing, allowed_origins: &[], retention: None })
     }
 
-    fn file_with(followers: &[&str], wishes: NodeSettings<'_>) -> String {
+    fn file_with(followers: &[&str], settings: NodeSettings<'_>) -> String {
         let validators = ["demo-v0", "demo-v1"].map(str::to_owned);
         let followers: Vec<String> = followers.iter().map(|name| (*name).to_owned()).collect();
-        let neighbours = Neighbors { validators: &validators, followers: &followers };
-        node_file("demo-v0", "default", "demo", "uid-1", neighbours, wishes).unwrap()
+        let neighbors = Neighbors { validators: &validators, followers: &followers };
+        node_file("demo-v0", "default", "demo", "uid-1", neighbors, settings).unwrap()
     }
 
     #[test]
@@ -191,8 +193,8 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     #[test]
     fn retention_is_written_to_the_node_file() {
         let retention = RetentionSpec { blocks: 50_000 };
-        let wishes = NodeSettings { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
-        let file = file_with(&["reader-0"], wishes);
+        let settings = NodeSettings { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
+        let file = file_with(&["reader-0"], settings);
         assert!(file.contains("[retention]\narchive = false\nblocks = 50000\n"), "{file}");
         assert!(pod_part(&file).contains("blocks = 50000"), "a node reads it only at startup");
     }

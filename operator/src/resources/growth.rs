@@ -17,7 +17,7 @@ const WARNING_PERCENT: u128 = 90;
 
 /// How full a volume is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fill {
+pub enum VolumeUsage {
     /// Not known.
     Unknown,
     /// The percentage in use.
@@ -26,7 +26,7 @@ pub enum Fill {
     Full,
 }
 
-impl Fill {
+impl VolumeUsage {
     /// Computes the usage from file system bytes. A total of 0 means unknown.
     pub fn of(total: u64, free: u64) -> Self {
         if total == 0 {
@@ -55,7 +55,7 @@ pub enum Growth {
     /// A pending expansion is larger than now desired. Request this size instead.
     BackTo(String),
     /// An expansion is in progress.
-    UnderWay,
+    InProgress,
     /// The volume should grow, but not before this time.
     NotBefore(Timestamp),
     /// The volume should grow, but automatic expansion is disabled or has reached its limit.
@@ -63,7 +63,7 @@ pub enum Growth {
 }
 
 /// Evaluates a bound PVC.
-pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill, now: Timestamp) -> Growth {
+pub fn decide(existing: &PersistentVolumeClaim, storage: &StorageSpec, usage: VolumeUsage, now: Timestamp) -> Growth {
     let status = existing.status.as_ref();
     let bound = status.and_then(|status| status.phase.as_deref()) == Some("Bound");
     let requested = existing
@@ -79,14 +79,14 @@ pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill
         return Growth::To(storage.size.clone());
     }
     let capacity = status.and_then(|status| bytes(&status.capacity.as_ref()?.get("storage")?.0));
-    if let Some(size) = taken_back(existing, storage, requested, capacity) {
+    if let Some(size) = corrected_size(existing, storage, requested, capacity) {
         return Growth::BackTo(size);
     }
-    let Some(auto) = storage.auto_grow.as_ref().filter(|auto| fill.percent() >= threshold(auto)) else {
-        return if fill.percent() >= WARNING_PERCENT { Growth::NotAllowed } else { Growth::Enough };
+    let Some(auto) = storage.auto_grow.as_ref().filter(|auto| usage.percent() >= threshold(auto)) else {
+        return if usage.percent() >= WARNING_PERCENT { Growth::NotAllowed } else { Growth::Enough };
     };
     if capacity.is_some_and(|capacity| capacity < requested) {
-        return Growth::UnderWay;
+        return Growth::InProgress;
     }
     let limit = bytes(&auto.limit).unwrap_or(0);
     let step = requested.saturating_mul(u128::try_from(auto.step_percent).unwrap_or(0)) / 100;
@@ -106,7 +106,7 @@ pub fn judge(existing: &PersistentVolumeClaim, storage: &StorageSpec, fill: Fill
 
 /// The size to request in place of a mistaken one. Until a volume has grown, Kubernetes accepts a smaller request,
 /// provided that it exceeds the current capacity. A size that the operator did not request is left unchanged.
-fn taken_back(
+fn corrected_size(
     existing: &PersistentVolumeClaim,
     storage: &StorageSpec,
     requested: u128,
@@ -122,8 +122,8 @@ fn taken_back(
 }
 
 /// True if the usage is high enough to report.
-pub fn is_trouble(fill: Fill) -> bool {
-    fill.percent() >= WARNING_PERCENT
+pub fn is_nearly_full(usage: VolumeUsage) -> bool {
+    usage.percent() >= WARNING_PERCENT
 }
 
 fn threshold(auto: &AutoGrowSpec) -> u128 {
@@ -168,43 +168,46 @@ mod tests {
     #[test]
     fn a_volume_grows_by_a_step_at_its_threshold_and_to_its_limit() {
         let storage = storage("1Gi", "1500Mi");
-        let judged = |requested: &str, fill| judge(&bound(requested, requested), &storage, fill, now());
-        assert_eq!(judged("1Gi", Fill::Percent(79)), Growth::Enough);
-        assert_eq!(judged("1Gi", Fill::Unknown), Growth::Enough);
-        assert_eq!(judged("1Gi", Fill::Percent(80)), Growth::To("1280Mi".to_owned()));
-        assert_eq!(judged("1Gi", Fill::Full), Growth::To("1280Mi".to_owned()));
-        assert_eq!(judged("1280Mi", Fill::Full), Growth::To("1500Mi".to_owned()));
-        assert_eq!(judged("1500Mi", Fill::Full), Growth::NotAllowed);
+        let decision = |requested: &str, usage| decide(&bound(requested, requested), &storage, usage, now());
+        assert_eq!(decision("1Gi", VolumeUsage::Percent(79)), Growth::Enough);
+        assert_eq!(decision("1Gi", VolumeUsage::Unknown), Growth::Enough);
+        assert_eq!(decision("1Gi", VolumeUsage::Percent(80)), Growth::To("1280Mi".to_owned()));
+        assert_eq!(decision("1Gi", VolumeUsage::Full), Growth::To("1280Mi".to_owned()));
+        assert_eq!(decision("1280Mi", VolumeUsage::Full), Growth::To("1500Mi".to_owned()));
+        assert_eq!(decision("1500Mi", VolumeUsage::Full), Growth::NotAllowed);
         // A volume that was expanded manually beyond the limit is left unchanged.
-        assert_eq!(judged("9Gi", Fill::Percent(10)), Growth::Enough);
-        assert_eq!(judged("9Gi", Fill::Percent(99)), Growth::NotAllowed);
+        assert_eq!(decision("9Gi", VolumeUsage::Percent(10)), Growth::Enough);
+        assert_eq!(decision("9Gi", VolumeUsage::Percent(99)), Growth::NotAllowed);
     }
 
     #[test]
-    fn one_growth_at_a_time_and_a_pause_after_it() {
+    fn expansions_run_one_at_a_time_with_a_cool_down() {
         let storage = storage("1Gi", "4Gi");
-        assert_eq!(judge(&bound("2Gi", "1Gi"), &storage, Fill::Full, now()), Growth::UnderWay);
+        assert_eq!(decide(&bound("2Gi", "1Gi"), &storage, VolumeUsage::Full, now()), Growth::InProgress);
         let mut grown = bound("2Gi", "2Gi");
         let annotations = grown.metadata.annotations.get_or_insert_default();
         annotations.insert(labels::GROWN_AT.to_owned(), grown_at(now()));
         let later = |seconds: i64| now().checked_add(SignedDuration::from_secs(seconds)).unwrap();
-        assert_eq!(judge(&grown, &storage, Fill::Full, later(3_599)), Growth::NotBefore(later(3_600)));
-        assert_eq!(judge(&grown, &storage, Fill::Full, later(3_600)), Growth::To("2560Mi".to_owned()));
+        assert_eq!(decide(&grown, &storage, VolumeUsage::Full, later(3_599)), Growth::NotBefore(later(3_600)));
+        assert_eq!(decide(&grown, &storage, VolumeUsage::Full, later(3_600)), Growth::To("2560Mi".to_owned()));
     }
 
     #[test]
     fn the_size_in_the_spec_is_applied_and_nothing_shrinks() {
         let plain = |size: &str| StorageSpec { size: size.to_owned(), ..StorageSpec::default() };
-        assert_eq!(judge(&bound("1Gi", "1Gi"), &plain("2Gi"), Fill::Unknown, now()), Growth::To("2Gi".to_owned()));
-        assert_eq!(judge(&bound("2Gi", "2Gi"), &plain("1Gi"), Fill::Percent(1), now()), Growth::Enough);
-        assert_eq!(judge(&bound("1Gi", "1Gi"), &plain("1Gi"), Fill::Percent(95), now()), Growth::NotAllowed);
-        let mut young = bound("1Gi", "1Gi");
-        young.status = None;
-        assert_eq!(judge(&young, &plain("2Gi"), Fill::Unknown, now()), Growth::Enough);
+        assert_eq!(
+            decide(&bound("1Gi", "1Gi"), &plain("2Gi"), VolumeUsage::Unknown, now()),
+            Growth::To("2Gi".to_owned())
+        );
+        assert_eq!(decide(&bound("2Gi", "2Gi"), &plain("1Gi"), VolumeUsage::Percent(1), now()), Growth::Enough);
+        assert_eq!(decide(&bound("1Gi", "1Gi"), &plain("1Gi"), VolumeUsage::Percent(95), now()), Growth::NotAllowed);
+        let mut unbound = bound("1Gi", "1Gi");
+        unbound.status = None;
+        assert_eq!(decide(&unbound, &plain("2Gi"), VolumeUsage::Unknown, now()), Growth::Enough);
     }
 
     #[test]
-    fn a_size_that_was_a_mistake_is_taken_back_while_the_volume_has_not_grown() {
+    fn a_mistaken_size_is_corrected_while_the_volume_has_not_grown() {
         let mistaken = |asked: Option<&str>, capacity: &str| {
             let mut claim = bound("100Ti", capacity);
             let annotations = claim.metadata.annotations.get_or_insert_default();
@@ -212,31 +215,32 @@ mod tests {
             claim
         };
         let plain = |size: &str| StorageSpec { size: size.to_owned(), ..StorageSpec::default() };
-        let judged = |claim: &PersistentVolumeClaim, storage: &StorageSpec| judge(claim, storage, Fill::Unknown, now());
+        let decision =
+            |claim: &PersistentVolumeClaim, storage: &StorageSpec| decide(claim, storage, VolumeUsage::Unknown, now());
         let claim = mistaken(Some("100Ti"), "10Gi");
-        assert_eq!(judged(&claim, &plain("20Gi")), Growth::BackTo("20Gi".to_owned()));
+        assert_eq!(decision(&claim, &plain("20Gi")), Growth::BackTo("20Gi".to_owned()));
         assert_eq!(
-            judged(&claim, &plain("10Gi")),
+            decision(&claim, &plain("10Gi")),
             Growth::BackTo("10241Mi".to_owned()),
             "Kubernetes accepts no smaller size"
         );
-        assert_eq!(judged(&claim, &plain("100Ti")), Growth::Enough);
-        assert_eq!(judged(&claim, &storage("10Gi", "100Ti")), Growth::Enough, "automatic expansion allows this size");
-        assert_eq!(judged(&mistaken(Some("100Ti"), "100Ti"), &plain("10Gi")), Growth::Enough, "it has grown");
+        assert_eq!(decision(&claim, &plain("100Ti")), Growth::Enough);
+        assert_eq!(decision(&claim, &storage("10Gi", "100Ti")), Growth::Enough, "automatic expansion allows this size");
+        assert_eq!(decision(&mistaken(Some("100Ti"), "100Ti"), &plain("10Gi")), Growth::Enough, "it has grown");
         assert_eq!(
-            judged(&mistaken(None, "10Gi"), &plain("10Gi")),
+            decision(&mistaken(None, "10Gi"), &plain("10Gi")),
             Growth::Enough,
             "the operator did not request this size"
         );
         let mut small = bound("10241Mi", "10Gi");
         small.metadata.annotations.get_or_insert_default().insert(labels::ASKED_SIZE.to_owned(), "10241Mi".to_owned());
-        assert_eq!(judged(&small, &plain("10Gi")), Growth::Enough, "it is already the minimum");
+        assert_eq!(decision(&small, &plain("10Gi")), Growth::Enough, "it is already the minimum");
     }
 
     #[test]
-    fn how_full_a_volume_is() {
-        assert_eq!(Fill::of(0, 0), Fill::Unknown);
-        assert_eq!(Fill::of(1_000, 125), Fill::Percent(87));
-        assert_eq!(Fill::of(1_000, 2_000), Fill::Percent(0));
+    fn usage_is_computed_from_total_and_free_bytes() {
+        assert_eq!(VolumeUsage::of(0, 0), VolumeUsage::Unknown);
+        assert_eq!(VolumeUsage::of(1_000, 125), VolumeUsage::Percent(87));
+        assert_eq!(VolumeUsage::of(1_000, 2_000), VolumeUsage::Percent(0));
     }
 }

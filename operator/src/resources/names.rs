@@ -198,11 +198,11 @@ mod tests {
     #[test]
     fn a_node_with_the_longest_name_can_be_replaced() {
         for length in 58..=HOST_LENGTH_MAX {
-            let (node, neighbour) = ("n".repeat(length), format!("{}m", "n".repeat(length - 1)));
+            let (node, neighbor) = ("n".repeat(length), format!("{}m", "n".repeat(length - 1)));
             for number in [1, 10, u32::MAX] {
                 let name = replacement(&node, number);
                 assert!(name.len() <= HOST_LENGTH_MAX && is_replacement(&node, &name), "{name}");
-                assert!(!is_replacement(&neighbour, &name), "{name}");
+                assert!(!is_replacement(&neighbor, &name), "{name}");
             }
         }
     }

@@ -18,7 +18,7 @@ use super::{
     controlled_by,
     gateway::Role,
     labels, names,
-    service::{self, Entrance},
+    service::{self, ServiceTarget},
 };
 use crate::api::{Network, ServiceBackends, ServiceType};
 
@@ -37,7 +37,7 @@ pub fn network_policy(
     name: &str,
     namespace: &str,
     operator_namespace: &str,
-    entrance: Entrance,
+    service_target: ServiceTarget,
 ) -> NetworkPolicy {
     let nodes = || vec![pods(labels::selector(name))];
     let mut ingress = vec![
@@ -45,7 +45,7 @@ pub fn network_policy(
         from(Some(vec![operator(operator_namespace)]), &[bizra_proto::port::ADMIN]),
     ];
     if network.spec.service.backends == ServiceBackends::AllNodes {
-        ingress.extend(callers(network, name, entrance));
+        ingress.extend(callers(network, name, service_target));
     }
     ingress.extend(monitoring(network));
     let mut egress = vec![to(Some(nodes()), &[bizra_proto::port::PEER]), resolvers()];
@@ -64,11 +64,16 @@ pub fn network_policy(
 
 /// Builds the policy that admits clients to full nodes only. Returns `None` if clients may reach every node, which the
 /// main policy covers.
-pub fn clients_policy(network: &Network, name: &str, namespace: &str, entrance: Entrance) -> Option<NetworkPolicy> {
+pub fn clients_policy(
+    network: &Network,
+    name: &str,
+    namespace: &str,
+    service_target: ServiceTarget,
+) -> Option<NetworkPolicy> {
     let spec = NetworkPolicySpec {
         pod_selector: Some(selector(service::backends(network, name))),
         policy_types: Some(vec!["Ingress".to_owned()]),
-        ingress: Some(callers(network, name, entrance)),
+        ingress: Some(callers(network, name, service_target)),
         egress: None,
     };
     let is_wanted = network.spec.service.backends == ServiceBackends::FullNodes;
@@ -76,10 +81,10 @@ pub fn clients_policy(network: &Network, name: &str, namespace: &str, entrance: 
 }
 
 /// Admits the callers of the nodes: gateways, and clients unless they go through a gateway.
-fn callers(network: &Network, name: &str, entrance: Entrance) -> Vec<NetworkPolicyIngressRule> {
+fn callers(network: &Network, name: &str, service_target: ServiceTarget) -> Vec<NetworkPolicyIngressRule> {
     let gateways = || from(Some(vec![pods(Role::Gateway.selector(name))]), &CLIENT_PORTS);
-    let gateways = (entrance != Entrance::Nodes).then(gateways);
-    let clients = if entrance == Entrance::Gateway { None } else { clients(network) };
+    let gateways = (service_target != ServiceTarget::Nodes).then(gateways);
+    let clients = if service_target == ServiceTarget::Gateway { None } else { clients(network) };
     gateways.into_iter().chain(clients).collect()
 }
 

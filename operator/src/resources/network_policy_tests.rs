@@ -14,16 +14,17 @@ fn network(spec: &Value) -> Network {
 }
 
 fn ingress(spec: &Value) -> Value {
-    let policy = network_policy(&network(spec), "demo", "default", "bizra-system", Entrance::Nodes);
+    let policy = network_policy(&network(spec), "demo", "default", "bizra-system", ServiceTarget::Nodes);
     serde_json::to_value(policy).unwrap()["spec"]["ingress"].clone()
 }
 
 #[test]
 fn with_a_pool_behind_the_service_clients_reach_full_nodes_alone() {
-    assert_eq!(clients_policy(&network(&json!({})), "demo", "default", Entrance::Nodes), None);
+    assert_eq!(clients_policy(&network(&json!({})), "demo", "default", ServiceTarget::Nodes), None);
     let spec = json!({"service": {"backends": "FullNodes"}});
     assert_eq!(rule(&spec, 7200), Value::Null);
-    let policy = serde_json::to_value(clients_policy(&network(&spec), "demo", "default", Entrance::Nodes)).unwrap();
+    let policy =
+        serde_json::to_value(clients_policy(&network(&spec), "demo", "default", ServiceTarget::Nodes)).unwrap();
     assert_eq!(policy["metadata"]["name"], "demo-clients");
     assert_eq!(policy["spec"]["podSelector"]["matchLabels"]["app.kubernetes.io/component"], "full-node");
     assert_eq!(policy["spec"]["ingress"][0]["from"], json!([{"podSelector": {}}]));
@@ -39,14 +40,14 @@ fn rule(spec: &Value, port: u16) -> Value {
 #[test]
 fn nodes_reach_the_collector_of_their_traces() {
     let spec = network(&json!({"tracesEndpoint": "http://collector.tracing:4317"}));
-    let policy = network_policy(&spec, "demo", "default", "bizra-system", Entrance::Nodes);
+    let policy = network_policy(&spec, "demo", "default", "bizra-system", ServiceTarget::Nodes);
     let egress = policy.spec.unwrap().egress.unwrap();
     assert_eq!(json!(egress[2]), json!({"ports": [{"protocol": "TCP", "port": 4317}]}));
 }
 
 #[test]
 fn the_default_policy_allows_only_the_expected_traffic() {
-    let policy = network_policy(&network(&json!({})), "demo", "default", "bizra-system", Entrance::Nodes);
+    let policy = network_policy(&network(&json!({})), "demo", "default", "bizra-system", ServiceTarget::Nodes);
     let nodes =
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/name": "bizra-node", "bizra.io/network": "demo"}}});
     let tcp = |port: u16| json!({"protocol": "TCP", "port": port});
@@ -84,10 +85,10 @@ fn a_published_service_is_open_and_a_list_of_clients_is_the_whole_list() {
     let named =
         json!({"service": {"type": "NodePort"}, "networkPolicy": {"clients": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}});
     assert_eq!(rule(&named, 7300)["from"], json!([{"ipBlock": {"cidr": "10.0.0.0/8"}}]));
-    let nobody = json!({"service": {"type": "NodePort"}, "networkPolicy": {"clients": [], "monitoring": []}});
-    assert_eq!((rule(&nobody, 7200), rule(&nobody, 7500)), (Value::Null, Value::Null));
+    let closed = json!({"service": {"type": "NodePort"}, "networkPolicy": {"clients": [], "monitoring": []}});
+    assert_eq!((rule(&closed, 7200), rule(&closed, 7500)), (Value::Null, Value::Null));
     // The internal ports never get a rule without peers.
-    for spec in [published, named, nobody] {
+    for spec in [published, named, closed] {
         assert!(rule(&spec, 7100)["from"].is_array() && rule(&spec, 7400)["from"].is_array());
     }
 }
@@ -95,7 +96,7 @@ fn a_published_service_is_open_and_a_list_of_clients_is_the_whole_list() {
 #[test]
 fn an_invalid_peer_admits_no_traffic_and_is_reported() {
     let good = json!({"podSelector": {"matchLabels": {"example.org/role": "wallet"}}});
-    for (bad, sentence) in [
+    for (bad, expected) in [
         (json!({}), "it is empty"),
         (json!({"ipBlock": {"cidr": "10.0.0.0/8"}, "podSelector": {}}), "split it into two peers"),
         (json!({"ipBlock": {"cidr": "10.0.0.1/8"}}), "has host bits set"),
@@ -116,11 +117,14 @@ fn an_invalid_peer_admits_no_traffic_and_is_reported() {
     ] {
         let spec = json!({"networkPolicy": {"clients": [good, bad]}});
         assert_eq!(rule(&spec, 7200)["from"], json!([good]), "{bad}");
-        let told = invalid_peer(&network(&spec)).unwrap();
-        assert!(told.starts_with("spec.networkPolicy.clients[1] ") && told.contains(sentence), "{bad}: {told}");
+        let message = invalid_peer(&network(&spec)).unwrap();
+        assert!(
+            message.starts_with("spec.networkPolicy.clients[1] ") && message.contains(expected),
+            "{bad}: {message}"
+        );
     }
     let only_bad = json!({"networkPolicy": {"clients": [{}]}});
     assert_eq!(rule(&only_bad, 7200), Value::Null);
-    let sound = json!({"networkPolicy": {"monitoring": [good, {"ipBlock": {"cidr": "fd00::/8", "except": ["fd01::/16"]}}, {"ipBlock": {"cidr": "0.0.0.0/0"}}]}});
-    assert_eq!(invalid_peer(&network(&sound)), None);
+    let valid = json!({"networkPolicy": {"monitoring": [good, {"ipBlock": {"cidr": "fd00::/8", "except": ["fd01::/16"]}}, {"ipBlock": {"cidr": "0.0.0.0/0"}}]}});
+    assert_eq!(invalid_peer(&network(&valid)), None);
 }

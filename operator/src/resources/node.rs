@@ -78,12 +78,12 @@ fn controlled<K: Resource<DynamicType = ()>>(
 
 /// The default image, as recorded on the existing nodes. For nodes that predate the annotation, it is their own image.
 pub fn settled_image<'a>(nodes: impl Iterator<Item = &'a BizraNode> + Clone) -> Option<ImageSpec> {
-    let noted = nodes.clone().find_map(|node| pod::annotation(&node.metadata, labels::DEFAULT_IMAGE));
+    let recorded = nodes.clone().find_map(|node| pod::annotation(&node.metadata, labels::DEFAULT_IMAGE));
     let mut own = nodes.map(|node| &node.spec.template.image);
-    noted.map(parse_image).or_else(|| own.find(|image| image.repository.is_some()).cloned())
+    recorded.map(parse_image).or_else(|| own.find(|image| image.repository.is_some()).cloned())
 }
 
-/// The template a Network's spec asks for, with a complete image.
+/// The desired template of a Network, with a complete image.
 pub fn template(network: &Network, default_image: &ImageSpec) -> NodeTemplate {
     let template = &network.spec.template;
     NodeTemplate { image: complete_image(&template.image, default_image), ..template.clone() }
@@ -140,7 +140,7 @@ pub fn complete_image(image: &ImageSpec, default: &ImageSpec) -> ImageSpec {
     }
 }
 
-/// The reference a container names.
+/// The image reference for a container spec.
 pub fn image_reference(image: &ImageSpec) -> String {
     let repository = image.repository.as_deref().unwrap_or_default();
     match (&image.digest, &image.tag) {

@@ -80,23 +80,23 @@ pub struct Inputs<'a> {
     /// Cluster-wide pod requirements.
     pub platform: Platform,
     /// The repair to perform. It is not part of the revision, because the pod is up to date once the repair is done.
-    pub repair: Option<RepairOrder<'a>>,
+    pub repair: Option<PodRepair<'a>>,
 }
 
 /// A repair that a pod performs before its node starts. It runs once, however often the init containers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RepairOrder<'a> {
+pub struct PodRepair<'a> {
     /// UID of the replaced pod, which serves as the idempotency key.
     pub replaces: &'a str,
     /// What to do with the database.
-    pub database: DatabaseOrder,
+    pub database: DatabaseAction,
     /// Whether to move unusable keys aside and generate new ones.
     pub replaces_keys: bool,
 }
 
 /// What a repair does with the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DatabaseOrder {
+pub enum DatabaseAction {
     /// Keep it.
     Keep,
     /// Move it aside if the node has marked it as corrupt.
@@ -133,11 +133,11 @@ pub fn pod(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> Result<Pod, se
     }
     annotations.insert(labels::VOLUME_ID.to_owned(), inputs.volume_id.to_owned());
     annotations.insert(labels::REVISION.to_owned(), revision);
-    if let Some(order) = &inputs.repair {
-        annotations.insert(labels::REPAIR.to_owned(), order.replaces.to_owned());
-        add_reset(&mut spec, order);
-        if order.replaces_keys {
-            add_key_order(&mut spec, order.replaces);
+    if let Some(repair) = &inputs.repair {
+        annotations.insert(labels::REPAIR.to_owned(), repair.replaces.to_owned());
+        add_reset(&mut spec, repair);
+        if repair.replaces_keys {
+            add_key_replacement(&mut spec, repair.replaces);
         }
     }
     Ok(Pod {
@@ -267,13 +267,13 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
 }
 
 /// Adds the reset container after the key container and before anything opens the database.
-fn add_reset(spec: &mut PodSpec, order: &RepairOrder<'_>) {
-    let condition: &[&str] = match order.database {
-        DatabaseOrder::Keep => return,
-        DatabaseOrder::ResetIfCorrupt => &["--if-corrupt"],
-        DatabaseOrder::Reset => &[],
+fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
+    let condition: &[&str] = match repair.database {
+        DatabaseAction::Keep => return,
+        DatabaseAction::ResetIfCorrupt => &["--if-corrupt"],
+        DatabaseAction::Reset => &[],
     };
-    let arguments = ["reset-database", "--data-dir", DATA_DIR, "--order", order.replaces];
+    let arguments = ["reset-database", "--data-dir", DATA_DIR, "--order", repair.replaces];
     let Some(init) = &mut spec.init_containers else { return };
     let Some(at) = init.iter().position(|container| container.name == KEY_CONTAINER) else { return };
     let reset = Container {
@@ -288,26 +288,26 @@ fn add_reset(spec: &mut PodSpec, order: &RepairOrder<'_>) {
 fn add_restarts(spec: &mut PodSpec, documents: &[String]) {
     for (number, document) in (1..).zip(documents) {
         let name = format!("{RESTART_CONTAINER}{number}");
-        let (folder, config) =
+        let (directory, config) =
             (format!("{RESTARTS_DIR}/{number}"), format!("{CONFIG_DIR}/{}", super::config_map::FILE));
         let init = spec.init_containers.get_or_insert_default();
         let Some(genesis) = init.iter().find(|container| container.name == GENESIS_CONTAINER) else { return };
         let mut apply = Container { name: name.clone(), ..genesis.clone() };
-        let file = format!("{folder}/restart.json");
+        let file = format!("{directory}/restart.json");
         apply.args = Some(["recover", "apply", "--document", &file, "--config", &config].map(str::to_owned).into());
         apply
             .volume_mounts
             .get_or_insert_default()
-            .extend([mount("config", CONFIG_DIR, true), mount(&name, &folder, true)]);
+            .extend([mount("config", CONFIG_DIR, true), mount(&name, &directory, true)]);
         init.push(apply);
         spec.volumes.get_or_insert_default().push(config_volume(&name, document.clone(), None));
     }
 }
 
-fn add_key_order(spec: &mut PodSpec, order: &str) {
+fn add_key_replacement(spec: &mut PodSpec, repair_id: &str) {
     let mut init = spec.init_containers.iter_mut().flatten();
     if let Some(key) = init.find(|container| container.name == KEY_CONTAINER) {
-        key.args.get_or_insert_default().extend(["--replace-refused", order].map(str::to_owned));
+        key.args.get_or_insert_default().extend(["--replace-refused", repair_id].map(str::to_owned));
     }
 }
 
@@ -426,7 +426,7 @@ fn tolerations(wanted: &[Toleration]) -> Vec<Toleration> {
 }
 
 /// Selects the nodes of a network that have the same role.
-fn alike(network: &str, component: labels::Component) -> LabelSelector {
+fn same_role(network: &str, component: labels::Component) -> LabelSelector {
     let mut match_labels = labels::selector(network);
     match_labels.insert(labels::COMPONENT.to_owned(), component.label().to_owned());
     LabelSelector { match_labels: Some(match_labels), ..LabelSelector::default() }
@@ -438,7 +438,7 @@ fn spread_over_zones(network: &str, component: labels::Component) -> TopologySpr
         max_skew: 1,
         topology_key: ZONE.to_owned(),
         when_unsatisfiable: "ScheduleAnyway".to_owned(),
-        label_selector: Some(alike(network, component)),
+        label_selector: Some(same_role(network, component)),
         ..TopologySpreadConstraint::default()
     }
 }
@@ -446,7 +446,7 @@ fn spread_over_zones(network: &str, component: labels::Component) -> TopologySpr
 /// Keeps the validators of a network on separate hosts, and likewise its other nodes.
 fn affinity(wanted: Option<Affinity>, spread: HostSpread, network: &str, component: labels::Component) -> Affinity {
     let term = PodAffinityTerm {
-        label_selector: Some(alike(network, component)),
+        label_selector: Some(same_role(network, component)),
         topology_key: "kubernetes.io/hostname".to_owned(),
         ..PodAffinityTerm::default()
     };

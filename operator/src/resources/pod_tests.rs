@@ -8,11 +8,11 @@ fn built(template: NodeTemplate) -> Value {
     built_to_repair(template, None)
 }
 
-fn built_to_repair(template: NodeTemplate, repair: Option<RepairOrder<'_>>) -> Value {
+fn built_to_repair(template: NodeTemplate, repair: Option<PodRepair<'_>>) -> Value {
     built_as(labels::Component::Validator, template, repair)
 }
 
-fn built_as(component: labels::Component, template: NodeTemplate, repair: Option<RepairOrder<'_>>) -> Value {
+fn built_as(component: labels::Component, template: NodeTemplate, repair: Option<PodRepair<'_>>) -> Value {
     built_on(Platform::default(), component, template, repair)
 }
 
@@ -20,7 +20,7 @@ fn built_on(
     platform: Platform,
     component: labels::Component,
     template: NodeTemplate,
-    repair: Option<RepairOrder<'_>>,
+    repair: Option<PodRepair<'_>>,
 ) -> Value {
     let spec = BizraNodeSpec {
         network_ref: NetworkReference { name: "demo".to_owned() },
@@ -87,7 +87,7 @@ fn restarts_are_applied_in_their_order_by_new_pods_alone() {
 }
 
 #[test]
-fn users_and_groups_are_left_to_a_cluster_that_gives_them() {
+fn user_and_group_ids_are_unset_if_the_cluster_assigns_them() {
     let platform = Platform { gives_ids: true, ..Platform::default() };
     let pod = built_on(platform, labels::Component::Validator, NodeTemplate::default(), None);
     let security = pod["spec"]["securityContext"].as_object().unwrap();
@@ -131,7 +131,7 @@ fn kubernetes_does_not_move_a_node_and_hosts_are_not_shared() {
 }
 
 #[test]
-fn an_autoscaler_of_hosts_may_move_full_nodes_and_no_validators() {
+fn the_cluster_autoscaler_may_evict_full_nodes_but_not_validators() {
     let safe = |component| {
         let pod = built_as(component, NodeTemplate::default(), None);
         pod["metadata"]["annotations"]["cluster-autoscaler.kubernetes.io/safe-to-evict"].clone()
@@ -141,7 +141,7 @@ fn an_autoscaler_of_hosts_may_move_full_nodes_and_no_validators() {
 }
 
 #[test]
-fn the_containers_run_what_the_node_offers() {
+fn the_containers_run_the_expected_node_commands() {
     let pod = built(NodeTemplate::default());
     assert_eq!(
         pod["spec"]["initContainers"][0]["args"],
@@ -197,8 +197,8 @@ fn custom_metadata_never_overrides_ours() {
 #[test]
 fn key_replacement_changes_only_the_key_container_and_not_the_revision() {
     let plain = built(NodeTemplate::default());
-    let order = RepairOrder { replaces: "pod-1", database: DatabaseOrder::Keep, replaces_keys: true };
-    let mut pod = built_to_repair(NodeTemplate::default(), Some(order));
+    let repair = PodRepair { replaces: "pod-1", database: DatabaseAction::Keep, replaces_keys: true };
+    let mut pod = built_to_repair(NodeTemplate::default(), Some(repair));
     let revision = |pod: &Value| pod["metadata"]["annotations"]["bizra.io/revision"].clone();
     assert_eq!(revision(&pod), revision(&plain));
     let arguments = pod["spec"]["initContainers"][0]["args"].as_array_mut().unwrap();
@@ -211,17 +211,17 @@ fn a_database_reset_follows_the_key_container_and_keeps_the_revision() {
     let plain = built(NodeTemplate::default());
     let revision = |pod: &Value| pod["metadata"]["annotations"]["bizra.io/revision"].clone();
     for (database, condition) in [
-        (DatabaseOrder::Keep, None),
-        (DatabaseOrder::ResetIfCorrupt, Some("--if-corrupt")),
-        (DatabaseOrder::Reset, None),
+        (DatabaseAction::Keep, None),
+        (DatabaseAction::ResetIfCorrupt, Some("--if-corrupt")),
+        (DatabaseAction::Reset, None),
     ] {
-        let order = RepairOrder { replaces: "pod-1", database, replaces_keys: false };
-        let pod = built_to_repair(NodeTemplate::default(), Some(order));
+        let repair = PodRepair { replaces: "pod-1", database, replaces_keys: false };
+        let pod = built_to_repair(NodeTemplate::default(), Some(repair));
         assert_eq!(revision(&pod), revision(&plain));
         assert_eq!(pod["metadata"]["annotations"]["bizra.io/repair"], json!("pod-1"));
         let init = pod["spec"]["initContainers"].as_array().unwrap();
         let names: Vec<&str> = init.iter().map(|container| container["name"].as_str().unwrap()).collect();
-        if database == DatabaseOrder::Keep {
+        if database == DatabaseAction::Keep {
             assert_eq!(names, ["key", "genesis"]);
             continue;
         }

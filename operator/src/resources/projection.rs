@@ -127,8 +127,8 @@ fn policies(owner: &Owner<'_>) -> Vec<NetworkPolicy> {
     let grpc = [bizra_proto::port::GRPC];
     let nodes = labels::component_selector(owner.name, labels::Component::FullNode);
     let projections = || Some(vec![rules::pods(selector(owner.name))]);
-    let askers = rules::from(Some(vec![rules::pods(nodes.clone())]), &grpc);
-    let callers = rules::monitoring(owner.network).into_iter().chain([askers]).collect();
+    let from_nodes = rules::from(Some(vec![rules::pods(nodes.clone())]), &grpc);
+    let callers = rules::monitoring(owner.network).into_iter().chain([from_nodes]).collect();
     vec![
         policy(
             names::full_nodes(owner.name),

@@ -20,7 +20,7 @@ fn one() -> Value {
 }
 
 #[test]
-fn a_network_without_projections_needs_none_of_it() {
+fn a_network_without_projections_has_no_projection_objects() {
     assert_eq!(parts_of(&json!({})), Parts::default());
 }
 
@@ -87,7 +87,7 @@ fn full_nodes_find_the_history_of_accounts_in_postgresql() {
 }
 
 #[test]
-fn a_hibernated_network_writes_nothing() {
+fn hibernation_scales_projections_to_zero() {
     let parts = parts_of(&json!({"projections": one(), "activity": "Hibernated"}));
     assert_eq!(parts.deployments[0].spec.replicas, Some(0));
 }

@@ -110,11 +110,11 @@ mod tests {
     }
 
     #[test]
-    fn resources_are_compared_by_what_they_ask_for() {
+    fn resources_are_compared_by_value() {
         let of = |value| serde_json::from_value::<ResourceRequirements>(value).unwrap();
         let first = of(json!({"requests": {"cpu": "250m"}, "limits": {"memory": "1024Mi"}}));
-        let tidied = of(json!({"requests": {"cpu": 0.25}, "limits": {"memory": "1Gi"}}));
-        assert!(are_same_resources(Some(&first), Some(&tidied)));
+        let equivalent = of(json!({"requests": {"cpu": 0.25}, "limits": {"memory": "1Gi"}}));
+        assert!(are_same_resources(Some(&first), Some(&equivalent)));
         assert!(are_same_resources(None, Some(&of(json!({"limits": {}})))));
         for other in [
             json!({"requests": {"cpu": "250m"}, "limits": {"memory": "1G"}}),

@@ -65,11 +65,11 @@ pub fn of_pod(
 /// Hashes the value with sorted keys and without empty fields, so an absent field and an empty one give the same
 /// revision.
 fn hash(value: Value) -> Result<String, serde_json::Error> {
-    Ok(short_hash(&serde_json::to_vec(&normalised(value))?))
+    Ok(short_hash(&serde_json::to_vec(&normalized(value))?))
 }
 
-fn normalised(value: Value) -> Value {
-    let says_something = |value: &Value| match value {
+fn normalized(value: Value) -> Value {
+    let is_non_empty = |value: &Value| match value {
         Value::Null => false,
         Value::Array(items) => !items.is_empty(),
         Value::Object(fields) => !fields.is_empty(),
@@ -79,12 +79,12 @@ fn normalised(value: Value) -> Value {
         Value::Object(fields) => {
             let fields: BTreeMap<String, Value> = fields
                 .into_iter()
-                .map(|(key, value)| (key, normalised(value)))
-                .filter(|(_, value)| says_something(value))
+                .map(|(key, value)| (key, normalized(value)))
+                .filter(|(_, value)| is_non_empty(value))
                 .collect();
             fields.into_iter().collect()
         }
-        Value::Array(items) => items.into_iter().map(normalised).collect(),
+        Value::Array(items) => items.into_iter().map(normalized).collect(),
         other => other,
     }
 }
@@ -113,13 +113,13 @@ mod tests {
         let mut other = template.clone();
         other.image.tag = Some("next".to_owned());
         assert_ne!(of_template(&other).unwrap(), before);
-        let mut labelled = template;
-        labelled.pod.labels.insert("team".to_owned(), "ledger".to_owned());
-        assert_ne!(of_template(&labelled).unwrap(), before);
+        let mut labeled = template;
+        labeled.pod.labels.insert("team".to_owned(), "ledger".to_owned());
+        assert_ne!(of_template(&labeled).unwrap(), before);
     }
 
     #[test]
     fn empty_fields_are_ignored() {
-        assert_eq!(normalised(json!({"a": {"b": []}, "c": null, "d": 0})), json!({"d": 0}));
+        assert_eq!(normalized(json!({"a": {"b": []}, "c": null, "d": 0})), json!({"d": 0}));
     }
 }

@@ -50,7 +50,7 @@ pub fn nodes(network: &Network, name: &str, namespace: &str) -> Service {
 
 /// The backends of the client Service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entrance {
+pub enum ServiceTarget {
     /// The nodes themselves.
     Nodes,
     /// The nodes, while gateways are starting or terminating and also connect to them.
@@ -68,11 +68,11 @@ pub(super) fn backends(network: &Network, name: &str) -> BTreeMap<String, String
 }
 
 /// The Service for clients.
-pub fn api(network: &Network, name: &str, namespace: &str, entrance: Entrance) -> Service {
+pub fn api(network: &Network, name: &str, namespace: &str, service_target: ServiceTarget) -> Service {
     let service = &network.spec.service;
-    let selector = match entrance {
-        Entrance::Nodes | Entrance::Either => backends(network, name),
-        Entrance::Gateway => Role::Gateway.selector(name),
+    let selector = match service_target {
+        ServiceTarget::Nodes | ServiceTarget::Either => backends(network, name),
+        ServiceTarget::Gateway => Role::Gateway.selector(name),
     };
     Service {
         metadata: ObjectMeta {

@@ -3,11 +3,11 @@
 //! A cache lags the API server, by milliseconds or for as long as a watch hangs. Three rules make it safe to plan from:
 //!
 //! 1. *Read your own writes.* Every write by this process records a pending write here: the version that it created, or
-//!    the UID that it deleted. Until the watch delivers that change, the object is [`Answer::Behind`] and readers query
+//!    the UID that it deleted. Until the watch delivers that change, the object is [`Lookup::Behind`] and readers query
 //!    the API server instead. A write that has an unknown outcome, was canceled or lost a race is also pending. A live
 //!    read clears only the pending writes that are older than the read.
 //! 2. *A miss does not prove absence.* Watches select by label, so an uncached object may exist without the label. An
-//!    object that could be overwritten is read live before it is created. See [`Answer::Absent`].
+//!    object that could be overwritten is read live before it is created. See [`Lookup::Absent`].
 //! 3. *Versions never go back.* A list from a lagging API server does not replace an object with an older version.
 //!
 //! Irreversible actions (a genesis, a permit, an eviction, a deletion) are never decided from the cache; see
@@ -47,13 +47,13 @@ pub trait Cached:
     + 'static
 {
     /// A summary that can be read for many objects without deserializing them.
-    type Brief: Clone + Debug + Send + Sync;
+    type Summary: Clone + Debug + Send + Sync;
 
     /// Label selector of the watch; empty for all objects.
     const SELECTOR: &'static str;
 
     /// Summarizes this object.
-    fn brief(&self) -> Self::Brief;
+    fn summary(&self) -> Self::Summary;
 
     /// Name of the Network it belongs to.
     fn network(&self) -> Option<&str>;
@@ -72,7 +72,7 @@ pub trait Cached:
 
 /// The result of a cache lookup.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Answer<K> {
+pub enum Lookup<K> {
     /// The cached object.
     Known(Arc<K>),
     /// Not cached, and the API server recently reported that it does not exist.
@@ -131,7 +131,7 @@ struct Inner<K: Cached> {
 
 /// An object in its stored form.
 struct Stored<K: Cached> {
-    brief: K::Brief,
+    summary: K::Summary,
     body: Body<K>,
 }
 
@@ -182,7 +182,7 @@ pub struct WatchTimeouts {
 
 /// The write counter at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Before(u64);
+pub struct WriteSequence(u64);
 
 impl<K: Cached> Default for Cache<K> {
     fn default() -> Self {
@@ -203,19 +203,19 @@ impl<K: Cached> Cache<K> {
     }
 
     /// Looks an object up.
-    pub fn look(&self, key: &ObjectKey) -> Answer<K> {
+    pub fn lookup(&self, key: &ObjectKey) -> Lookup<K> {
         let inner = self.inner();
         if inner.pending_writes.contains_key(key) && !planted::is(Bug::OwnWritesUnread) {
-            return Answer::Behind;
+            return Lookup::Behind;
         }
         let stored = inner.objects.get(key).map(|stored| stored.body.clone());
         match stored {
             Some(body) => {
                 drop(inner);
-                body.open().map_or(Answer::Behind, Answer::Known)
+                body.open().map_or(Lookup::Behind, Lookup::Known)
             }
-            None if inner.absences.get(key).is_some_and(|at| at.elapsed() < ABSENCE_TTL) => Answer::Gone,
-            None => Answer::Absent,
+            None if inner.absences.get(key).is_some_and(|at| at.elapsed() < ABSENCE_TTL) => Lookup::Gone,
+            None => Lookup::Absent,
         }
     }
 
@@ -247,18 +247,21 @@ impl<K: Cached> Cache<K> {
     }
 
     /// The objects of a network whose names match the predicate.
-    pub fn some_of_network(&self, namespace: &str, network: &str, is_meant: impl Fn(&str) -> bool) -> Vec<Arc<K>> {
+    pub fn some_of_network(&self, namespace: &str, network: &str, is_selected: impl Fn(&str) -> bool) -> Vec<Arc<K>> {
         let inner = self.inner();
         let stored: Vec<Body<K>> =
-            inner.stored(namespace, network, is_meant).map(|(_, stored)| stored.body.clone()).collect();
+            inner.stored(namespace, network, is_selected).map(|(_, stored)| stored.body.clone()).collect();
         drop(inner);
         stored.iter().filter_map(Body::open).collect()
     }
 
     /// The names and summaries of all objects of a network.
-    pub fn briefs_of_network(&self, namespace: &str, network: &str) -> BTreeMap<String, K::Brief> {
+    pub fn summaries_of_network(&self, namespace: &str, network: &str) -> BTreeMap<String, K::Summary> {
         let inner = self.inner();
-        inner.stored(namespace, network, |_| true).map(|(name, stored)| (name.clone(), stored.brief.clone())).collect()
+        inner
+            .stored(namespace, network, |_| true)
+            .map(|(name, stored)| (name.clone(), stored.summary.clone()))
+            .collect()
     }
 
     /// The objects in a namespace that have pending writes, other than status updates.
@@ -322,15 +325,15 @@ impl<K: Cached> Cache<K> {
     }
 
     /// Call this before a live read whose result is passed to [`learn`](Self::learn).
-    pub fn before(&self) -> Before {
-        Before(self.inner().writes)
+    pub fn before(&self) -> WriteSequence {
+        WriteSequence(self.inner().writes)
     }
 
     /// Records the result of a live read. The result is ignored if this process has written the object since the read
     /// began, because it may predate that write.
-    pub fn learn(&self, key: &ObjectKey, live: Option<&K>, before: Before) {
+    pub fn learn(&self, key: &ObjectKey, live: Option<&K>, before: WriteSequence) {
         let mut inner = self.inner();
-        if inner.pending_writes.get(key).is_some_and(|pending| Before(pending.write) > before) {
+        if inner.pending_writes.get(key).is_some_and(|pending| WriteSequence(pending.write) > before) {
             return;
         }
         let write = inner.writes;
@@ -394,10 +397,10 @@ impl<K: Cached> Inner<K> {
         &self,
         namespace: &str,
         network: &str,
-        is_meant: impl Fn(&str) -> bool,
+        is_selected: impl Fn(&str) -> bool,
     ) -> impl Iterator<Item = (&String, &Stored<K>)> {
         let names = self.by_network.get(&(namespace.to_owned(), network.to_owned()));
-        let names = names.into_iter().flatten().filter(move |name| is_meant(name));
+        let names = names.into_iter().flatten().filter(move |name| is_selected(name));
         names.filter_map(move |name| Some((name, self.objects.get(&(namespace.to_owned(), name.clone()))?)))
     }
 
@@ -428,10 +431,10 @@ impl<K: Cached> Inner<K> {
             self.leave_network(&key, old);
         }
         if let Some(network) = object.network() {
-            let place = (key.0.clone(), network.to_owned());
-            self.by_network.entry(place).or_default().insert(key.1.clone());
+            let network_key = (key.0.clone(), network.to_owned());
+            self.by_network.entry(network_key).or_default().insert(key.1.clone());
         }
-        self.objects.insert(key, Stored { brief: object.brief(), body: Body::of(&object) });
+        self.objects.insert(key, Stored { summary: object.summary(), body: Body::of(&object) });
         Some(Change { old, new: Some(object), is_own_report })
     }
 
@@ -454,11 +457,11 @@ impl<K: Cached> Inner<K> {
 
     fn leave_network(&mut self, key: &ObjectKey, object: &K) {
         let Some(network) = object.network() else { return };
-        let place = (key.0.clone(), network.to_owned());
-        if let Some(names) = self.by_network.get_mut(&place) {
+        let network_key = (key.0.clone(), network.to_owned());
+        if let Some(names) = self.by_network.get_mut(&network_key) {
             names.remove(&key.1);
             if names.is_empty() {
-                self.by_network.remove(&place);
+                self.by_network.remove(&network_key);
             }
         }
     }

@@ -29,13 +29,13 @@ fn version(version: u64) -> PendingWrite {
 /// Simulates a relist with exactly these objects, and returns the number of changes.
 fn list(cache: &Cache<ConfigMap>, namespace: Option<&str>, objects: Vec<ConfigMap>) -> usize {
     let listed = objects.iter().map(key_of).collect();
-    let told = objects.into_iter().filter_map(|object| cache.put(object)).count();
-    told + cache.keep_only(namespace, &listed).len()
+    let updated = objects.into_iter().filter_map(|object| cache.put(object)).count();
+    updated + cache.keep_only(namespace, &listed).len()
 }
 
 fn known(cache: &Cache<ConfigMap>, name: &str) -> Option<String> {
-    match cache.look(&key(name)) {
-        Answer::Known(map) => map.resource_version(),
+    match cache.lookup(&key(name)) {
+        Lookup::Known(map) => map.resource_version(),
         _ => None,
     }
 }
@@ -45,10 +45,10 @@ fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
     let cache = Cache::default();
     cache.put(map("a", "u", 10));
     cache.record_write(key("a"), version(12));
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     assert_eq!(cache.behind("default"), [key("a")]);
     cache.put(map("a", "u", 11));
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.put(map("a", "u", 13));
     assert_eq!(known(&cache, "a").as_deref(), Some("13"));
     // A response that arrives after the watch event leaves no pending write.
@@ -60,18 +60,18 @@ fn nothing_is_planned_from_a_cache_that_lacks_an_own_write() {
 fn an_object_is_behind_until_its_creation_or_termination_is_observed() {
     let cache = Cache::default();
     cache.record_write(key("new"), version(5));
-    assert_eq!(cache.look(&key("new")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("new")), Lookup::Behind);
     cache.put(map("new", "u", 5));
     assert!(known(&cache, "new").is_some());
 
     cache.record_write(key("new"), PendingWrite::End { uid: "u".to_owned() });
-    assert_eq!(cache.look(&key("new")), Answer::Behind);
-    let mut ending = map("new", "u", 6);
-    ending.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
-    cache.put(ending.clone());
+    assert_eq!(cache.lookup(&key("new")), Lookup::Behind);
+    let mut terminating = map("new", "u", 6);
+    terminating.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
+    cache.put(terminating.clone());
     assert!(known(&cache, "new").is_some());
-    cache.remove(&ending);
-    assert_eq!(cache.look(&key("new")), Answer::Absent);
+    cache.remove(&terminating);
+    assert_eq!(cache.lookup(&key("new")), Lookup::Absent);
 }
 
 #[test]
@@ -79,13 +79,13 @@ fn a_write_to_an_externally_deleted_object_does_not_stay_pending() {
     let cache = Cache::default();
     cache.record_write(key("a"), version(5));
     cache.remove(&map("a", "u", 6));
-    assert_eq!(cache.look(&key("a")), Answer::Absent);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Absent);
     // The watch was interrupted and relists, so one live read is needed.
     cache.record_write(key("b"), version(5));
     list(&cache, None, Vec::new());
-    assert_eq!(cache.look(&key("b")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("b")), Lookup::Behind);
     cache.learn(&key("b"), None, cache.before());
-    assert_eq!(cache.look(&key("b")), Answer::Gone);
+    assert_eq!(cache.lookup(&key("b")), Lookup::Gone);
 }
 
 #[test]
@@ -95,9 +95,9 @@ fn an_unknown_outcome_requires_a_live_read() {
     cache.record_write(key("a"), PendingWrite::Unknown);
     cache.record_write(key("a"), version(9));
     cache.put(map("a", "u", 11));
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.learn(&key("a"), Some(&map("a", "u", 12)), cache.before());
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.put(map("a", "u", 12));
     assert!(known(&cache, "a").is_some());
 }
@@ -110,10 +110,10 @@ fn a_live_read_older_than_a_write_does_not_clear_it() {
     // The object is written while the live read is in flight.
     cache.record_write(key("a"), version(12));
     cache.learn(&key("a"), Some(&map("a", "u", 10)), before);
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.record_write(key("b"), version(13));
     cache.learn(&key("b"), None, before);
-    assert_eq!(cache.look(&key("b")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("b")), Lookup::Behind);
     cache.put(map("a", "u", 12));
     cache.put(map("b", "v", 13));
     assert!(known(&cache, "a").is_some() && known(&cache, "b").is_some());
@@ -125,9 +125,9 @@ fn an_object_created_and_deleted_before_the_watch_event_is_not_alive() {
     cache.record_write(key("a"), version(5));
     cache.record_write(key("a"), PendingWrite::End { uid: "u".to_owned() });
     cache.put(map("a", "u", 5));
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.remove(&map("a", "u", 6));
-    assert_eq!(cache.look(&key("a")), Answer::Absent);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Absent);
 }
 
 #[test]
@@ -135,11 +135,11 @@ fn an_object_that_no_watch_selects_is_always_read_live() {
     let cache: Cache<ConfigMap> = Cache::default();
     let mut foreign = map("a", "u", 3);
     foreign.metadata.labels = None;
-    assert_eq!(cache.look(&key("a")), Answer::Absent);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Absent);
     cache.learn(&key("a"), Some(&foreign), cache.before());
-    assert_eq!(cache.look(&key("a")), Answer::Behind);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Behind);
     cache.learn(&key("a"), None, cache.before());
-    assert_eq!(cache.look(&key("a")), Answer::Gone);
+    assert_eq!(cache.lookup(&key("a")), Lookup::Gone);
 }
 
 #[test]
@@ -189,13 +189,13 @@ async fn waiting_ends_with_the_watch_event_or_a_timeout() {
     let cache = Arc::new(Cache::default());
     cache.record_write(key("a"), version(5));
     assert!(!cache.catch_up(&key("a"), timeouts(10, 600_000)).await);
-    let told = Arc::clone(&cache);
-    let telling = tokio::spawn(async move {
+    let shared = Arc::clone(&cache);
+    let watch = tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(10)).await;
-        told.put(map("a", "u", 5));
+        shared.put(map("a", "u", 5));
     });
     assert!(cache.catch_up(&key("a"), timeouts(10_000, 10_000)).await);
-    telling.await.unwrap();
+    watch.await.unwrap();
     assert!(cache.catch_up(&key("never-written"), timeouts(0, 0)).await);
 }
 
@@ -205,10 +205,10 @@ fn timeouts(silence: u64, lag: u64) -> WatchTimeouts {
 
 #[tokio::test]
 async fn a_lagging_watch_is_awaited_only_until_the_lag_timeout() {
-    for (lag, is_told) in [(600_000, true), (100, false)] {
+    for (lag, catches_up) in [(600_000, true), (100, false)] {
         let cache = Cache::default();
         cache.record_write(key("a"), version(1_000));
-        let telling = async {
+        let watch = async {
             // In total, longer than the silence timeout.
             for number in 1..=60 {
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -217,6 +217,6 @@ async fn a_lagging_watch_is_awaited_only_until_the_lag_timeout() {
             cache.put(map("a", "u", 1_000));
         };
         let key = key("a");
-        assert_eq!(tokio::join!(cache.catch_up(&key, timeouts(1_000, lag)), telling).0, is_told);
+        assert_eq!(tokio::join!(cache.catch_up(&key, timeouts(1_000, lag)), watch).0, catches_up);
     }
 }

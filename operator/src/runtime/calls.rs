@@ -37,10 +37,10 @@ impl Service<Request<Body>> for Counted {
         let Self { client, calls } = self.clone();
         let (verb, resource) = classify(request.method(), request.uri(), request.headers());
         Box::pin(async move {
-            let answer = client.send(request).await;
-            let result = answer.as_ref().map_or("unreachable", |answer| result_of(answer.status()));
+            let response = client.send(request).await;
+            let result = response.as_ref().map_or("unreachable", |response| result_of(response.status()));
             calls.with_label_values(&[verb, resource.as_str(), result]).inc();
-            answer.map_err(Into::into)
+            response.map_err(Into::into)
         })
     }
 }

@@ -49,7 +49,7 @@ pub enum Severity {
 
 /// An event to publish for an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Announcement {
+pub struct NewEvent {
     /// The event type.
     pub severity: Severity,
     /// The reason, in `CamelCase`.
@@ -61,7 +61,7 @@ pub struct Announcement {
 /// Publishes events.
 #[derive(Clone)]
 pub struct EventRecorder {
-    waiting: mpsc::Sender<(ObjectReference, Announcement)>,
+    waiting: mpsc::Sender<(ObjectReference, NewEvent)>,
 }
 
 impl EventRecorder {
@@ -71,10 +71,10 @@ impl EventRecorder {
         let (waiting, receiver) = mpsc::channel(WAITING_MAX);
         let publisher = Arc::new(Publisher { client, instance: instance.to_owned(), recent: Mutex::default() });
         let incoming = stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) });
-        tokio::spawn(incoming.for_each_concurrent(PUBLISHED_AT_ONCE, move |(about, announcement)| {
+        tokio::spawn(incoming.for_each_concurrent(PUBLISHED_AT_ONCE, move |(regarding, new_event)| {
             let publisher = Arc::clone(&publisher);
             async move {
-                match tokio::time::timeout(TIME_LIMIT, publisher.publish(about, announcement)).await {
+                match tokio::time::timeout(TIME_LIMIT, publisher.publish(regarding, new_event)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => tracing::debug!(%error, "event not published"),
                     Err(_) => tracing::debug!("event not published: timed out"),
@@ -85,8 +85,8 @@ impl EventRecorder {
     }
 
     /// Publishes in the background.
-    pub fn announce(&self, about: ObjectReference, announcement: Announcement) {
-        if self.waiting.try_send((about, announcement)).is_err() {
+    pub fn emit(&self, regarding: ObjectReference, new_event: NewEvent) {
+        if self.waiting.try_send((regarding, new_event)).is_err() {
             tracing::debug!("event dropped: the queue is full");
         }
     }
@@ -99,15 +99,15 @@ struct Publisher {
 }
 
 impl Publisher {
-    async fn publish(&self, about: ObjectReference, announcement: Announcement) -> Result<(), kube::Error> {
+    async fn publish(&self, regarding: ObjectReference, new_event: NewEvent) -> Result<(), kube::Error> {
         let now = MicroTime(Timestamp::now());
-        let namespace = about.namespace.clone().unwrap_or_else(|| "default".to_owned());
+        let namespace = regarding.namespace.clone().unwrap_or_else(|| "default".to_owned());
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
-        let place = (about.uid.clone().unwrap_or_default(), announcement.reason.clone());
-        let name = format!("{}.{:x}", about.name.as_deref().unwrap_or(labels::MANAGER), now.0.as_nanosecond());
+        let series_key = (regarding.uid.clone().unwrap_or_default(), new_event.reason.clone());
+        let name = format!("{}.{:x}", regarding.name.as_deref().unwrap_or(labels::MANAGER), now.0.as_nanosecond());
         let again = {
             let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-            recent.count(place, &name, Instant::now())
+            recent.count(series_key, &name, Instant::now())
         };
         if let Some((name, count)) = again {
             let series = EventSeries { count, last_observed_time: now };
@@ -117,18 +117,18 @@ impl Publisher {
         }
         let event = Event {
             metadata: ObjectMeta { namespace: Some(namespace), name: Some(name), ..ObjectMeta::default() },
-            action: Some(announcement.reason.clone()),
-            reason: Some(announcement.reason),
-            note: Some(shorten(&announcement.note, NOTE_MAX_BYTES)),
+            action: Some(new_event.reason.clone()),
+            reason: Some(new_event.reason),
+            note: Some(shorten(&new_event.note, NOTE_MAX_BYTES)),
             type_: Some(
-                match announcement.severity {
+                match new_event.severity {
                     Severity::Normal => "Normal",
                     Severity::Warning => "Warning",
                 }
                 .to_owned(),
             ),
             event_time: Some(now),
-            regarding: Some(about),
+            regarding: Some(regarding),
             reporting_controller: Some(labels::MANAGER.to_owned()),
             reporting_instance: Some(self.instance.clone()),
             ..Event::default()
@@ -138,28 +138,28 @@ impl Publisher {
 }
 
 /// The UID of an object and the reason of an event.
-type Place = (String, String);
+type SeriesKey = (String, String);
 
 /// Recently published events.
 #[derive(Default)]
 struct Recent {
-    events: HashMap<Place, (String, i32, Instant)>,
-    order: VecDeque<Place>,
+    events: HashMap<SeriesKey, (String, i32, Instant)>,
+    order: VecDeque<SeriesKey>,
 }
 
 impl Recent {
     /// Returns the name and new count of the series that this event continues. Returns `None` for a new event, which is
     /// remembered under `name`.
-    fn count(&mut self, place: Place, name: &str, now: Instant) -> Option<(String, i32)> {
-        if let Some((name, count, last)) = self.events.get_mut(&place)
+    fn count(&mut self, series_key: SeriesKey, name: &str, now: Instant) -> Option<(String, i32)> {
+        if let Some((name, count, last)) = self.events.get_mut(&series_key)
             && now.saturating_duration_since(*last) < SERIES_TIME
         {
             *count = count.saturating_add(1);
             *last = now;
             return Some((name.clone(), *count));
         }
-        if self.events.insert(place.clone(), (name.to_owned(), 1, now)).is_none() {
-            self.order.push_back(place);
+        if self.events.insert(series_key.clone(), (name.to_owned(), 1, now)).is_none() {
+            self.order.push_back(series_key);
         }
         while self.order.len() > REMEMBERED_MAX {
             if let Some(oldest) = self.order.pop_front() {
@@ -183,14 +183,14 @@ mod tests {
     #[test]
     fn repeated_events_form_a_series_and_memory_is_bounded() {
         let (mut recent, now) = (Recent::default(), Instant::now());
-        let place = |number: usize| (number.to_string(), "PodCreated".to_owned());
-        assert_eq!(recent.count(place(0), "first", now), None);
-        assert_eq!(recent.count(place(0), "second", now), Some(("first".to_owned(), 2)));
-        assert_eq!(recent.count(place(0), "third", now + SERIES_TIME), None);
+        let series_key = |number: usize| (number.to_string(), "PodCreated".to_owned());
+        assert_eq!(recent.count(series_key(0), "first", now), None);
+        assert_eq!(recent.count(series_key(0), "second", now), Some(("first".to_owned(), 2)));
+        assert_eq!(recent.count(series_key(0), "third", now + SERIES_TIME), None);
         for number in 1..=REMEMBERED_MAX {
-            assert_eq!(recent.count(place(number), "other", now), None);
+            assert_eq!(recent.count(series_key(number), "other", now), None);
         }
         assert_eq!((recent.events.len(), recent.order.len()), (REMEMBERED_MAX, REMEMBERED_MAX));
-        assert_eq!(recent.count(place(0), "anew", now), None);
+        assert_eq!(recent.count(series_key(0), "again", now), None);
     }
 }

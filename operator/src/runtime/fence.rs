@@ -123,8 +123,8 @@ mod tests {
         assert_eq!(calls(), 1, "a write before the lease was taken");
 
         renew.send_replace(Some(Instant::now() + Duration::from_mins(1)));
-        let answered = api.delete("a", &DeleteParams::default()).await.unwrap_err();
-        assert!(matches!(answered, kube::Error::Api(status) if status.code == 404));
+        let not_found = api.delete("a", &DeleteParams::default()).await.unwrap_err();
+        assert!(matches!(not_found, kube::Error::Api(status) if status.code == 404));
         assert_eq!(calls(), 2);
 
         renew.send_replace(Some(Instant::now()));

@@ -31,8 +31,8 @@ pub async fn unknown_fields(
 
 fn schema_of<'a>(served: &'a Value, kind: &str) -> &'a Value {
     let schemas = served["components"]["schemas"].as_object().into_iter().flatten();
-    let is_meant = |schema: &Value| schema["x-kubernetes-group-version-kind"][0]["kind"] == kind;
-    schemas.map(|(_, schema)| schema).find(|schema| is_meant(schema)).unwrap_or(&Value::Null)
+    let is_selected = |schema: &Value| schema["x-kubernetes-group-version-kind"][0]["kind"] == kind;
+    schemas.map(|(_, schema)| schema).find(|schema| is_selected(schema)).unwrap_or(&Value::Null)
 }
 
 /// Reports only the outermost unknown field, not the fields nested in it.

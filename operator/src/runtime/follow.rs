@@ -91,7 +91,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::runtime::Answer;
+    use crate::runtime::Lookup;
 
     /// Streams one list and then stays silent.
     #[derive(Clone, Default)]
@@ -119,8 +119,8 @@ mod tests {
             if self.0.swap(true, Ordering::Relaxed) {
                 return futures::future::pending().boxed();
             }
-            let answer = Response::new(Body::from(LIST.as_bytes().to_vec()));
-            futures::future::ready(Ok(answer)).boxed()
+            let response = Response::new(Body::from(LIST.as_bytes().to_vec()));
+            futures::future::ready(Ok(response)).boxed()
         }
     }
 
@@ -134,8 +134,8 @@ mod tests {
             () = listed.notified() => {}
         }
         let key = |name: &str| ("n".to_owned(), name.to_owned());
-        assert!(matches!(cache.look(&key("fine")), Answer::Known(_)));
+        assert!(matches!(cache.lookup(&key("fine")), Lookup::Known(_)));
         // The unreadable object is a cache miss, so it is read live before anything depends on it.
-        assert_eq!(cache.look(&key("unreadable")), Answer::Absent);
+        assert_eq!(cache.lookup(&key("unreadable")), Lookup::Absent);
     }
 }

@@ -181,19 +181,19 @@ impl Elector {
         Tenure::new(self.until.subscribe())
     }
 
-    /// Records that an attempt that started at `begun` acquired or renewed the lease, and returns `begun`.
-    fn renewed(&self, begun: Instant) -> Instant {
-        self.until.send_replace(Some(begun + self.settings.renew_deadline));
-        begun
+    /// Records that an attempt that began at `started` acquired or renewed the lease, and returns `started`.
+    fn renewed(&self, started: Instant) -> Instant {
+        self.until.send_replace(Some(started + self.settings.renew_deadline));
+        started
     }
 
     /// Waits until this process leads.
     pub async fn acquire(&mut self) {
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             match tokio::time::timeout(self.settings.renew_deadline, self.attempt()).await {
                 Ok(Ok(true)) => {
-                    self.renewed(begun);
+                    self.renewed(started);
                     return;
                 }
                 Ok(Ok(false)) => {}
@@ -209,10 +209,10 @@ impl Elector {
         let mut renewed = Instant::now();
         loop {
             tokio::time::sleep(self.settings.retry).await;
-            let begun = Instant::now();
+            let started = Instant::now();
             let left = self.settings.renew_deadline.saturating_sub(renewed.elapsed());
             match tokio::time::timeout(left, self.attempt()).await {
-                Ok(Ok(true)) => renewed = self.renewed(begun),
+                Ok(Ok(true)) => renewed = self.renewed(started),
                 Ok(Ok(false)) => {
                     let holder = self.observed_holder.as_ref().map(|seen| seen.holder.clone()).unwrap_or_default();
                     return LeaseError::Taken { lease: self.name.clone(), holder };

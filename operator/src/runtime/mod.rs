@@ -14,10 +14,10 @@ mod read;
 pub(crate) mod workers;
 mod write;
 
-pub use cache::{Answer, Before, Cache, Cached, Change, ObjectKey, PendingWrite, WatchTimeouts, key_of, named};
+pub use cache::{Cache, Cached, Change, Lookup, ObjectKey, PendingWrite, WatchTimeouts, WriteSequence, key_of, named};
 pub use calls::counted;
 pub use compare::covers;
-pub use events::{Announcement, EventRecorder, Severity, shorten};
+pub use events::{EventRecorder, NewEvent, Severity, shorten};
 pub use fence::Tenure;
 pub use fields::unknown_fields;
 pub use follow::follow;

@@ -14,16 +14,16 @@ use super::ObjectKey;
 
 /// After a reconcile, an object waits this multiple of the reconcile's duration before a change can queue it again. A
 /// busy object thus leaves most of the time to others.
-const REST_FACTOR: u32 = 4;
+const BACKOFF_FACTOR: u32 = 4;
 /// Upper limit of that wait.
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// A queue of one kind. Bounded by the number of its objects.
 #[derive(Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
     /// Signals that an object became due earlier than a worker expects.
-    news: Notify,
+    changed: Notify,
 }
 
 #[derive(Default)]
@@ -40,7 +40,7 @@ struct Entry {
     /// Set if the object was woken during its reconcile.
     again: Option<Instant>,
     /// No change queues the object before this time.
-    rests_until: Option<Instant>,
+    backoff_until: Option<Instant>,
 }
 
 impl Queue {
@@ -51,7 +51,7 @@ impl Queue {
     /// Makes an object due after `delay`, unless it is already due sooner.
     pub(crate) fn wake(&self, key: ObjectKey, delay: Duration) {
         self.state().wake(key, Instant::now(), delay);
-        self.news.notify_one();
+        self.changed.notify_one();
     }
 
     /// Waits for the object that has been due longest, and returns it with its waiting time. The caller must return it
@@ -65,7 +65,7 @@ impl Queue {
             if let Some(taken) = taken {
                 // A notification wakes only one worker. That may have been this one, which is now busy.
                 if left.is_some() {
-                    self.news.notify_one();
+                    self.changed.notify_one();
                 }
                 return taken;
             }
@@ -73,10 +73,10 @@ impl Queue {
                 Some(at) => {
                     tokio::select! {
                         () = tokio::time::sleep_until(at) => {}
-                        () = self.news.notified() => {}
+                        () = self.changed.notified() => {}
                     }
                 }
-                None => self.news.notified().await,
+                None => self.changed.notified().await,
             }
         }
     }
@@ -85,7 +85,7 @@ impl Queue {
     /// leaves the queue until it is woken.
     pub(crate) fn done(&self, key: ObjectKey, took: Duration, again: Option<Duration>) {
         self.state().done(key, Instant::now(), took, again);
-        self.news.notify_one();
+        self.changed.notify_one();
     }
 
     /// Number of objects that are due and waiting for a worker.
@@ -98,7 +98,7 @@ impl State {
     fn wake(&mut self, key: ObjectKey, now: Instant, delay: Duration) {
         let entry = self.entries.entry(key.clone()).or_default();
         let at = now + delay;
-        let at = entry.rests_until.map_or(at, |rest| at.max(rest));
+        let at = entry.backoff_until.map_or(at, |backoff_end| at.max(backoff_end));
         if entry.is_running {
             entry.again = Some(entry.again.map_or(at, |again| again.min(at)));
         } else {
@@ -119,9 +119,9 @@ impl State {
     fn done(&mut self, key: ObjectKey, now: Instant, took: Duration, again: Option<Duration>) {
         let entry = self.entries.entry(key.clone()).or_default();
         entry.is_running = false;
-        let rests_until = now + took.saturating_mul(REST_FACTOR).min(LONGEST_REST);
-        entry.rests_until = Some(rests_until);
-        let woken = entry.again.take().map(|at| at.max(rests_until));
+        let backoff_until = now + took.saturating_mul(BACKOFF_FACTOR).min(BACKOFF_MAX);
+        entry.backoff_until = Some(backoff_until);
+        let woken = entry.again.take().map(|at| at.max(backoff_until));
         match (woken, again.map(|again| now + again)) {
             (Some(woken), Some(again)) => self.schedule(key, woken.min(again)),
             (Some(at), None) | (None, Some(at)) => self.schedule(key, at),

@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_lead_elsewhere_is_no_name() {
+    fn a_name_that_would_change_the_request_path_is_invalid() {
         for name in ["demo", "demo-v0", "owner.of-7", "0"] {
             assert!(is_subdomain(name), "{name}");
         }

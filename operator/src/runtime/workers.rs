@@ -7,7 +7,7 @@ use futures::poll;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of started reconciles per worker. A waiting reconcile keeps what it has read in memory.
-const BEGUN_PER_WORKER: usize = 4;
+const STARTED_PER_WORKER: usize = 4;
 
 tokio::task_local! {
     /// Empty while the task has released its slot.
@@ -27,8 +27,8 @@ impl Workers {
     }
 
     /// Maximum number of started reconciles, working or waiting.
-    pub(crate) fn begun_max(&self) -> usize {
-        self.count * BEGUN_PER_WORKER
+    pub(crate) fn started_max(&self) -> usize {
+        self.count * STARTED_PER_WORKER
     }
 
     /// Waits for a free slot, in FIFO order.
@@ -50,7 +50,7 @@ impl Worker {
 
 /// Releases the task's slot, if it has one, while it waits, and then acquires a slot again. A future that is ready
 /// immediately keeps the slot.
-pub(crate) async fn aside<T>(waiting: impl Future<Output = T>) -> T {
+pub(crate) async fn without_slot<T>(waiting: impl Future<Output = T>) -> T {
     let mut waiting = pin!(waiting);
     if let Poll::Ready(result) = poll!(&mut waiting) {
         return result;
@@ -60,7 +60,7 @@ pub(crate) async fn aside<T>(waiting: impl Future<Output = T>) -> T {
     drop(worker);
     let result = waiting.await;
     let worker = free.acquire_owned().await.ok();
-    WORKER.with(|place| place.set(worker));
+    WORKER.with(|slot| slot.set(worker));
     result
 }
 
@@ -72,16 +72,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_waiting_task_releases_its_slot_and_resumes_only_with_one() {
-        let (workers, (tell, told)) = (Workers::new(1), oneshot::channel());
+        let (workers, (sender, receiver)) = (Workers::new(1), oneshot::channel());
         let first = workers.take().await;
         assert!(workers.take().now_or_never().is_none());
         let mut first = Box::pin(first.run(async {
-            let news = aside(told).await;
-            (news, workers.take().now_or_never().is_none())
+            let received = without_slot(receiver).await;
+            (received, workers.take().now_or_never().is_none())
         }));
         assert!(poll!(&mut first).is_pending());
         let second = workers.take().now_or_never();
-        assert!(second.is_some() && tell.send(7).is_ok());
+        assert!(second.is_some() && sender.send(7).is_ok());
         assert!(poll!(&mut first).is_pending());
         drop(second);
         assert_eq!(first.await, (Ok(7), true));
@@ -94,6 +94,6 @@ mod tests {
         let first = workers.take().await;
         let mut second = Box::pin(workers.take());
         assert!(poll!(&mut second).is_pending());
-        assert_eq!(first.run(aside(async { 7 })).now_or_never(), Some(7));
+        assert_eq!(first.run(without_slot(async { 7 })).now_or_never(), Some(7));
     }
 }

@@ -318,8 +318,8 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
     let superseded = Ok(Done { outcome: WriteOutcome::Superseded, pending_write: PendingWrite::Unknown });
     match result {
         Ok(pending_write) => Ok(Done { outcome: WriteOutcome::Written, pending_write }),
-        // 429 may also be an overloaded API server, and 500 is the answer if two budgets cover the pod; either way the eviction
-        // is tried again later.
+        // 429 may also be an overloaded API server, and 500 is returned if two budgets cover the pod; either way the
+        // eviction is tried again later.
         Err(kube::Error::Api(status)) if matches!(status.code, 429 | 500) && matches!(write, Write::Evict { .. }) => {
             Ok(Done {
                 outcome: WriteOutcome::Refused(rejection_message(&status)),
@@ -341,9 +341,9 @@ pub async fn execute(client: &Client, write: &Write) -> Result<Done, WriteError>
 /// The API server's reason for a rejection. The causes name the disruption budget.
 fn rejection_message(status: &Status) -> String {
     let causes = status.details.iter().flat_map(|details| &details.causes).map(|cause| cause.message.as_str());
-    let words: Vec<&str> =
-        std::iter::once(status.message.as_str()).chain(causes).filter(|word| !word.is_empty()).collect();
-    words.join(" ")
+    let parts: Vec<&str> =
+        std::iter::once(status.message.as_str()).chain(causes).filter(|part| !part.is_empty()).collect();
+    parts.join(" ")
 }
 
 fn is_on_existing(write: &Write) -> bool {

@@ -18,14 +18,14 @@ use crate::{
     },
     probe::ReportedStatus,
     resources::{labels, names},
-    runtime::{Announcement, Severity, WriteError, WriteOutcome},
+    runtime::{NewEvent, Severity, WriteError, WriteOutcome},
 };
 
 /// Delay before retrying a permit that failed the final check. The other nodes may be healthy a moment later.
-const WITHHELD: Duration = Duration::from_secs(2);
+const RETRY_WITHHELD: Duration = Duration::from_secs(2);
 
 /// Delay before retrying a rejected eviction. The disruption budget's controller may need to catch up first.
-const REFUSED: Duration = Duration::from_secs(5);
+const RETRY_REFUSED: Duration = Duration::from_secs(5);
 
 /// Evicts the pod if the plan allows it and live reads confirm that, since the permit and the other nodes' statuses are
 /// one reconcile old. Returns the retry delay if the eviction was not possible.
@@ -39,11 +39,11 @@ pub(super) async fn evict(
         Authorization::Missing => return Ok(None),
         Authorization::NotNeeded => "not_needed",
         Authorization::Granted(permit) => {
-            if permit_stands(context, node, permit).await? {
+            if is_permit_confirmed(context, node, permit).await? {
                 "used"
             } else {
                 context.metrics.permits.with_label_values(&["withheld"]).inc();
-                return Ok(Some(WITHHELD));
+                return Ok(Some(RETRY_WITHHELD));
             }
         }
     };
@@ -58,24 +58,24 @@ pub(super) async fn evict(
                     format!("evicted the pod because of {cause}; repair action: {}", action.to_lowercase())
                 }
             };
-            context.recorder.announce(node.object_ref(&()), Announcement::from(Reason::new("PodEvicted", message)));
+            context.recorder.emit(node.object_ref(&()), NewEvent::from(Reason::new("PodEvicted", message)));
             Ok(None)
         }
         WriteOutcome::Refused(why) => {
-            let warning = Announcement {
+            let warning = NewEvent {
                 severity: Severity::Warning,
                 reason: "EvictionRefused".to_owned(),
                 note: format!("the API server rejected the eviction of the pod; retrying: {why}"),
             };
-            context.recorder.announce(node.object_ref(&()), warning);
-            Ok(Some(REFUSED))
+            context.recorder.emit(node.object_ref(&()), warning);
+            Ok(Some(RETRY_REFUSED))
         }
         WriteOutcome::Superseded => Ok(None),
     }
 }
 
 /// True if the Network still holds this permit and a fresh poll of all other nodes shows that a quorum remains.
-async fn permit_stands(context: &Context, node: &BizraNode, permit: &Permit) -> Result<bool, ReconcileError> {
+async fn is_permit_confirmed(context: &Context, node: &BizraNode, permit: &Permit) -> Result<bool, ReconcileError> {
     let (client, namespace) = (&context.client, node.namespace().unwrap_or_default());
     let name = &node.spec.network_ref.name;
     let Some(network) = reading::get::<Network>(client, &namespace, name, "the Network").await? else {
@@ -87,47 +87,47 @@ async fn permit_stands(context: &Context, node: &BizraNode, permit: &Permit) -> 
     let nodes = reading::list_all::<BizraNode>(client, &namespace, "the BizraNodes").await?;
     let pods: Vec<Pod> = reading::list(client, &namespace, &format!("{}={name}", labels::NETWORK), "the pods").await?;
     let genesis = reading::get(client, &namespace, &names::genesis(name), "the genesis").await?;
-    let asked = pods.iter().map(|pod| async move {
+    let polls = pods.iter().map(|pod| async move {
         let key = (pod.namespace().unwrap_or_default(), pod.name_any());
-        (pod.name_any(), context.probes.ask_now(&key, &pod.uid().unwrap_or_default()).await)
+        (pod.name_any(), context.probes.poll_now(&key, &pod.uid().unwrap_or_default()).await)
     });
-    let words = futures::future::join_all(asked).await.into_iter().collect();
-    let judged = judge(&network, permit, genesis.as_ref(), &nodes, &pods, &words);
-    if let Err(verdict) = &judged {
+    let statuses = futures::future::join_all(polls).await.into_iter().collect();
+    let checked = check_quorum(&network, permit, genesis.as_ref(), &nodes, &pods, &statuses);
+    if let Err(verdict) = &checked {
         tracing::info!(node = %permit.node, ?verdict, "permit not used: the final quorum check failed");
     }
-    Ok(judged.is_ok())
+    Ok(checked.is_ok())
 }
 
 /// True if the Network holds exactly this permit, the permit has not expired, and the Network is not paused, hibernated
 /// or being deleted.
 pub(in crate::controllers) fn is_held(network: &Network, permit: &Permit, now: Timestamp) -> bool {
     let held = network.status.as_ref().and_then(|status| status.permit.as_ref());
-    let at_work = network.spec.reconciliation == Reconciliation::Active
+    let is_active = network.spec.reconciliation == Reconciliation::Active
         && network.spec.activity == Activity::Running
         && network.metadata.deletion_timestamp.is_none();
-    held == Some(permit) && at_work && now < permit.expires_at.0
+    held == Some(permit) && is_active && now < permit.expires_at.0
 }
 
-/// Checks whether the permit's node may be taken down, using live reads and the freshly polled statuses in `words`.
-pub(in crate::controllers) fn judge(
+/// Checks whether the permit's node may be taken down, using live reads and the freshly polled statuses in `statuses`.
+pub(in crate::controllers) fn check_quorum(
     network: &Network,
     permit: &Permit,
     genesis: Option<&ConfigMap>,
     nodes: &[BizraNode],
     pods: &[Pod],
-    words: &BTreeMap<String, ReportedStatus>,
+    statuses: &BTreeMap<String, ReportedStatus>,
 ) -> Result<(), Verdict> {
     let name = network.name_any();
     let nodes: Vec<&BizraNode> = nodes.iter().filter(|node| node.spec.network_ref.name == name).collect();
     let genesis = genesis.and_then(|genesis| genesis_of(network, genesis).ok()).map(|(genesis, _)| genesis);
-    let census = Census::take(genesis.as_ref(), &nodes, pods, words, Freshness::Live);
+    let census = Census::take(genesis.as_ref(), &nodes, pods, statuses, Freshness::Live);
     let (verdict, loss) = match permit.purpose {
         PermitPurpose::Change => {
             let allowed = network.spec.allow_quorum_loss_for.as_deref();
-            (census.may_go(&permit.node), QuorumLoss::of(allowed, &permit.revision))
+            (census.may_stop(&permit.node), QuorumLoss::of(allowed, &permit.revision))
         }
-        PermitPurpose::Restart => (census.may_go(&permit.node), QuorumLoss::Forbidden),
+        PermitPurpose::Restart => (census.may_stop(&permit.node), QuorumLoss::Forbidden),
         PermitPurpose::Resync | PermitPurpose::NewKeys => {
             let status = nodes.iter().find(|node| node.name_any() == permit.node).and_then(|node| node.status.as_ref());
             let height = status.and_then(|status| status.height).unwrap_or(0);
@@ -144,7 +144,7 @@ pub(super) async fn act(context: &Context, node: &BizraNode, steps: &[Step]) -> 
         match context.write(&step.write).await? {
             WriteOutcome::Written => {
                 if let Some(event) = step.event.clone() {
-                    context.recorder.announce(node.object_ref(&()), Announcement::from(event));
+                    context.recorder.emit(node.object_ref(&()), NewEvent::from(event));
                 }
             }
             WriteOutcome::Superseded | WriteOutcome::Refused(_) => break,

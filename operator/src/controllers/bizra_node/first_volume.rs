@@ -17,7 +17,7 @@ use crate::{
     api::{BizraNode, Network},
     controllers::{Context, ReconcileError, reading},
     resources::names,
-    runtime::{ObjectKey, key_of, workers::aside},
+    runtime::{ObjectKey, key_of, workers::without_slot},
 };
 
 /// A shared read starts when no caller has joined for this long, or after `GATHER_TIMES_MAX` such intervals.
@@ -78,12 +78,12 @@ pub(super) async fn is_confirmed(
 ) -> Result<bool, ReconcileError> {
     let Some(network) = &observed.network else { return Ok(false) };
     let is_new = node.status.as_ref().is_none_or(|status| status.volume_id.is_none() && status.public_key.is_none());
-    let makes_it = observed.claim.is_none() && observed.pod.is_none() && plan.steps.len() == 1;
-    if !(observed.follows(node) && is_new && makes_it) {
+    let only_creates_pvc = observed.claim.is_none() && observed.pod.is_none() && plan.steps.len() == 1;
+    if !(observed.follows(node) && is_new && only_creates_pvc) {
         return Ok(false);
     }
     let key = key_of(network);
-    let live_read = aside(context.shared_reads.share(&key, Box::pin(read(context, &key)))).await?;
+    let live_read = without_slot(context.shared_reads.share(&key, Box::pin(read(context, &key)))).await?;
     Ok(live_read
         .get()
         .is_some_and(|live_read| live_read.confirms(node, observed) && context.manages(live_read.network.as_ref())))
@@ -92,12 +92,12 @@ pub(super) async fn is_confirmed(
 impl LiveRead {
     fn confirms(&self, node: &BizraNode, observed: &Observed) -> bool {
         // Ignore the resource version: the status changes constantly while nodes are being added.
-        let orders = |network: &Network| {
+        let identity = |network: &Network| {
             (network.uid(), network.metadata.generation, network.metadata.deletion_timestamp.is_some())
         };
         let version = |genesis: &ConfigMap| genesis.resource_version();
         self.versions.get(&node.name_any()) == node.metadata.resource_version.as_ref()
-            && self.network.as_ref().map(orders) == observed.network.as_ref().map(orders)
+            && self.network.as_ref().map(identity) == observed.network.as_ref().map(identity)
             && self.genesis.as_ref().map(version) == observed.genesis.as_ref().map(version)
     }
 }
@@ -156,17 +156,17 @@ mod tests {
 
     #[tokio::test]
     async fn only_callers_that_join_before_the_read_starts_share_it() {
-        let (shared_reads, begun) = (SharedReads::default(), Notify::new());
+        let (shared_reads, started) = (SharedReads::default(), Notify::new());
         let share = async |version: &str| {
             let read = async {
-                begun.notify_one();
+                started.notify_one();
                 tokio::time::sleep(GATHER_TIME).await;
                 Ok::<_, ()>(live_read(version))
             };
             shared_reads.share(&ObjectKey::default(), read).await.unwrap().get().unwrap().versions["demo-v0"].clone()
         };
         let late = async {
-            begun.notified().await;
+            started.notified().await;
             share("3").await
         };
         assert_eq!(<[String; 3]>::from(futures::join!(share("1"), share("2"), late)), ["1", "1", "3"]);

@@ -76,7 +76,7 @@ enum Diagnosis {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Healing {
     /// The fault and the action being taken, for the `Degraded` condition.
-    pub trouble: Option<Reason>,
+    pub fault: Option<Reason>,
     /// The repair to record in the status.
     pub repair: Option<Repair>,
     /// The next action.
@@ -92,7 +92,7 @@ pub enum Next {
     /// Execute the repair: it was recorded earlier, and the current pod still needs it.
     Act,
     /// Stop attempting repairs.
-    GiveUp,
+    Exhausted,
 }
 
 impl Healing {
@@ -104,40 +104,40 @@ impl Healing {
 
 /// Diagnoses a node and decides whether to repair it.
 pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
-    let mut healing = judge(node, observed);
-    healing.trouble = healing.trouble.or_else(|| unreachable_host(observed));
+    let mut healing = evaluate(node, observed);
+    healing.fault = healing.fault.or_else(|| unreachable_host(observed));
     healing
 }
 
 /// Reports a node that does not respond and whose host Kubernetes considers unreachable. It is not repaired, because
 /// neither its volume nor its process, which may still be running, can be reached.
 fn unreachable_host(observed: &Observed) -> Option<Reason> {
-    let pod = observed.pod.as_ref().filter(|_| matches!(observed.word, ReportedStatus::Unknown(_)))?;
+    let pod = observed.pod.as_ref().filter(|_| matches!(observed.reported, ReportedStatus::Unknown(_)))?;
     let lost = hosts::loss(pod)?.what;
     let message = format!("{lost}, and the node does not respond; it resumes with its volume when the host recovers");
     Some(Reason::new("HostUnreachable", message))
 }
 
 /// Combines the current diagnosis with the repair recorded in the status.
-fn judge(node: &BizraNode, observed: &Observed) -> Healing {
-    let kept = node.status.as_ref().and_then(|status| status.repair.clone());
+fn evaluate(node: &BizraNode, observed: &Observed) -> Healing {
+    let recorded = node.status.as_ref().and_then(|status| status.repair.clone());
     let Some(pod) = observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
-        let trouble = kept.as_ref().filter(|kept| is_recent(kept, observed)).map(under_way);
-        return Healing { trouble, repair: kept, next: Next::Wait };
+        let fault = recorded.as_ref().filter(|recorded| is_recent(recorded, observed)).map(in_progress);
+        return Healing { fault, repair: recorded, next: Next::Wait };
     };
     match diagnose(node, observed, pod) {
-        None => without_fault(observed, pod, kept),
+        None => without_fault(observed, pod, recorded),
         Some(Diagnosis::Crashing(what)) => {
             let message = format!("{what}; the kubelet restarts it with increasing backoff");
-            Healing { trouble: Some(Reason::new("CrashLoop", message)), repair: kept, next: Next::Wait }
+            Healing { fault: Some(Reason::new("CrashLoop", message)), repair: recorded, next: Next::Wait }
         }
-        Some(Diagnosis::Corrupt(what)) => with_fault(observed, pod, kept, (RepairCause::DatabaseCorrupt, &what)),
+        Some(Diagnosis::Corrupt(what)) => with_fault(observed, pod, recorded, (RepairCause::DatabaseCorrupt, &what)),
         Some(Diagnosis::Keyless(what)) => {
             // Earlier repairs for other causes do not count toward a key repair.
-            let kept = kept.filter(|kept| kept.cause == RepairCause::KeyRefused);
-            with_fault(observed, pod, kept, (RepairCause::KeyRefused, &what))
+            let recorded = recorded.filter(|recorded| recorded.cause == RepairCause::KeyRefused);
+            with_fault(observed, pod, recorded, (RepairCause::KeyRefused, &what))
         }
-        Some(Diagnosis::Stuck(what)) => with_fault(observed, pod, kept, (RepairCause::Stuck, &what)),
+        Some(Diagnosis::Stuck(what)) => with_fault(observed, pod, recorded, (RepairCause::Stuck, &what)),
     }
 }
 
@@ -154,7 +154,7 @@ pub fn is_used(repair: &Repair, pod: &Pod) -> bool {
     pod::annotation(&pod.metadata, labels::REPAIR) == Some(&repair.pod_uid)
 }
 
-fn under_way(repair: &Repair) -> Reason {
+fn in_progress(repair: &Repair) -> Reason {
     let what = match repair.action {
         RepairAction::Restart => "the node was restarted",
         RepairAction::Resync => "the database was moved aside and is being resynced from peers",
@@ -168,43 +168,43 @@ fn under_way(repair: &Repair) -> Reason {
 }
 
 /// Handles a node that currently shows no fault.
-fn without_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>) -> Healing {
-    let Some(kept) = kept else { return Healing::default() };
-    let used = is_used(&kept, pod);
-    if matches!(&observed.word, ReportedStatus::Status(said) if said.sync_state() == SyncState::InSync) {
+fn without_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>) -> Healing {
+    let Some(recorded) = recorded else { return Healing::default() };
+    let used = is_used(&recorded, pod);
+    if matches!(&observed.reported, ReportedStatus::Status(polled) if polled.sync_state() == SyncState::InSync) {
         // Clear the repair once the cool-down has passed, or if the node recovered without it.
-        let over = !used || since(observed.now, &kept.ordered_at) >= observed.limits.cool_down;
-        return Healing { repair: (!over).then_some(kept), ..Healing::default() };
+        let over = !used || since(observed.now, &recorded.ordered_at) >= observed.limits.cool_down;
+        return Healing { repair: (!over).then_some(recorded), ..Healing::default() };
     }
-    let trouble = if used {
-        under_way(&kept)
+    let fault = if used {
+        in_progress(&recorded)
     } else {
         // The kubelet is merely restarting the container.
         Reason::new(
-            &format!("{:?}", kept.cause),
+            &format!("{:?}", recorded.cause),
             "the node showed this fault earlier; waiting to see whether it recovers",
         )
     };
-    Healing { trouble: Some(trouble), repair: Some(kept), next: Next::Wait }
+    Healing { fault: Some(fault), repair: Some(recorded), next: Next::Wait }
 }
 
 /// Handles a repairable fault.
-fn with_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
-    let word = format!("{cause:?}");
+fn with_fault(observed: &Observed, pod: &Pod, recorded: Option<Repair>, (cause, what): (RepairCause, &str)) -> Healing {
+    let code = format!("{cause:?}");
     let uid = pod.uid().unwrap_or_default();
-    let told = |next: &str, repair: Option<Repair>| Healing {
-        trouble: Some(Reason::new(&word, format!("{what}; {next}"))),
+    let waiting = |next: &str, repair: Option<Repair>| Healing {
+        fault: Some(Reason::new(&code, format!("{what}; {next}"))),
         repair,
         next: Next::Wait,
     };
     if observed.is_on_trial {
         // A repair would hide a bad image: a node that diverges would restart from its peers' state and look healthy.
-        return told("a canary is not repaired while it tests a new image; revert spec.image of its Network", None);
+        return waiting("a canary is not repaired while it tests a new image; revert spec.image of its Network", None);
     }
     // A repair that was never executed does not count: the pod was replaced for another reason.
-    let tried = kept.as_ref().map_or(0, |kept| kept.attempt - i32::from(!is_used(kept, pod)));
-    if let Some(kept) = kept.as_ref().filter(|kept| kept.pod_uid == uid && kept.cause == cause) {
-        let next = match kept.action {
+    let tried = recorded.as_ref().map_or(0, |recorded| recorded.attempt - i32::from(!is_used(recorded, pod)));
+    if let Some(recorded) = recorded.as_ref().filter(|recorded| recorded.pod_uid == uid && recorded.cause == cause) {
+        let next = match recorded.action {
             RepairAction::Restart => "restarting the node (a validator first needs a permit from its Network)",
             RepairAction::Resync => {
                 "resyncing the database from peers (a validator first needs a permit from its Network, granted to one node at a time while a quorum of the others is in sync at its height)"
@@ -213,22 +213,26 @@ fn with_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what
                 "replacing the node's keys (a validator first needs a permit from its Network, granted to one node at a time while a quorum of the others is in sync at its height)"
             }
         };
-        return Healing { next: Next::Act, ..told(next, Some(kept.clone())) };
+        return Healing { next: Next::Act, ..waiting(next, Some(recorded.clone())) };
     }
     if tried >= REPAIRS_MAX {
         let message = format!(
             "{what}; {tried} repairs failed and automatic repair has stopped; see the runbook repair-exhausted"
         );
-        return Healing { trouble: Some(Reason::new("RepairExhausted", message)), repair: kept, next: Next::GiveUp };
+        return Healing {
+            fault: Some(Reason::new("RepairExhausted", message)),
+            repair: recorded,
+            next: Next::Exhausted,
+        };
     }
     if tried > 0
-        && let Some(kept) = &kept
-        && is_recent(kept, observed)
+        && let Some(recorded) = &recorded
+        && is_recent(recorded, observed)
     {
-        let left = observed.limits.cool_down.saturating_sub(since(observed.now, &kept.ordered_at));
+        let left = observed.limits.cool_down.saturating_sub(since(observed.now, &recorded.ordered_at));
         // Use minutes, so that the message does not change on every reconcile.
         let next = format!("repair {tried} did not fix it; next attempt in {} min", left.as_secs() / 60 + 1);
-        return told(&next, Some(kept.clone()));
+        return waiting(&next, Some(recorded.clone()));
     }
     let action = match cause {
         RepairCause::Stuck if tried < RESTARTS_MAX => RepairAction::Restart,
@@ -236,11 +240,16 @@ fn with_fault(observed: &Observed, pod: &Pod, kept: Option<Repair>, (cause, what
         RepairCause::VolumeLost => RepairAction::NewVolume,
         RepairCause::KeyRefused => RepairAction::NewKeys,
     };
-    told("scheduling a repair", Some(order(observed.now, (cause, action), uid, tried + 1)))
+    waiting("scheduling a repair", Some(new_repair(observed.now, (cause, action), uid, tried + 1)))
 }
 
 /// Creates a repair record with the current time.
-pub fn order(now: Timestamp, (cause, action): (RepairCause, RepairAction), pod_uid: String, attempt: i32) -> Repair {
+pub fn new_repair(
+    now: Timestamp,
+    (cause, action): (RepairCause, RepairAction),
+    pod_uid: String,
+    attempt: i32,
+) -> Repair {
     // The API server stores whole seconds.
     let seconds = Timestamp::from_second(now.as_second()).unwrap_or(now);
     Repair { cause, action, pod_uid, ordered_at: Time(seconds), attempt }
@@ -253,10 +262,10 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
     let container = pod::node_status(pod)?;
     let runs = container_runs(pod);
     if !runs
-        && let Some(end) = last_end(container)
-        && reason_of(end) == Some(ExitReason::DatabaseCorrupt)
+        && let Some(terminated) = last_termination(container)
+        && reason_of(terminated) == Some(ExitReason::DatabaseCorrupt)
     {
-        return Some(Diagnosis::Corrupt(format!("the node stopped: {}", termination_message(end))));
+        return Some(Diagnosis::Corrupt(format!("the node stopped: {}", termination_message(terminated))));
     }
     if let Some(what) = crashing(observed, container, runs) {
         return Some(Diagnosis::Crashing(what));
@@ -266,7 +275,7 @@ fn diagnose(node: &BizraNode, observed: &Observed, pod: &Pod) -> Option<Diagnosi
 
 /// True if the node has no voting power, or if its owner can rotate a lost key on the chain.
 pub fn may_have_new_keys(node: &BizraNode, observed: &Observed) -> bool {
-    observed.is_full_node(node) || observed.keeper.is_some()
+    observed.is_full_node(node) || observed.key_rotator.is_some()
 }
 
 /// The termination message of a stopped node, if it reports that the keys are missing or refuse to sign. The message
@@ -275,50 +284,53 @@ fn refused_keys(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|_| !container_runs(pod))?;
     let mut init = status.init_container_statuses.iter().flatten();
     let key = init.find(|container| container.name == pod::KEY_CONTAINER);
-    let ends = [key.and_then(last_end), pod::node_status(pod).and_then(last_end)];
-    let end = ends.into_iter().flatten().find(|end| reason_of(end) == Some(ExitReason::SigningRecordRefused))?;
-    Some(format!("the node stopped: {}", termination_message(end)))
+    let terminations = [key.and_then(last_termination), pod::node_status(pod).and_then(last_termination)];
+    let terminated = terminations
+        .into_iter()
+        .flatten()
+        .find(|terminated| reason_of(terminated) == Some(ExitReason::SigningRecordRefused))?;
+    Some(format!("the node stopped: {}", termination_message(terminated)))
 }
 
 /// True if the node has stopped and its termination message reports a full volume.
 pub fn is_stopped_by_full_volume(pod: &Pod) -> bool {
-    let end = pod::node_status(pod).and_then(last_end);
-    !container_runs(pod) && end.is_some_and(|end| reason_of(end) == Some(ExitReason::VolumeFull))
+    let terminated = pod::node_status(pod).and_then(last_termination);
+    !container_runs(pod) && terminated.is_some_and(|terminated| reason_of(terminated) == Some(ExitReason::VolumeFull))
 }
 
 /// The container's most recent termination, whether current or previous.
-fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let now = container.state.as_ref().and_then(|state| state.terminated.as_ref());
     now.or_else(|| container.last_state.as_ref()?.terminated.as_ref())
 }
 
 /// The exit reason that the node reported.
-fn reason_of(end: &ContainerStateTerminated) -> Option<ExitReason> {
-    let words = serde_json::from_str::<Termination>(end.message.as_deref().unwrap_or_default());
-    words.map(|words| words.reason).ok().or_else(|| ExitReason::from_code(end.exit_code))
+fn reason_of(terminated: &ContainerStateTerminated) -> Option<ExitReason> {
+    let termination = serde_json::from_str::<Termination>(terminated.message.as_deref().unwrap_or_default());
+    termination.map(|termination| termination.reason).ok().or_else(|| ExitReason::from_code(terminated.exit_code))
 }
 
-fn termination_message(end: &ContainerStateTerminated) -> String {
-    let message = end.message.as_deref().unwrap_or_default();
+fn termination_message(terminated: &ContainerStateTerminated) -> String {
+    let message = terminated.message.as_deref().unwrap_or_default();
     let text = match serde_json::from_str::<Termination>(message) {
-        Ok(words) => format!("{}: {}", words.reason, words.message),
-        Err(_) => format!("exit code {} {message}", end.exit_code),
+        Ok(termination) => format!("{}: {}", termination.reason, termination.message),
+        Err(_) => format!("exit code {} {message}", terminated.exit_code),
     };
     shorten(text.trim_end(), TERMINATION_MESSAGE_MAX_BYTES)
 }
 
 fn crashing(observed: &Observed, container: &ContainerStatus, runs: bool) -> Option<String> {
     // A corrupt database is diagnosed separately, even while the kubelet restarts the container.
-    let end =
-        last_end(container).filter(|end| end.exit_code != 0 && reason_of(end) != Some(ExitReason::DatabaseCorrupt))?;
-    let is_recent = end.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_LOOP_WINDOW);
+    let terminated = last_termination(container)
+        .filter(|terminated| terminated.exit_code != 0 && reason_of(terminated) != Some(ExitReason::DatabaseCorrupt))?;
+    let is_recent = terminated.finished_at.as_ref().is_none_or(|at| since(observed.now, at) < CRASH_LOOP_WINDOW);
     if container.restart_count < CRASHES_MIN || (runs && !is_recent) {
         return None;
     }
     Some(format!(
         "the node's container has exited {} times, most recently with {}",
         container.restart_count,
-        termination_message(end)
+        termination_message(terminated)
     ))
 }
 
@@ -341,11 +353,11 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
         return None;
     }
     let seconds = stuck_after.as_secs();
-    match &observed.word {
-        ReportedStatus::Status(said) => stands_still(said).map(|state| {
+    match &observed.reported {
+        ReportedStatus::Status(polled) => unsynced_state(polled).map(|state| {
             format!(
                 "the node reports that it is {state} at height {} and has made no progress for {seconds} s",
-                said.finalized_height
+                polled.finalized_height
             )
         }),
         ReportedStatus::Unknown(_) => {
@@ -355,8 +367,8 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     }
 }
 
-fn stands_still(said: &NodeStatus) -> Option<&'static str> {
-    match said.sync_state() {
+fn unsynced_state(polled: &NodeStatus) -> Option<&'static str> {
+    match polled.sync_state() {
         SyncState::Starting => Some("starting"),
         SyncState::CatchingUp => Some("catching up"),
         // A restart does not fix whatever keeps a synced node from voting.

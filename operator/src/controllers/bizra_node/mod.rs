@@ -45,7 +45,7 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     }
     let outcome = act::act(&context, &node, &plan.steps).await;
     let again = if outcome.is_ok() { act::evict(&context, &node, &plan).await? } else { None };
-    if observed.word == ReportedStatus::Unasked
+    if observed.reported == ReportedStatus::Unasked
         && node.status.as_ref().is_some_and(|status| !status.conditions.is_empty())
     {
         // Keep the status until the first poll. Otherwise every operator restart would change every status.
@@ -81,7 +81,7 @@ fn may_poll_rarely(node: &BizraNode, observed: &observe::Observed, plan: &plan::
     let is_canary = observed.network.as_ref().is_some_and(|network| canary::is_canary(network, node));
     let is_watched =
         is_canary || node.spec.template.storage.auto_grow.is_some() || node.spec.signing == Signing::Fenced;
-    observed.follows(node) && !is_watched && plan.up_to_date == Some(true) && plan.healing.trouble.is_none()
+    observed.follows(node) && !is_watched && plan.up_to_date == Some(true) && plan.healing.fault.is_none()
 }
 
 /// Reads the node and its resources, and makes a plan. Returns `None` if the node was deleted or recreated, or if

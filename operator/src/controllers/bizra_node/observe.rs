@@ -46,7 +46,7 @@ pub struct Observed {
     /// The current and future validators among `followers`.
     pub voters: Vec<String>,
     /// The Validator that can rotate this node's key on the chain.
-    pub keeper: Option<String>,
+    pub key_rotator: Option<String>,
     /// The node that has replaced this one as a validator.
     pub replaced_by: Option<String>,
     /// The pod with the node's name.
@@ -54,7 +54,7 @@ pub struct Observed {
     /// True if the pod is a canary running an image that no validator has yet.
     pub is_on_trial: bool,
     /// The status reported by the node in that pod.
-    pub word: ReportedStatus,
+    pub reported: ReportedStatus,
     /// How long this operator has observed the node without progress.
     pub idle: SignedDuration,
     /// The last known height, if the node has since stopped responding.
@@ -76,7 +76,7 @@ impl Observed {
     /// True if the node has no voting power, according to both its status and its latest poll. Only such a node is
     /// repaired without a permit.
     pub fn is_full_node(&self, node: &BizraNode) -> bool {
-        quorum::is_full_node(node) && !quorum::has_power_now(node, self.word.status())
+        quorum::is_full_node(node) && !quorum::has_power_now(node, self.reported.status())
     }
 
     /// True if neither the Network nor a Validator designates this node as a validator.
@@ -108,20 +108,20 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     // one.
     let nodes = context.caches.nodes.of_network(&namespace, network_name);
     let default_image = &context.settings.default_image;
-    let tries =
+    let is_canary_pod =
         |(network, pod)| canary::is_on_trial(network, (node, pod), nodes.iter().map(Arc::as_ref), default_image);
-    let is_on_trial = network.as_ref().zip(pod.as_ref()).is_some_and(tries);
+    let is_on_trial = network.as_ref().zip(pod.as_ref()).is_some_and(is_canary_pod);
     let validators: Vec<Validator> =
         reading::of_network(context, source, &namespace, network_name, "the Validators").await?;
     let listed = network.as_ref().map(|network| validator_names(network, genesis.as_ref()));
     let (voters, followers) = listed.map(|listed| followers(&nodes, &listed, &validators)).unwrap_or_default();
-    let keeper = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
-    let keeper = keeper.map(kube::ResourceExt::name_any);
+    let key_rotator = validators.iter().find(|validator| replacement::may_rotate(validator, &name));
+    let key_rotator = key_rotator.map(kube::ResourceExt::name_any);
     let replaced_by = validators.iter().find_map(|validator| replacement::successor(validator, node));
 
     let key = (namespace, name);
     let (mut idle, last_height) = (SignedDuration::ZERO, context.probes.last_height(&key));
-    let word = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
+    let reported = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
         let pod_uid = target.pod_uid.clone();
         context.probes.ask(key.clone(), target);
         idle = SignedDuration::try_from(context.probes.idle(&key, &pod_uid)).unwrap_or(SignedDuration::MAX);
@@ -143,11 +143,11 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         certificates,
         followers,
         voters,
-        keeper,
+        key_rotator,
         replaced_by,
         pod,
         is_on_trial,
-        word,
+        reported,
         idle,
         last_height,
         limits,
@@ -158,8 +158,8 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
 /// Returns the current and future validators, and all nodes, both without the `listed` ones that every node already has
 /// as peers. Sorted oldest first, so that a new node never displaces an existing one.
 fn followers(nodes: &[Arc<BizraNode>], listed: &[String], validators: &[Validator]) -> (Vec<String>, Vec<String>) {
-    let living = nodes.iter().map(|node| &node.metadata).filter(|node| node.deletion_timestamp.is_none());
-    let mut nodes: Vec<_> = living.filter_map(|node| Some((&node.creation_timestamp, node.name.as_ref()?))).collect();
+    let active = nodes.iter().map(|node| &node.metadata).filter(|node| node.deletion_timestamp.is_none());
+    let mut nodes: Vec<_> = active.filter_map(|node| Some((&node.creation_timestamp, node.name.as_ref()?))).collect();
     nodes.sort_unstable();
     let names = nodes.into_iter().map(|(_, name)| name).filter(|name| !listed.contains(name)).cloned();
     let is_voter = |name: &String| {

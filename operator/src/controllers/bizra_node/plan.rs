@@ -24,7 +24,7 @@ use crate::{
         conditions::{Reason, is_true},
         key_report::{self, KeyReading},
         ownership::{Ownership, ownership},
-        quorum::{self, Standing},
+        quorum::{self, VotingState},
     },
     planted::{self, Bug},
     resources::{
@@ -47,7 +47,7 @@ pub struct Step {
 
 /// Why a node cannot reach its desired state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum Blocker {
     /// A person must intervene.
     Stalled(Reason),
     /// The cause is temporary.
@@ -56,7 +56,7 @@ pub enum Obstacle {
 
 /// An override that suspends normal reconciliation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standstill {
+pub enum Suspension {
     /// The operator makes no changes.
     Paused(Reason),
     /// The network is hibernated, so the node must have no pod.
@@ -82,9 +82,9 @@ pub struct Plan {
     /// Writes, in order.
     pub steps: Vec<Step>,
     /// What blocks progress.
-    pub obstacle: Option<Obstacle>,
+    pub blocker: Option<Blocker>,
     /// The override in effect.
-    pub standstill: Option<Standstill>,
+    pub suspension: Option<Suspension>,
     /// The node's key report.
     pub key: KeyReading,
     /// Whether the pod matches the current spec. `None` if there is no pod.
@@ -128,8 +128,8 @@ pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) ->
         namespace: node.namespace().unwrap_or_default(),
         plan: Plan {
             steps: Vec::new(),
-            obstacle: None,
-            standstill: None,
+            blocker: None,
+            suspension: None,
             key: KeyReading::Absent,
             up_to_date: None,
             revision: None,
@@ -175,12 +175,12 @@ impl Planner<'_> {
             }
         }
         self.compare_key_with_genesis();
-        if self.network_ends() {
+        if self.is_network_terminating() {
             self.wait("NetworkTerminating", "the Network is being deleted");
             return Ok(());
         }
         if let Some(reason) = self.wrong_genesis() {
-            self.plan.obstacle = Some(Obstacle::Stalled(reason));
+            self.plan.blocker = Some(Blocker::Stalled(reason));
             return Ok(());
         }
         if let Some(successor) = self.observed.replaced_by.clone() {
@@ -192,12 +192,12 @@ impl Planner<'_> {
         self.pod(&chain_id, &volume_id, &config, default_image)
     }
 
-    fn stall(&mut self, word: &str, message: impl Into<String>) {
-        self.plan.obstacle = Some(Obstacle::Stalled(Reason::new(word, message)));
+    fn stall(&mut self, code: &str, message: impl Into<String>) {
+        self.plan.blocker = Some(Blocker::Stalled(Reason::new(code, message)));
     }
 
-    fn wait(&mut self, word: &str, message: impl Into<String>) {
-        self.plan.obstacle = Some(Obstacle::Waiting(Reason::new(word, message)));
+    fn wait(&mut self, code: &str, message: impl Into<String>) {
+        self.plan.blocker = Some(Blocker::Waiting(Reason::new(code, message)));
     }
 
     fn step(&mut self, write: Write, event: Option<Reason>) {
@@ -220,7 +220,7 @@ impl Planner<'_> {
             network.spec.reconciliation == Reconciliation::Paused
                 && ownership(&self.node.metadata, network) == Ownership::Ours
         });
-        let whose = match (self.node.spec.reconciliation, by_network) {
+        let source = match (self.node.spec.reconciliation, by_network) {
             (Reconciliation::Paused, _) => "spec.reconciliation".to_owned(),
             (Reconciliation::Active, true) => {
                 format!("spec.reconciliation of Network {}", self.node.spec.network_ref.name)
@@ -229,8 +229,8 @@ impl Planner<'_> {
         };
         let waiting = self.plan.steps.len() + usize::from(self.plan.eviction.is_some());
         let message =
-            format!("{whose} is Paused: the operator makes no changes to this node; pending changes: {waiting}");
-        self.plan.standstill = Some(Standstill::Paused(Reason::new("Paused", message)));
+            format!("{source} is Paused: the operator makes no changes to this node; pending changes: {waiting}");
+        self.plan.suspension = Some(Suspension::Paused(Reason::new("Paused", message)));
         self.plan.steps.clear();
         self.plan.eviction = None;
         self.plan.healing.repair = Healing::unchanged(self.node).repair;
@@ -251,15 +251,15 @@ impl Planner<'_> {
             ),
             Some(_) => Reason::new("Hibernating", format!("Network {network} is hibernating: the pod is terminating")),
         };
-        let tells = |status: &BizraNodeStatus| status.conditions.iter().any(|one| one.reason == reason.word);
-        let is_told = planted::is(Bug::HibernationTold) && self.node.status.as_ref().is_some_and(tells);
+        let has_reason = |status: &BizraNodeStatus| status.conditions.iter().any(|one| one.reason == reason.code);
+        let is_reported = planted::is(Bug::HibernationTold) && self.node.status.as_ref().is_some_and(has_reason);
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-        if let Some(pod) = pod.filter(|_| !is_told) {
+        if let Some(pod) = pod.filter(|_| !is_reported) {
             let event =
                 Reason::new("PodHibernated", format!("deleting pod {}: Network {network} is hibernating", self.name));
             self.step(Write::delete(pod), Some(event));
         }
-        self.plan.standstill = Some(Standstill::Hibernated(reason));
+        self.plan.suspension = Some(Suspension::Hibernated(reason));
     }
 
     /// Deletes the pod of a validator that was permanently replaced. Graceful termination may take until the host
@@ -276,10 +276,10 @@ impl Planner<'_> {
             let event = Reason::new("PodReplaced", format!("deleting pod {}: {successor} has replaced it", self.name));
             self.step(Write::delete(pod), Some(event));
         }
-        self.plan.standstill = Some(Standstill::Replaced(reason));
+        self.plan.suspension = Some(Suspension::Replaced(reason));
     }
 
-    fn network_ends(&self) -> bool {
+    fn is_network_terminating(&self) -> bool {
         self.observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_some())
     }
 
@@ -305,7 +305,7 @@ impl Planner<'_> {
 
     /// Whether the node has voting power.
     fn has_power(&self) -> bool {
-        quorum::has_power_now(self.node, self.observed.word.status())
+        quorum::has_power_now(self.node, self.observed.reported.status())
     }
 
     /// The genesis in this namespace must be the Network's own.
@@ -320,10 +320,10 @@ impl Planner<'_> {
         let Some(Ok(genesis)) = genesis.map(parse_genesis) else {
             return;
         };
-        let meant = genesis.validators.iter().find(|validator| validator.name == self.name);
+        let in_genesis = genesis.validators.iter().find(|validator| validator.name == self.name);
         // If the validator has a known owner, a different key is handled by rotation. A key that was rotated in is as
         // valid as the genesis key.
-        let fixed = meant.filter(|validator| validator.owner.is_none() && !self.has_power());
+        let fixed = in_genesis.filter(|validator| validator.owner.is_none() && !self.has_power());
         self.plan.key_not_in_genesis = fixed.is_some_and(|validator| validator.public_key != report.public_key);
     }
 
@@ -331,17 +331,17 @@ impl Planner<'_> {
     /// neither written nor reused.
     fn config(&mut self, volume_id: &str) -> Result<Option<String>, ReconcileError> {
         let Some(network) = &self.observed.network else {
-            let kept = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
-            let kept = kept.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
-            if kept.is_none() {
+            let existing = self.observed.config.as_ref().and_then(|config| config.data.as_ref());
+            let existing = existing.and_then(|data| data.get(config_map::FILE)).map(|file| config_map::pod_part(file));
+            if existing.is_none() {
                 self.stall(
                     "NetworkMissing",
                     "the Network and the node's ConfigMap are both missing; recreate the Network",
                 );
             }
-            return Ok(kept);
+            return Ok(existing);
         };
-        if !self.may_have(
+        if !self.may_own(
             self.observed.config.as_ref().map(|config| &config.metadata),
             "ConfigMap",
             &names::config(&self.name),
@@ -354,10 +354,10 @@ impl Planner<'_> {
         let (known, more) = followers.split_at(followers.len().min(PEERS_MAX.saturating_sub(validators.len())));
         let is_validator = self.is_of_network();
         if !is_validator && more.contains(&self.name) {
-            let (room, count) = (known.len(), followers.len());
+            let (capacity, count) = (known.len(), followers.len());
             self.stall(
                 "NetworkFull",
-                format!("the validators of Network {network_name} accept at most {room} full nodes, but there are {count}; delete the nodes that you do not need"),
+                format!("the validators of Network {network_name} accept at most {capacity} full nodes, but there are {count}; delete the nodes that you do not need"),
             );
             return Ok(None);
         }
@@ -369,18 +369,18 @@ impl Planner<'_> {
         } else {
             &[]
         };
-        let neighbours = Neighbors { validators: &validators, followers };
-        let said = self.observed.word.status();
-        let signing = match jailings::fence(self.node, Some(network), said) {
+        let neighbors = Neighbors { validators: &validators, followers };
+        let polled = self.observed.reported.status();
+        let signing = match jailings::fence(self.node, Some(network), polled) {
             Some(_) => Signing::Fenced,
             None => Signing::Allowed,
         };
-        let wishes = NodeSettings {
+        let settings = NodeSettings {
             signing,
             allowed_origins: &network.spec.service.allowed_origins,
             retention: self.node.spec.template.retention.as_ref(),
         };
-        let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbours, wishes)
+        let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
         let desired = config_map::config(self.node, &self.name, &self.namespace, text);
@@ -393,8 +393,8 @@ impl Planner<'_> {
         Ok(Some(pod_part))
     }
 
-    /// Returns false and records an obstacle if an object with this name exists and is not ours.
-    fn may_have(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
+    /// Returns false and records a blocker if an object with this name exists and is not ours.
+    fn may_own(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.node)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
@@ -419,7 +419,7 @@ impl Planner<'_> {
         default_image: &ImageSpec,
     ) -> Result<(), ReconcileError> {
         let name = self.name.clone();
-        if !self.may_have(self.observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
+        if !self.may_own(self.observed.pod.as_ref().map(|pod| &pod.metadata), "Pod", &name) {
             return Ok(());
         }
         // A node keeps the default image that its pod was created with, so an operator upgrade restarts no pods.
@@ -431,7 +431,7 @@ impl Planner<'_> {
         let settled = settled.map(node_builder::parse_image);
         let default_image = settled.as_ref().unwrap_or(default_image);
         let image = node_builder::complete_image(&self.node.spec.template.image, default_image);
-        let repair = self.order_for_new_pod();
+        let repair = self.repair_for_new_pod();
         let desired = pod::pod(
             self.node,
             &self.name,
@@ -455,8 +455,8 @@ impl Planner<'_> {
             return Ok(());
         }
         self.plan.healing = heal::decide(self.node, self.observed);
-        if let (Next::GiveUp, Some(trouble)) = (self.plan.healing.next, self.plan.healing.trouble.clone()) {
-            self.plan.obstacle = Some(Obstacle::Stalled(trouble));
+        if let (Next::Exhausted, Some(fault)) = (self.plan.healing.next, self.plan.healing.fault.clone()) {
+            self.plan.blocker = Some(Blocker::Stalled(fault));
         }
         let is_keyless = |repair: &Repair| repair.cause == RepairCause::KeyRefused;
         if self.plan.healing.next == Next::Act
@@ -552,29 +552,29 @@ impl Planner<'_> {
 
     /// The repair for a new pod to execute. It was decided while the previous pod existed and needs the same
     /// authorization.
-    fn order_for_new_pod(&self) -> Option<pod::RepairOrder<'_>> {
+    fn repair_for_new_pod(&self) -> Option<pod::PodRepair<'_>> {
         let repair = self.node.status.as_ref()?.repair.as_ref().filter(|_| self.observed.pod.is_none())?;
         if !self.observed.is_full_node(self.node) {
             self.permit_to_repair(repair)?;
         }
         let database = match (repair.action, repair.cause) {
-            (RepairAction::Restart | RepairAction::NewVolume | RepairAction::NewKeys, _) => pod::DatabaseOrder::Keep,
+            (RepairAction::Restart | RepairAction::NewVolume | RepairAction::NewKeys, _) => pod::DatabaseAction::Keep,
             // Later attempts reset unconditionally: the first may have failed because the corruption marker could not
             // be written.
             (RepairAction::Resync, RepairCause::DatabaseCorrupt) if repair.attempt <= 1 => {
-                pod::DatabaseOrder::ResetIfCorrupt
+                pod::DatabaseAction::ResetIfCorrupt
             }
-            (RepairAction::Resync, _) => pod::DatabaseOrder::Reset,
+            (RepairAction::Resync, _) => pod::DatabaseAction::Reset,
         };
         let replaces_keys = repair.action == RepairAction::NewKeys;
-        Some(pod::RepairOrder { replaces: &repair.pod_uid, database, replaces_keys })
+        Some(pod::PodRepair { replaces: &repair.pod_uid, database, replaces_keys })
     }
 
     /// The authorization to evict the pod for a spec change.
     fn authorization(&self, existing: &Pod) -> Result<Authorization, ReconcileError> {
         // Without the Network, nothing checks that a quorum remains.
         let Some(network) = &self.observed.network else { return Ok(Authorization::Missing) };
-        if quorum::standing(self.node, Some(existing), Some(&self.observed.word)) == Standing::NotVoting {
+        if quorum::voting_state(self.node, Some(existing), Some(&self.observed.reported)) == VotingState::NotVoting {
             return Ok(Authorization::NotNeeded);
         }
         let assigned = revision::of_template(&self.node.spec.template)?;

@@ -18,9 +18,9 @@ fn targets(plan: &Plan) -> Vec<String> {
     plan.steps.iter().map(|step| step.write.describe()).collect()
 }
 
-fn obstacle(plan: &Plan) -> &str {
-    match &plan.obstacle {
-        Some(Obstacle::Stalled(reason) | Obstacle::Waiting(reason)) => &reason.word,
+fn blocker(plan: &Plan) -> &str {
+    match &plan.blocker {
+        Some(Blocker::Stalled(reason) | Blocker::Waiting(reason)) => &reason.code,
         None => "",
     }
 }
@@ -53,7 +53,7 @@ fn the_pvc_is_created_first_and_the_pod_records_its_uid() {
 #[test]
 fn nothing_is_planned_in_the_steady_state() {
     let plan = plan_of(&settled());
-    assert_eq!((targets(&plan), plan.up_to_date, plan.obstacle), (Vec::new(), Some(true), None));
+    assert_eq!((targets(&plan), plan.up_to_date, plan.blocker), (Vec::new(), Some(true), None));
 }
 
 #[test]
@@ -136,8 +136,8 @@ fn removing_the_image_reverts_to_the_default_recorded_on_the_pod() {
     unnamed.spec.template.image = ImageSpec::default();
     let mut observed = settled();
     let pod = observed.pod.take();
-    let made: Pod = written(&plan(&unnamed, &observed, &default_image()).unwrap().steps[0].write);
-    assert_eq!(made.annotations()[labels::DEFAULT_IMAGE], "localhost/bizra:dev");
+    let created: Pod = written(&plan(&unnamed, &observed, &default_image()).unwrap().steps[0].write);
+    assert_eq!(created.annotations()[labels::DEFAULT_IMAGE], "localhost/bizra:dev");
     observed.pod = pod;
     let annotations = observed.pod.as_mut().unwrap().annotations_mut();
     annotations.insert(labels::DEFAULT_IMAGE.to_owned(), "localhost/bizra:former".to_owned());
@@ -221,7 +221,7 @@ fn a_volume_of_another_chain_is_refused() {
     observed.network = Some(network("demo-2"));
     observed.claim = Some(claim_of(0));
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "DataFromAnotherChain"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "DataFromAnotherChain"));
 
     let mut observed = node_observed();
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
@@ -229,7 +229,7 @@ fn a_volume_of_another_chain_is_refused() {
     claim.metadata.annotations.get_or_insert_default().insert(labels::GENESIS_HASH.to_owned(), "a".repeat(64));
     observed.claim = Some(claim);
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "DataFromAnotherChain"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "DataFromAnotherChain"));
 }
 
 #[test]
@@ -239,14 +239,14 @@ fn foreign_objects_are_left_alone() {
     claim.metadata.labels = None;
     observed.claim = Some(claim);
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "NameTaken"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "NameTaken"));
 
     let mut observed = settled();
     observed.pod.as_mut().unwrap().metadata.owner_references = None;
-    assert_eq!(obstacle(&plan_of(&observed)), "NameTaken");
+    assert_eq!(blocker(&plan_of(&observed)), "NameTaken");
     let mut observed = settled();
     observed.pod.as_mut().unwrap().metadata.owner_references.as_mut().unwrap()[0].uid = "node-before".to_owned();
-    assert_eq!(obstacle(&plan_of(&observed)), "FormerTerminating");
+    assert_eq!(blocker(&plan_of(&observed)), "FormerTerminating");
 }
 
 #[test]
@@ -254,12 +254,12 @@ fn without_its_network_a_node_runs_unchanged_and_creates_no_volume() {
     let mut observed = settled();
     observed.network = None;
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), ""));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), ""));
     observed.pod = None;
     assert_eq!(targets(&plan_of(&observed)), ["create Pod default/demo-v0"]);
     observed.claim = None;
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "NetworkMissing"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "NetworkMissing"));
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn nothing_is_created_for_a_terminating_network() {
     let mut observed = node_observed();
     observed.network = Some(deleting(network("demo-1")));
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "NetworkTerminating"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "NetworkTerminating"));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn a_paused_node_is_evaluated_but_not_changed() {
     paused.spec.reconciliation = Reconciliation::Paused;
     let plan_ = plan(&paused, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), plan_.up_to_date, &plan_.eviction), (Vec::new(), Some(false), &None));
-    let Some(Standstill::Paused(reason)) = plan_.standstill else { panic!("not paused") };
+    let Some(Suspension::Paused(reason)) = plan_.suspension else { panic!("not paused") };
     assert!(reason.message.ends_with("pending changes: 1"), "{}", reason.message);
     // A paused Network also pauses the node, but only if it controls the node.
     observed.pod = None;
@@ -308,8 +308,8 @@ fn a_paused_node_is_evaluated_but_not_changed() {
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
     let mut foreign = node(0);
     foreign.metadata.owner_references = None;
-    let made = targets(&plan(&foreign, &observed, &default_image()).unwrap());
-    assert!(made.contains(&"create Pod default/demo-v0".to_owned()), "{made:?}");
+    let created = targets(&plan(&foreign, &observed, &default_image()).unwrap());
+    assert!(created.contains(&"create Pod default/demo-v0".to_owned()), "{created:?}");
 }
 
 #[test]
@@ -321,8 +321,8 @@ fn a_hibernated_network_has_no_pods_and_keeps_its_volumes() {
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
     observed.pod = None;
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), ""));
-    assert!(matches!(plan_.standstill, Some(Standstill::Hibernated(reason)) if reason.word == "Hibernated"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), ""));
+    assert!(matches!(plan_.suspension, Some(Suspension::Hibernated(reason)) if reason.code == "Hibernated"));
     observed.network.as_mut().unwrap().spec.activity = Activity::Running;
     assert_eq!(targets(&plan_of(&observed)), ["create Pod default/demo-v0"]);
 }
@@ -339,9 +339,9 @@ fn a_fence_is_written_into_the_configuration_and_restarts_nothing() {
     // The pod is patched to refresh its mounts only after the configuration is written.
     let plan_ = plan(&fenced, &observed, &default_image()).unwrap();
     assert_eq!((targets(&plan_), plan_.up_to_date), (vec!["patch Pod default/demo-v0".to_owned()], Some(true)));
-    let let_go = plan_of(&observed);
+    let unfenced = plan_of(&observed);
     assert_eq!(
-        (targets(&let_go)[0].as_str(), let_go.up_to_date),
+        (targets(&unfenced)[0].as_str(), unfenced.up_to_date),
         ("apply ConfigMap default/demo-v0-config", Some(true))
     );
 }
@@ -354,7 +354,7 @@ fn a_validator_lists_full_nodes_as_peers_without_restarting() {
     assert_eq!(targets(&plan_), ["apply ConfigMap default/demo-v0-config"]);
     assert_eq!((plan_.up_to_date, &plan_.eviction), (Some(true), &None));
     observed.config = Some(written(&plan_.steps[0].write));
-    // Nor without the Network.
+    // The pod also stays up to date without the Network.
     let without = Observed { network: None, ..observed.clone() };
     assert_eq!((targets(&plan_of(&without)), plan_of(&without).up_to_date), (Vec::new(), Some(true)));
     // The pod is patched to refresh its mounts, unless it still waits for its certificate.
@@ -386,7 +386,7 @@ fn a_full_node_lists_validators_and_waits_for_a_peer_slot() {
     assert_eq!(config_map::followers(&config.data.unwrap()[config_map::FILE]), "");
     observed.followers.insert(0, "reader-0".to_owned());
     let plan_ = plan(&follower, &observed, &default_image()).unwrap();
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), "NetworkFull"));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), "NetworkFull"));
     // Validators list no more peers than a node accepts.
     observed.followers.insert(0, "reader-000".to_owned());
     let config: ConfigMap = written(&plan_of(&observed).steps[0].write);
@@ -410,12 +410,12 @@ fn a_full_volume_is_expanded_up_to_the_limit_although_its_node_has_stopped() {
     // A 20% increase would be 12Gi.
     assert_eq!(patch.pointer("/spec/resources/requests/storage"), Some(&json!("11264Mi")));
     assert!(patch["metadata"]["annotations"][labels::GROWN_AT].is_string());
-    assert_eq!(plan_.healing.trouble.unwrap().word, "VolumeFull");
+    assert_eq!(plan_.healing.fault.unwrap().code, "VolumeFull");
     growing.spec.template.storage.auto_grow = None;
     let plan_ = plan(&growing, &observed, &default_image()).unwrap();
     assert_eq!(targets(&plan_), Vec::<String>::new());
-    let told = plan_.healing.trouble.unwrap();
-    assert!(told.word == "VolumeFull" && told.message.contains("storage.autoGrow"), "{told:?}");
+    let fault = plan_.healing.fault.unwrap();
+    assert!(fault.code == "VolumeFull" && fault.message.contains("storage.autoGrow"), "{fault:?}");
 }
 
 #[test]
@@ -433,7 +433,7 @@ fn the_budget_label_follows_the_nodes_voting_power() {
     let mut pod: Pod = written(&first.steps[1].write);
     pod.metadata.uid = Some("pod-0".to_owned());
     observed.pod = Some(pod);
-    let labelled = |observed: &Observed, power: Option<&str>| {
+    let labeled = |observed: &Observed, power: Option<&str>| {
         let steps = plan(&full(power), observed, &default_image()).unwrap().steps;
         let patches = steps.into_iter().filter_map(|step| match step.write {
             Write::Merge { patch, .. } => Some(patch["metadata"]["labels"][labels::COMPONENT].as_str()?.to_owned()),
@@ -441,13 +441,13 @@ fn the_budget_label_follows_the_nodes_voting_power() {
         });
         patches.collect::<Vec<_>>()
     };
-    assert_eq!(labelled(&observed, None), Vec::<String>::new());
-    assert_eq!(labelled(&observed, Some("0")), Vec::<String>::new());
-    assert_eq!(labelled(&observed, Some("1")), ["validator"]);
+    assert_eq!(labeled(&observed, None), Vec::<String>::new());
+    assert_eq!(labeled(&observed, Some("0")), Vec::<String>::new());
+    assert_eq!(labeled(&observed, Some("1")), ["validator"]);
     let labels = observed.pod.as_mut().unwrap().metadata.labels.as_mut().unwrap();
     labels.insert(labels::COMPONENT.to_owned(), "validator".to_owned());
-    assert_eq!(labelled(&observed, Some("1")), Vec::<String>::new());
-    assert_eq!(labelled(&observed, Some("0")), [Component::FullNode.label()]);
+    assert_eq!(labeled(&observed, Some("1")), Vec::<String>::new());
+    assert_eq!(labeled(&observed, Some("0")), [Component::FullNode.label()]);
 }
 
 #[test]
@@ -466,13 +466,13 @@ fn only_a_voting_node_lists_all_other_voting_nodes() {
     };
     assert_eq!(listed(&observed), [false, false]);
     observed.voters = names(&["fifth"]);
-    assert_eq!(listed(&observed), [false, false], "it has no vote itself");
+    assert_eq!(listed(&observed), [false, false], "the node itself does not vote");
     observed.voters = names(&["demo-v0", "fifth"]);
     assert_eq!(listed(&observed), [true, false]);
 }
 
 /// Sets whether the Network has a quorum in sync, and whether it has granted the node a permit to replace its keys.
-fn network_says(observed: &mut Observed, is_safe: bool, permitted: bool) {
+fn set_network_status(observed: &mut Observed, is_safe: bool, permitted: bool) {
     let time = |seconds: i64| {
         let time = k8s_openapi::jiff::Timestamp::from_second(observed.now.as_second() + seconds).unwrap();
         k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(time)
@@ -498,7 +498,7 @@ fn network_says(observed: &mut Observed, is_safe: bool, permitted: bool) {
 }
 
 /// Makes a plan and records its repair in the status.
-fn plan_and_keep(node: &mut BizraNode, observed: &Observed) -> Plan {
+fn plan_and_record(node: &mut BizraNode, observed: &Observed) -> Plan {
     let plan = plan(node, observed, &default_image()).unwrap();
     node.status.get_or_insert_default().repair.clone_from(&plan.healing.repair);
     plan
@@ -513,24 +513,24 @@ fn a_validators_deleted_pvc_is_replaced_only_with_key_rotation_and_a_permit() {
     let mut observed = settled();
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
     observed.claim = observed.claim.map(deleting);
-    network_says(&mut observed, true, false);
+    set_network_status(&mut observed, true, false);
     let without = plan_of(&observed);
-    assert_eq!((targets(&without), obstacle(&without)), (Vec::new(), "VolumeTerminating"));
+    assert_eq!((targets(&without), blocker(&without)), (Vec::new(), "VolumeTerminating"));
     assert_eq!((authorization_of(&without), &without.healing.repair), (None, &None), "no Validator can rotate the key");
 
-    observed.keeper = Some("demo-v0".to_owned());
+    observed.key_rotator = Some("demo-v0".to_owned());
     let mut validator = node(0);
-    let ordered = plan_and_keep(&mut validator, &observed);
+    let ordered = plan_and_record(&mut validator, &observed);
     let repair = ordered.healing.repair.clone().unwrap();
     assert_eq!((repair.cause, repair.action), (RepairCause::VolumeLost, RepairAction::NewVolume));
     assert_eq!(
         (authorization_of(&ordered), ordered.needs_live_reads(&node(0))),
         (None, true),
-        "not before it is read back"
+        "no eviction until the repair is read back"
     );
-    assert_eq!(authorization_of(&plan_and_keep(&mut validator, &observed)), Some(&Authorization::Missing));
-    network_says(&mut observed, true, true);
-    let granted = plan_and_keep(&mut validator, &observed);
+    assert_eq!(authorization_of(&plan_and_record(&mut validator, &observed)), Some(&Authorization::Missing));
+    set_network_status(&mut observed, true, true);
+    let granted = plan_and_record(&mut validator, &observed);
     assert!(
         matches!(authorization_of(&granted), Some(Authorization::Granted(permit)) if permit.purpose == PermitPurpose::NewKeys)
     );
@@ -538,15 +538,15 @@ fn a_validators_deleted_pvc_is_replaced_only_with_key_rotation_and_a_permit() {
 
     // The PVC is removed, and the next one created, only after the kubelet has terminated the pod.
     observed.pod = observed.pod.map(deleting);
-    let ending = plan_and_keep(&mut validator, &observed);
-    assert_eq!((targets(&ending), authorization_of(&ending)), (Vec::new(), None));
+    let terminating = plan_and_record(&mut validator, &observed);
+    assert_eq!((targets(&terminating), authorization_of(&terminating)), (Vec::new(), None));
     observed.pod = None;
-    assert_eq!(targets(&plan_and_keep(&mut validator, &observed)), Vec::<String>::new());
+    assert_eq!(targets(&plan_and_record(&mut validator, &observed)), Vec::<String>::new());
     observed.claim = None;
-    let made = plan_and_keep(&mut validator, &observed);
-    assert_eq!(targets(&made), ["create PersistentVolumeClaim default/demo-v0-data"]);
+    let created = plan_and_record(&mut validator, &observed);
+    assert_eq!(targets(&created), ["create PersistentVolumeClaim default/demo-v0-data"]);
     observed.claim = Some(claim_of(0));
-    let pod: Pod = written(&plan_and_keep(&mut validator, &observed).steps[0].write);
+    let pod: Pod = written(&plan_and_record(&mut validator, &observed).steps[0].write);
     assert_eq!(pod.annotations()[labels::REPAIR], "pod-0");
     let init = pod.spec.unwrap().init_containers.unwrap();
     assert!(init.iter().all(|container| !container.args.as_ref().unwrap().contains(&"--replace-refused".to_owned())));
@@ -557,15 +557,15 @@ fn a_node_that_gained_power_since_its_last_status_is_not_repaired_as_a_full_node
     let mut observed = settled();
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
     observed.claim = observed.claim.map(deleting);
-    observed.keeper = Some("demo-v0".to_owned());
-    network_says(&mut observed, true, false);
+    observed.key_rotator = Some("demo-v0".to_owned());
+    set_network_status(&mut observed, true, false);
     let mut planned = |power| {
-        let said = bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
-        observed.word = ReportedStatus::Status(Box::new(said));
+        let polled = bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
+        observed.reported = ReportedStatus::Status(Box::new(polled));
         let mut node = node(0);
         node.status = Some(BizraNodeStatus { power: Some("0".to_owned()), ..BizraNodeStatus::default() });
-        plan_and_keep(&mut node, &observed);
-        plan_and_keep(&mut node, &observed)
+        plan_and_record(&mut node, &observed);
+        plan_and_record(&mut node, &observed)
     };
     assert_eq!(targets(&planned(0)), ["delete Pod default/demo-v0"]);
     let voting = planned(1);
@@ -575,53 +575,57 @@ fn a_node_that_gained_power_since_its_last_status_is_not_repaired_as_a_full_node
 #[test]
 fn a_validators_lost_pvc_is_deleted_only_when_its_pod_is_gone_and_the_others_have_a_quorum() {
     let mut observed = settled();
-    observed.keeper = Some("demo-v0".to_owned());
+    observed.key_rotator = Some("demo-v0".to_owned());
     observed.claim.as_mut().unwrap().status = Some(serde_json::from_value(json!({"phase": "Lost"})).unwrap());
-    network_says(&mut observed, true, false);
+    set_network_status(&mut observed, true, false);
     let mut validator = node(0);
-    plan_and_keep(&mut validator, &observed);
-    let waiting = plan_and_keep(&mut validator, &observed);
-    assert_eq!((targets(&waiting), obstacle(&waiting)), (Vec::new(), "VolumeLost"));
-    network_says(&mut observed, false, false);
-    assert_eq!(obstacle(&plan_and_keep(&mut validator, &observed)), "QuorumLost", "two at once: the keys are lost");
+    plan_and_record(&mut validator, &observed);
+    let waiting = plan_and_record(&mut validator, &observed);
+    assert_eq!((targets(&waiting), blocker(&waiting)), (Vec::new(), "VolumeLost"));
+    set_network_status(&mut observed, false, false);
+    assert_eq!(
+        blocker(&plan_and_record(&mut validator, &observed)),
+        "QuorumLost",
+        "the keys are lost, and no quorum can rotate them"
+    );
     observed.pod = None;
-    let lost = plan_and_keep(&mut validator, &observed);
-    assert_eq!((targets(&lost), obstacle(&lost)), (Vec::new(), "QuorumLost"));
-    network_says(&mut observed, true, false);
-    let plan_ = plan_and_keep(&mut validator, &observed);
+    let lost = plan_and_record(&mut validator, &observed);
+    assert_eq!((targets(&lost), blocker(&lost)), (Vec::new(), "QuorumLost"));
+    set_network_status(&mut observed, true, false);
+    let plan_ = plan_and_record(&mut validator, &observed);
     assert_eq!(targets(&plan_), ["delete PersistentVolumeClaim default/demo-v0-data"]);
 }
 
 #[test]
 fn refused_keys_are_replaced_in_place_only_when_the_node_reports_them() {
     let mut observed = settled();
-    observed.keeper = Some("demo-v0".to_owned());
-    network_says(&mut observed, true, true);
+    observed.key_rotator = Some("demo-v0".to_owned());
+    set_network_status(&mut observed, true, true);
     let mut validator = node(0);
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(running_status()).unwrap());
-    assert_eq!(plan_and_keep(&mut validator, &observed).healing.repair, None, "it runs and does not answer");
+    assert_eq!(plan_and_record(&mut validator, &observed).healing.repair, None, "the node is running but unresponsive");
 
     let message = r#"{"reason":"SigningRecordRefused","message":"the record is missing"}"#;
     let mut stopped = container("node", &json!({"waiting": {"reason": "CrashLoopBackOff"}}));
     stopped["lastState"] = json!({"terminated": {"exitCode": 14, "message": message}});
     let status = json!({"phase": "Running", "containerStatuses": [stopped]});
     observed.pod.as_mut().unwrap().status = Some(serde_json::from_value(status).unwrap());
-    let unkept = Observed { keeper: None, ..observed.clone() };
-    assert_eq!(plan_of(&unkept).healing.repair, None, "no Validator can rotate the key");
-    let repair = plan_and_keep(&mut validator, &observed).healing.repair.unwrap();
+    let without_rotator = Observed { key_rotator: None, ..observed.clone() };
+    assert_eq!(plan_of(&without_rotator).healing.repair, None, "no Validator can rotate the key");
+    let repair = plan_and_record(&mut validator, &observed).healing.repair.unwrap();
     assert_eq!((repair.cause, repair.action), (RepairCause::KeyRefused, RepairAction::NewKeys));
     let unsafe_ = {
         let mut observed = observed.clone();
-        network_says(&mut observed, false, false);
+        set_network_status(&mut observed, false, false);
         observed
     };
-    assert_eq!(obstacle(&plan(&validator, &unsafe_, &default_image()).unwrap()), "QuorumLost");
-    let granted = plan_and_keep(&mut validator, &observed);
+    assert_eq!(blocker(&plan(&validator, &unsafe_, &default_image()).unwrap()), "QuorumLost");
+    let granted = plan_and_record(&mut validator, &observed);
     assert!(matches!(authorization_of(&granted), Some(Authorization::Granted(_))), "{granted:?}");
-    assert_eq!(targets(&granted), Vec::<String>::new(), "the claim stays");
+    assert_eq!(targets(&granted), Vec::<String>::new(), "the PVC is kept");
 
     observed.pod = None;
-    let pod: Pod = written(&plan_and_keep(&mut validator, &observed).steps[0].write);
+    let pod: Pod = written(&plan_and_record(&mut validator, &observed).steps[0].write);
     let init = pod.spec.unwrap().init_containers.unwrap();
     let arguments = init[0].args.as_ref().unwrap();
     assert_eq!(arguments[arguments.len() - 2..], ["--replace-refused", "pod-0"]);
@@ -636,8 +640,8 @@ fn a_replaced_validator_has_no_pod_and_keeps_its_volume() {
     assert_eq!(targets(&plan_of(&observed)), Vec::<String>::new());
     observed.pod = None;
     let plan_ = plan_of(&observed);
-    assert_eq!((targets(&plan_), obstacle(&plan_)), (Vec::new(), ""));
-    assert!(matches!(plan_.standstill, Some(Standstill::Replaced(_))));
+    assert_eq!((targets(&plan_), blocker(&plan_)), (Vec::new(), ""));
+    assert!(matches!(plan_.suspension, Some(Suspension::Replaced(_))));
     let status = super::super::report::status(&node(0), &observed, &plan_, None);
     assert!(is_true(&status.conditions, condition::REPLACED));
     let mut replaced = node(0);
@@ -652,9 +656,9 @@ fn a_rotated_key_is_as_valid_as_a_genesis_key() {
     observed.genesis = Some(genesis_map(&reports));
     observed.pod = Some(pod_of(0, Some(&report(9, "demo-1", None))));
     let with_power = |power| bizra_proto::v1::NodeStatus { power, total_power: 4, ..Default::default() };
-    observed.word = ReportedStatus::Status(Box::new(with_power(0)));
+    observed.reported = ReportedStatus::Status(Box::new(with_power(0)));
     assert!(plan_of(&observed).key_not_in_genesis);
-    observed.word = ReportedStatus::Status(Box::new(with_power(1)));
+    observed.reported = ReportedStatus::Status(Box::new(with_power(1)));
     assert!(!plan_of(&observed).key_not_in_genesis);
 }
 
@@ -663,7 +667,7 @@ fn a_full_node_gets_its_volume_once_the_genesis_exists() {
     let (mut follower, mut observed) = (node(7), node_observed());
     follower.metadata.owner_references = None;
     let early = plan(&follower, &observed, &default_image()).unwrap();
-    assert_eq!((early.steps.len(), obstacle(&early)), (0, "WaitingForGenesis"));
+    assert_eq!((early.steps.len(), blocker(&early)), (0, "WaitingForGenesis"));
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
     let claim: PersistentVolumeClaim = written(&plan(&follower, &observed, &default_image()).unwrap().steps[0].write);
     assert!(claim.labels().contains_key(labels::GENESIS_HASH));

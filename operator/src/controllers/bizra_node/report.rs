@@ -13,14 +13,15 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{
     observe::Observed,
-    plan::{Obstacle, Plan, Standstill},
+    plan::{Blocker, Plan, Suspension},
 };
 use crate::{
     api::{BizraNode, BizraNodeStatus, Network, VolumeStatus, condition},
     controllers::{Context, ReconcileError, jailings, signed},
     domain::{
         conditions::{
-            ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_step, is_true, refused,
+            ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_startup_step, is_true,
+            refused,
         },
         hosts,
         key_report::KeyReading,
@@ -44,16 +45,16 @@ pub async fn report(
     let old = node.status.clone().unwrap_or_default();
     let new = status(node, observed, plan, outcome.err());
     let ready = is_true(&new.conditions, condition::READY);
-    let changed = without_numbers(&old) != without_numbers(&new);
-    if !changed && (old == new || !context.numbers_are_due(&uid)) {
+    let changed = without_counters(&old) != without_counters(&new);
+    if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(ready);
     }
-    let mut news = announcements(&old.conditions, &new.conditions);
+    let mut events = condition_events(&old.conditions, &new.conditions);
     // Startup passes through many routine states, so throttle those writes. Anything unusual is reported immediately.
     let is_routine_startup = old.version.is_none()
-        && is_step(find(&new.conditions, condition::READY))
+        && is_startup_step(find(&new.conditions, condition::READY))
         && outcome.is_ok()
-        && news.is_empty()
+        && events.is_empty()
         && !is_true(&new.conditions, condition::STALLED)
         && old.repair == new.repair;
     if changed && is_routine_startup && !context.may_report_during_startup(&uid) {
@@ -61,33 +62,34 @@ pub async fn report(
     }
     let mut written = node.clone();
     // A new node's first sync is a routine step and needs no Event.
-    if old.version.is_none() && (old.conditions.is_empty() || is_step(find(&old.conditions, condition::READY))) {
-        news.retain(|announcement| announcement.reason != "InSync");
+    if old.version.is_none() && (old.conditions.is_empty() || is_startup_step(find(&old.conditions, condition::READY)))
+    {
+        events.retain(|new_event| new_event.reason != "InSync");
     }
-    let trouble =
-        |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|told| told.reason.clone());
-    let begun = trouble(&new).filter(|reason| trouble(&old).as_ref() != Some(reason));
+    let fault =
+        |status: &BizraNodeStatus| find(&status.conditions, condition::DEGRADED).map(|found| found.reason.clone());
+    let new_fault = fault(&new).filter(|reason| fault(&old).as_ref() != Some(reason));
     written.status = Some(new);
     // The write carries the observed resourceVersion, so it fails if the spec has changed since.
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
-            if let Some(reason) = begun {
-                context.metrics.troubles.with_label_values(&[reason.as_str()]).inc();
+            if let Some(reason) = new_fault {
+                context.metrics.node_faults.with_label_values(&[reason.as_str()]).inc();
             }
-            for announcement in news {
-                context.recorder.announce(node.object_ref(&()), announcement);
+            for new_event in events {
+                context.recorder.emit(node.object_ref(&()), new_event);
             }
             Ok(ready)
         }
-        Err(kube::Error::Api(answer)) if matches!(answer.code, 404 | 409) => Ok(false),
+        Err(kube::Error::Api(response)) if matches!(response.code, 404 | 409) => Ok(false),
         Err(_) if planted::is(Bug::LostReport) => Ok(ready),
         Err(error) => Err(ReconcileError::Report(error)),
     }
 }
 
 /// The part of a status whose changes are written immediately and trigger other reconciles.
-pub(in crate::controllers) fn without_numbers(status: &BizraNodeStatus) -> BizraNodeStatus {
+pub(in crate::controllers) fn without_counters(status: &BizraNodeStatus) -> BizraNodeStatus {
     BizraNodeStatus { height: None, lag: None, last_voted_height: None, peers: None, volume: None, ..status.clone() }
 }
 
@@ -98,23 +100,23 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     let (ready, reason) = match (readiness(node, observed, plan), &refused) {
         // The API server rejected a write, so the pod is not being created.
-        ((ready, reason), Some(refused)) if reason.word == "PodMissing" => (ready, refused.clone()),
-        (said, _) => said,
+        ((ready, reason), Some(refused)) if reason.code == "PodMissing" => (ready, refused.clone()),
+        (unchanged, _) => unchanged,
     };
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     conditions.set(condition::READY, ready, &reason);
-    let order = order_to_fence(node, observed);
-    let fence = order.as_ref().map(|order| fence(order, observed, &old));
-    let obeyed = match (&plan.standstill, &fence) {
-        (Some(Standstill::Paused(order)), _) => Some(order),
-        (Some(Standstill::Hibernated(order) | Standstill::Replaced(order)), _) if observed.pod.is_none() => Some(order),
-        (None, Some((ConditionStatus::True, order))) if reason.word == order.word && plan.steps.is_empty() => {
-            Some(order)
+    let cause = fence_reason(node, observed);
+    let fence = cause.as_ref().map(|cause| fence(cause, observed, &old));
+    let suspended_by = match (&plan.suspension, &fence) {
+        (Some(Suspension::Paused(cause)), _) => Some(cause),
+        (Some(Suspension::Hibernated(cause) | Suspension::Replaced(cause)), _) if observed.pod.is_none() => Some(cause),
+        (None, Some((ConditionStatus::True, cause))) if reason.code == cause.code && plan.steps.is_empty() => {
+            Some(cause)
         }
         _ => None,
     };
-    let stalled = match &plan.obstacle {
-        Some(Obstacle::Stalled(reason)) => Some(reason),
+    let stalled = match &plan.blocker {
+        Some(Blocker::Stalled(reason)) => Some(reason),
         _ => None,
     };
     let (up_to_date, why) = match plan.up_to_date {
@@ -135,26 +137,26 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
         stalled: stalled.or(refused.as_ref()),
-        order: obeyed,
+        suspended_by,
     });
-    if let Some(Standstill::Paused(paused)) = &plan.standstill {
+    if let Some(Suspension::Paused(paused)) = &plan.suspension {
         conditions.set(condition::PAUSED, ConditionStatus::True, paused);
     }
     if let Some(successor) = &observed.replaced_by {
         let message = format!("BizraNode {successor} has replaced this validator because its host was lost");
         conditions.set(condition::REPLACED, ConditionStatus::True, &Reason::new("HostLost", message));
     }
-    let withheld = jailings::withheld(node, observed.network.as_ref(), observed.word.status());
-    let jailed = order.as_ref().filter(|order| order.word == "Jailed").or(withheld.as_ref());
-    if let Some(trouble) = plan.healing.trouble.as_ref().or(jailed) {
-        conditions.set(condition::DEGRADED, ConditionStatus::True, trouble);
+    let withheld = jailings::withheld(node, observed.network.as_ref(), observed.reported.status());
+    let jailed = cause.as_ref().filter(|cause| cause.code == "Jailed").or(withheld.as_ref());
+    if let Some(fault) = plan.healing.fault.as_ref().or(jailed) {
+        conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
     }
-    if let Some((truth, reason)) = &fence {
-        conditions.set(condition::FENCED, *truth, reason);
+    if let Some((condition_status, reason)) = &fence {
+        conditions.set(condition::FENCED, *condition_status, reason);
     } else if let Some(withheld) = &withheld {
         conditions.set(condition::FENCED, ConditionStatus::False, withheld);
     }
-    set_synced(&mut conditions, &observed.word);
+    set_synced(&mut conditions, &observed.reported);
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
     if plan.key_not_in_genesis {
         conditions.set(
@@ -167,7 +169,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         );
     }
 
-    let said = match &observed.word {
+    let polled = match &observed.reported {
         ReportedStatus::Status(status) => Some(status.as_ref()),
         ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
     };
@@ -179,47 +181,47 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     BizraNodeStatus {
         observed_generation: generation,
         conditions: conditions.finish(),
-        height: said.map(|said| said.finalized_height).or(observed.last_height).map(signed).or(old.height),
-        lag: said.map(lag),
-        last_voted_height: said.map(|said| signed(said.last_voted_height)).or(old.last_voted_height),
-        peers: said.map(connected_peers),
-        version: said.and_then(|said| text(&said.version)).or(old.version),
-        power: said.filter(|said| said.total_power > 0).map(|said| said.power.to_string()).or(old.power),
+        height: polled.map(|polled| polled.finalized_height).or(observed.last_height).map(signed).or(old.height),
+        lag: polled.map(lag),
+        last_voted_height: polled.map(|polled| signed(polled.last_voted_height)).or(old.last_voted_height),
+        peers: polled.map(connected_peers),
+        version: polled.and_then(|polled| text(&polled.version)).or(old.version),
+        power: polled.filter(|polled| polled.total_power > 0).map(|polled| polled.power.to_string()).or(old.power),
         public_key: report.map(|report| report.public_key.clone()).or(old.public_key),
-        genesis_hash: said
-            .and_then(|said| text(&said.genesis_hash))
+        genesis_hash: polled
+            .and_then(|polled| text(&polled.genesis_hash))
             .or_else(|| report.and_then(|report| report.genesis_hash.clone()))
             .or(old.genesis_hash),
         certificate_request: report.map(|report| report.certificate_request.clone()).or(old.certificate_request),
         revision: plan.revision.clone(),
         volume_id: observed.claim.as_ref().and_then(kube::ResourceExt::uid),
-        volume: said.and_then(volume).or(old.volume),
+        volume: polled.and_then(volume).or(old.volume),
         repair: plan.healing.repair.clone(),
     }
 }
 
-fn lag(said: &NodeStatus) -> i64 {
-    signed(said.network_height.saturating_sub(said.finalized_height))
+fn lag(polled: &NodeStatus) -> i64 {
+    signed(polled.network_height.saturating_sub(polled.finalized_height))
 }
 
-fn volume(said: &NodeStatus) -> Option<VolumeStatus> {
-    (said.volume_total_bytes > 0).then(|| VolumeStatus {
-        total_bytes: signed(said.volume_total_bytes),
-        free_bytes: signed(said.volume_free_bytes),
+fn volume(polled: &NodeStatus) -> Option<VolumeStatus> {
+    (polled.volume_total_bytes > 0).then(|| VolumeStatus {
+        total_bytes: signed(polled.volume_total_bytes),
+        free_bytes: signed(polled.volume_free_bytes),
     })
 }
 
-fn connected_peers(said: &NodeStatus) -> i32 {
-    i32::try_from(said.peers.iter().filter(|peer| peer.connected).count()).unwrap_or(i32::MAX)
+fn connected_peers(polled: &NodeStatus) -> i32 {
+    i32::try_from(polled.peers.iter().filter(|peer| peer.connected).count()).unwrap_or(i32::MAX)
 }
 
-fn set_synced(conditions: &mut Conditions<'_>, word: &ReportedStatus) {
-    let (truth, reason) = match word {
+fn set_synced(conditions: &mut Conditions<'_>, reported: &ReportedStatus) {
+    let (condition_status, reason) = match reported {
         ReportedStatus::Unasked => {
             (ConditionStatus::Unknown, Reason::new("Unasked", "the node has not been polled yet"))
         }
         ReportedStatus::Unknown(why) => (ConditionStatus::Unknown, Reason::new("Unreachable", why.clone())),
-        ReportedStatus::Status(said) => match said.sync_state() {
+        ReportedStatus::Status(polled) => match polled.sync_state() {
             SyncState::InSync => (ConditionStatus::True, Reason::new("InSync", "at the head of the chain")),
             SyncState::CatchingUp => {
                 (ConditionStatus::False, Reason::new("CatchingUp", "fetching finalized blocks from peers"))
@@ -229,33 +231,33 @@ fn set_synced(conditions: &mut Conditions<'_>, word: &ReportedStatus) {
             }
         },
     };
-    conditions.set(condition::SYNCED, truth, &reason);
+    conditions.set(condition::SYNCED, condition_status, &reason);
 }
 
 /// Why the node must be fenced. `None` if it may sign.
-fn order_to_fence(node: &BizraNode, observed: &Observed) -> Option<Reason> {
-    let said = observed.word.status();
-    jailings::fence(node, observed.network.as_ref(), said)
+fn fence_reason(node: &BizraNode, observed: &Observed) -> Option<Reason> {
+    let polled = observed.reported.status();
+    jailings::fence(node, observed.network.as_ref(), polled)
 }
 
 /// Whether the node has confirmed the fence.
-fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (ConditionStatus, Reason) {
+fn fence(cause: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (ConditionStatus, Reason) {
     let file = observed.config.as_ref().and_then(|config| config.data.as_ref()?.get(config_map::FILE));
     let is_written = file.is_some_and(|file| config_map::is_fenced(file));
-    let fenced = |message: &str| (ConditionStatus::True, Reason::new(&order.word, message));
-    match &observed.word {
-        ReportedStatus::Status(said) if said.signing_state() == SigningState::Fenced => fenced(&order.message),
+    let fenced = |message: &str| (ConditionStatus::True, Reason::new(&cause.code, message));
+    match &observed.reported {
+        ReportedStatus::Status(polled) if polled.signing_state() == SigningState::Fenced => fenced(&cause.message),
         // No process is running, and the next one reads its configuration before it does anything else.
         _ if is_written && observed.pod.is_none() => fenced("there is no pod; the next pod starts fenced"),
         // The node confirmed the fence earlier, and only a configuration change lifts it.
         ReportedStatus::Unasked | ReportedStatus::Unknown(_)
             if is_written && is_true(&old.conditions, condition::FENCED) =>
         {
-            let kept = find(&old.conditions, condition::FENCED).map_or("", |told| told.message.as_str());
-            fenced(kept)
+            let previous = find(&old.conditions, condition::FENCED).map_or("", |found| found.message.as_str());
+            fenced(previous)
         }
         _ => {
-            let message = format!("the node has not confirmed the fence and may still sign: {}", order.message);
+            let message = format!("the node has not confirmed the fence and may still sign: {}", cause.message);
             (ConditionStatus::False, Reason::new("FencePending", message))
         }
     }
@@ -263,15 +265,15 @@ fn fence(order: &Reason, observed: &Observed, old: &BizraNodeStatus) -> (Conditi
 
 /// Whether the node is ready. If it is not, the reason is the first blocker.
 fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionStatus, Reason) {
-    match (&plan.obstacle, &plan.standstill) {
-        (Some(Obstacle::Stalled(reason) | Obstacle::Waiting(reason)), _)
-        | (None, Some(Standstill::Hibernated(reason) | Standstill::Replaced(reason))) => {
+    match (&plan.blocker, &plan.suspension) {
+        (Some(Blocker::Stalled(reason) | Blocker::Waiting(reason)), _)
+        | (None, Some(Suspension::Hibernated(reason) | Suspension::Replaced(reason))) => {
             return (ConditionStatus::False, reason.clone());
         }
-        (None, Some(Standstill::Paused(_)) | None) => {}
+        (None, Some(Suspension::Paused(_)) | None) => {}
     }
     let Some(pod) = &observed.pod else {
-        let what = match plan.standstill {
+        let what = match plan.suspension {
             None => "the pod is being created",
             Some(_) => "there is no pod, and none is created while reconciliation is paused",
         };
@@ -283,17 +285,17 @@ fn readiness(node: &BizraNode, observed: &Observed, plan: &Plan) -> (ConditionSt
     if let KeyReading::Invalid(why) = &plan.key {
         return (ConditionStatus::False, Reason::new("InvalidKeyReport", why.clone()));
     }
-    if let Some(reason) = pod_trouble(pod) {
+    if let Some(reason) = pod_failure(pod) {
         return (ConditionStatus::False, reason);
     }
-    match &observed.word {
+    match &observed.reported {
         ReportedStatus::Unasked => {
             (ConditionStatus::Unknown, Reason::new("Unasked", "the node has not been polled yet"))
         }
         ReportedStatus::Unknown(why) => {
             (ConditionStatus::Unknown, Reason::new("Unreachable", format!("cannot get the node's status: {why}")))
         }
-        ReportedStatus::Status(said) => reported_readiness(node, observed.network.as_ref(), said, pod, plan),
+        ReportedStatus::Status(polled) => reported_readiness(node, observed.network.as_ref(), polled, pod, plan),
     }
 }
 
@@ -314,43 +316,47 @@ fn terminating(pod: &Pod, now: Timestamp) -> String {
 fn reported_readiness(
     node: &BizraNode,
     network: Option<&Network>,
-    said: &NodeStatus,
+    polled: &NodeStatus,
     pod: &Pod,
     plan: &Plan,
 ) -> (ConditionStatus, Reason) {
-    let no = |word: &str, message: &str| (ConditionStatus::False, Reason::new(word, message));
-    if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != said.genesis_hash) {
-        return no("WrongGenesis", "the node's genesis differs from the network's genesis");
+    let not_ready = |code: &str, message: &str| (ConditionStatus::False, Reason::new(code, message));
+    if plan.genesis_hash.as_ref().is_some_and(|hash| *hash != polled.genesis_hash) {
+        return not_ready("WrongGenesis", "the node's genesis differs from the network's genesis");
     }
-    match said.signing_state() {
+    match polled.signing_state() {
         SigningState::Refused => {
-            return no(
+            return not_ready(
                 "SignedElsewhere",
                 "a peer has seen a signature by this key that is newer than the signing record; rotate the key",
             );
         }
         SigningState::Locked => {
-            return no("SigningLocked", "waiting for a quorum of peers to report the last view that this key signed");
+            return not_ready(
+                "SigningLocked",
+                "waiting for a quorum of peers to report the last view that this key signed",
+            );
         }
         // Report the sync state first: a fenced node is still expected to follow the chain.
-        SigningState::Fenced if !quorum::has_power_now(node, Some(said)) || said.sync_state() != SyncState::InSync => {}
+        SigningState::Fenced
+            if !quorum::has_power_now(node, Some(polled)) || polled.sync_state() != SyncState::InSync => {}
         SigningState::Fenced => {
-            let order = jailings::fence(node, network, Some(said));
+            let cause = jailings::fence(node, network, Some(polled));
             let lifting =
                 || Reason::new("FenceLifting", "the fence was lifted, but the node has not resumed signing yet");
-            return (ConditionStatus::False, order.unwrap_or_else(lifting));
+            return (ConditionStatus::False, cause.unwrap_or_else(lifting));
         }
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
-    match said.sync_state() {
-        SyncState::Starting | SyncState::Unspecified => no("Starting", "the node is starting"),
-        SyncState::CatchingUp => no("CatchingUp", "the node is fetching finalized blocks from its peers"),
-        SyncState::InSync if said.signing_state() == SigningState::Allowed && said.total_power == 0 => no(
+    match polled.sync_state() {
+        SyncState::Starting | SyncState::Unspecified => not_ready("Starting", "the node is starting"),
+        SyncState::CatchingUp => not_ready("CatchingUp", "the node is fetching finalized blocks from its peers"),
+        SyncState::InSync if polled.signing_state() == SigningState::Allowed && polled.total_power == 0 => not_ready(
             "KeyUnproven",
             "the node reports that it can vote, but it has not yet proven its key, or the key is in no validator set known to the operator",
         ),
         SyncState::InSync if !pod_is_ready(pod) => {
-            no("NotReady", "the node is in sync, but its readiness probe has not succeeded yet")
+            not_ready("NotReady", "the node is in sync, but its readiness probe has not succeeded yet")
         }
         SyncState::InSync => (ConditionStatus::True, Reason::new("InSync", "the node is in sync and ready")),
     }
@@ -362,7 +368,7 @@ fn pod_is_ready(pod: &Pod) -> bool {
 }
 
 /// Why the node's container is not running.
-fn pod_trouble(pod: &Pod) -> Option<Reason> {
+fn pod_failure(pod: &Pod) -> Option<Reason> {
     let status = pod.status.as_ref();
     let unscheduled = status
         .and_then(|status| status.conditions.as_ref())
@@ -388,7 +394,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
         let Some(container) = named(init, name) else {
             return Some(Reason::new("PodPending", "the pod is waiting for its host and volume"));
         };
-        if let Some(reason) = container_trouble(&container) {
+        if let Some(reason) = container_failure(&container) {
             return Some(reason);
         }
         let done = container
@@ -409,7 +415,7 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
     }
     match named(main, pod::NODE_CONTAINER) {
         None => Some(Reason::new("PodPending", "the container is about to start")),
-        Some(container) => container_trouble(&container).or_else(|| {
+        Some(container) => container_failure(&container).or_else(|| {
             let running = container.state.as_ref().is_some_and(|state| state.running.is_some());
             (!running).then(|| Reason::new("PodPending", "the container is about to start"))
         }),
@@ -417,28 +423,28 @@ fn pod_trouble(pod: &Pod) -> Option<Reason> {
 }
 
 /// Why a container is not running: its termination message if it has one, otherwise the kubelet's reason.
-fn container_trouble(container: &ContainerStatus) -> Option<Reason> {
+fn container_failure(container: &ContainerStatus) -> Option<Reason> {
     let state = container.state.as_ref()?;
     if let Some(terminated) = state.terminated.as_ref().filter(|terminated| terminated.exit_code != 0) {
         return Some(termination_reason(&container.name, terminated));
     }
     let waiting = state.waiting.as_ref()?;
-    let word = waiting.reason.clone().unwrap_or_default();
-    if matches!(word.as_str(), "" | "PodInitializing" | "ContainerCreating") {
+    let code = waiting.reason.clone().unwrap_or_default();
+    if matches!(code.as_str(), "" | "PodInitializing" | "ContainerCreating") {
         return None;
     }
     let before = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     Some(match before.filter(|before| before.exit_code != 0) {
         Some(before) => termination_reason(&container.name, before),
-        None => Reason::new(&word, format!("{}: {}", container.name, waiting.message.clone().unwrap_or_default())),
+        None => Reason::new(&code, format!("{}: {}", container.name, waiting.message.clone().unwrap_or_default())),
     })
 }
 
 /// The reason and message from a stopped node's termination message.
 pub fn termination_reason(container: &str, terminated: &ContainerStateTerminated) -> Reason {
     let message = terminated.message.as_deref().unwrap_or_default();
-    if let Ok(words) = serde_json::from_str::<Termination>(message) {
-        return Reason::new(&words.reason.to_string(), words.message);
+    if let Ok(termination) = serde_json::from_str::<Termination>(message) {
+        return Reason::new(&termination.reason.to_string(), termination.message);
     }
     match ExitReason::from_code(terminated.exit_code) {
         Some(reason) => Reason::new(&reason.to_string(), message),

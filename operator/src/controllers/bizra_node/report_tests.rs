@@ -10,7 +10,7 @@ use crate::{
     domain::conditions::find,
 };
 
-fn observed_with(main: Option<serde_json::Value>, word: ReportedStatus) -> Observed {
+fn observed_with(main: Option<serde_json::Value>, reported: ReportedStatus) -> Observed {
     let mut observed = node_observed();
     observed.claim = Some(claim_of(0));
     let mut pod = pod_of(0, Some(&key_report(1, "demo-1", None)));
@@ -22,7 +22,7 @@ fn observed_with(main: Option<serde_json::Value>, word: ReportedStatus) -> Obser
         pod.status = Some(serde_json::from_value(status).unwrap());
     }
     observed.pod = Some(pod);
-    observed.word = word;
+    observed.reported = reported;
     observed
 }
 
@@ -37,7 +37,7 @@ fn running() -> serde_json::Value {
     container("node", &json!({"running": {}}))
 }
 
-fn says(sync: SyncState, signing: SigningState) -> ReportedStatus {
+fn reporting(sync: SyncState, signing: SigningState) -> ReportedStatus {
     ReportedStatus::Status(Box::new(NodeStatus {
         sync_state: sync.into(),
         signing_state: signing.into(),
@@ -48,9 +48,9 @@ fn says(sync: SyncState, signing: SigningState) -> ReportedStatus {
 
 #[test]
 fn readiness_requires_the_nodes_own_report() {
-    let silent = ReportedStatus::Unknown("no answer".to_owned());
-    assert!(ready_of(&observed_with(None, silent.clone())).starts_with("False/WaitingForGenesis"));
-    assert!(ready_of(&observed_with(Some(running()), silent)).starts_with("Unknown/Unreachable"));
+    let unresponsive = ReportedStatus::Unknown("no response".to_owned());
+    assert!(ready_of(&observed_with(None, unresponsive.clone())).starts_with("False/WaitingForGenesis"));
+    assert!(ready_of(&observed_with(Some(running()), unresponsive)).starts_with("Unknown/Unreachable"));
     for (sync, signing, expected) in [
         (SyncState::InSync, SigningState::Allowed, "True/InSync"),
         (SyncState::InSync, SigningState::NotAValidator, "True/InSync"),
@@ -59,17 +59,17 @@ fn readiness_requires_the_nodes_own_report() {
         (SyncState::CatchingUp, SigningState::Allowed, "False/CatchingUp"),
         (SyncState::Starting, SigningState::Unspecified, "False/Starting"),
     ] {
-        let told = ready_of(&observed_with(Some(running()), says(sync, signing)));
-        assert!(told.starts_with(expected), "{told}");
+        let ready = ready_of(&observed_with(Some(running()), reporting(sync, signing)));
+        assert!(ready.starts_with(expected), "{ready}");
     }
 }
 
 #[test]
 fn a_node_with_an_unproven_key_keeps_its_last_known_power() {
     let unproven = |signing: SigningState| {
-        let said =
+        let polled =
             NodeStatus { sync_state: SyncState::InSync.into(), signing_state: signing.into(), ..NodeStatus::default() };
-        observed_with(Some(running()), ReportedStatus::Status(Box::new(said)))
+        observed_with(Some(running()), ReportedStatus::Status(Box::new(polled)))
     };
     assert!(ready_of(&unproven(SigningState::Allowed)).starts_with("False/KeyUnproven"));
     let mut node = node(0);
@@ -78,88 +78,88 @@ fn a_node_with_an_unproven_key_keeps_its_last_known_power() {
     let plan = plan(&node, &observed, &default_image()).unwrap();
     assert_eq!(status(&node, &observed, &plan, None).power.as_deref(), Some("1"));
     assert_eq!(
-        told(&node, &observed, condition::READY),
+        condition_of(&node, &observed, condition::READY),
         "False/FenceLifting",
-        "not as a full node, which may be fenced and ready"
+        "the node is not treated as a full node, which may be fenced and ready"
     );
 }
 
 #[test]
 fn the_termination_message_of_a_stopped_node_is_reported() {
-    let silent = || ReportedStatus::Unknown("no answer".to_owned());
+    let unresponsive = || ReportedStatus::Unknown("no response".to_owned());
     let message = r#"{"reason":"WrongGenesis","message":"this volume has pinned another genesis"}"#;
     let mut crashed = container("node", &json!({"waiting": {"reason": "CrashLoopBackOff"}}));
     crashed["lastState"] = json!({"terminated": {"exitCode": 11, "message": message}});
-    let told = ready_of(&observed_with(Some(crashed.clone()), silent()));
-    assert_eq!(told, "False/WrongGenesis/this volume has pinned another genesis");
+    let ready = ready_of(&observed_with(Some(crashed.clone()), unresponsive()));
+    assert_eq!(ready, "False/WrongGenesis/this volume has pinned another genesis");
     crashed["lastState"] = json!({"terminated": {"exitCode": 15, "message": "no JSON"}});
-    assert_eq!(ready_of(&observed_with(Some(crashed.clone()), silent())), "False/StorageFailed/no JSON");
+    assert_eq!(ready_of(&observed_with(Some(crashed.clone()), unresponsive())), "False/StorageFailed/no JSON");
     crashed["lastState"] = json!({"terminated": {"exitCode": 139, "message": ""}});
-    assert!(ready_of(&observed_with(Some(crashed), silent())).starts_with("False/ContainerFailed"));
+    assert!(ready_of(&observed_with(Some(crashed), unresponsive())).starts_with("False/ContainerFailed"));
     let unpulled = container("node", &json!({"waiting": {"reason": "ErrImagePull", "message": "not found"}}));
-    assert!(ready_of(&observed_with(Some(unpulled), silent())).starts_with("False/ErrImagePull"));
+    assert!(ready_of(&observed_with(Some(unpulled), unresponsive())).starts_with("False/ErrImagePull"));
 }
 
-fn told(node: &BizraNode, observed: &Observed, type_: &str) -> String {
+fn condition_of(node: &BizraNode, observed: &Observed, type_: &str) -> String {
     let plan = plan(node, observed, &default_image()).unwrap();
     let status = status(node, observed, &plan, None);
-    find(&status.conditions, type_).map_or("none".to_owned(), |told| format!("{}/{}", told.status, told.reason))
+    find(&status.conditions, type_).map_or("none".to_owned(), |found| format!("{}/{}", found.status, found.reason))
 }
 
 #[test]
 fn a_fence_is_confirmed_only_by_the_node_and_persists_while_it_is_unreachable() {
     let mut fenced = node(0);
-    let mut word = says(SyncState::InSync, SigningState::Fenced);
-    if let ReportedStatus::Status(said) = &mut word {
-        said.power = 1;
+    let mut reported = reporting(SyncState::InSync, SigningState::Fenced);
+    if let ReportedStatus::Status(polled) = &mut reported {
+        polled.power = 1;
     }
-    let mut observed = observed_with(Some(running()), word.clone());
-    assert_eq!(told(&fenced, &observed, condition::READY), "False/FenceLifting");
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "none");
+    let mut observed = observed_with(Some(running()), reported.clone());
+    assert_eq!(condition_of(&fenced, &observed, condition::READY), "False/FenceLifting");
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "none");
     fenced.spec.signing = crate::api::Signing::Fenced;
     observed.config = Some(crate::controllers::fixtures::written(
         &plan(&fenced, &observed, &default_image()).unwrap().steps[0].write,
     ));
-    observed.word = says(SyncState::InSync, SigningState::Allowed);
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "False/FencePending");
-    observed.word = ReportedStatus::Unknown("no answer".to_owned());
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "False/FencePending");
-    observed.word = word;
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "True/Fenced");
-    assert_eq!(told(&fenced, &observed, condition::READY), "False/Fenced");
+    observed.reported = reporting(SyncState::InSync, SigningState::Allowed);
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "False/FencePending");
+    observed.reported = ReportedStatus::Unknown("no response".to_owned());
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "False/FencePending");
+    observed.reported = reported;
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "True/Fenced");
+    assert_eq!(condition_of(&fenced, &observed, condition::READY), "False/Fenced");
     let settled = plan(&fenced, &observed, &default_image()).unwrap();
     fenced.status = Some(status(&fenced, &observed, &settled, None));
-    observed.word = ReportedStatus::Unknown("no answer".to_owned());
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "True/Fenced");
+    observed.reported = ReportedStatus::Unknown("no response".to_owned());
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "True/Fenced");
     observed.pod = None;
     fenced.status = None;
-    assert_eq!(told(&fenced, &observed, condition::FENCED), "True/Fenced");
+    assert_eq!(condition_of(&fenced, &observed, condition::FENCED), "True/Fenced");
 }
 
 #[test]
 fn a_node_that_complies_with_an_override_is_not_reconciling() {
     let mut node = node(0);
     node.spec.reconciliation = crate::api::Reconciliation::Paused;
-    let mut observed = observed_with(Some(running()), says(SyncState::CatchingUp, SigningState::Allowed));
-    assert_eq!(told(&node, &observed, condition::PAUSED), "True/Paused");
-    assert_eq!(told(&node, &observed, condition::RECONCILING), "False/Paused");
-    assert_eq!(told(&node, &observed, condition::READY), "False/CatchingUp");
+    let mut observed = observed_with(Some(running()), reporting(SyncState::CatchingUp, SigningState::Allowed));
+    assert_eq!(condition_of(&node, &observed, condition::PAUSED), "True/Paused");
+    assert_eq!(condition_of(&node, &observed, condition::RECONCILING), "False/Paused");
+    assert_eq!(condition_of(&node, &observed, condition::READY), "False/CatchingUp");
     node.spec.reconciliation = crate::api::Reconciliation::Active;
     observed.network.as_mut().unwrap().spec.activity = crate::api::Activity::Hibernated;
-    assert_eq!(told(&node, &observed, condition::RECONCILING), "True/Hibernating");
+    assert_eq!(condition_of(&node, &observed, condition::RECONCILING), "True/Hibernating");
     observed.pod = None;
-    assert_eq!(told(&node, &observed, condition::RECONCILING), "False/Hibernated");
+    assert_eq!(condition_of(&node, &observed, condition::RECONCILING), "False/Hibernated");
 }
 
 #[test]
 fn heights_alone_do_not_change_the_part_that_is_written_at_once() {
     let node = node(0);
     let status_at = |height: u64| {
-        let mut word = says(SyncState::InSync, SigningState::Allowed);
-        if let ReportedStatus::Status(said) = &mut word {
-            said.finalized_height = height;
+        let mut reported = reporting(SyncState::InSync, SigningState::Allowed);
+        if let ReportedStatus::Status(polled) = &mut reported {
+            polled.finalized_height = height;
         }
-        let observed = observed_with(Some(running()), word);
+        let observed = observed_with(Some(running()), reported);
         let mut node = node.clone();
         node.status = Some(status(&node, &observed, &plan(&node, &observed, &default_image()).unwrap(), None));
         node.status.unwrap()
@@ -169,15 +169,15 @@ fn heights_alone_do_not_change_the_part_that_is_written_at_once() {
     let strip = |status: &BizraNodeStatus| BizraNodeStatus {
         certificate_request: None,
         public_key: None,
-        ..without_numbers(status)
+        ..without_counters(status)
     };
     assert_eq!(strip(&first), strip(&second));
 }
 
 fn failed(code: u16, cause: &str) -> WriteError {
     let details = json!({"causes": [{"reason": cause, "message": "", "field": ""}]});
-    let answer = json!({"code": code, "message": "Pod is invalid: spec.tolerations[2].effect", "details": details});
-    let source = kube::Error::Api(Box::new(serde_json::from_value(answer).unwrap()));
+    let response = json!({"code": code, "message": "Pod is invalid: spec.tolerations[2].effect", "details": details});
+    let source = kube::Error::Api(Box::new(serde_json::from_value(response).unwrap()));
     WriteError::Api { what: "create Pod default/demo-v0".to_owned(), source }
 }
 
@@ -185,7 +185,7 @@ fn failed(code: u16, cause: &str) -> WriteError {
 fn a_pod_rejected_by_the_api_server_stalls_the_node() {
     let mut observed = observed_with(None, ReportedStatus::Unasked);
     observed.pod = None;
-    let told = |failure: &WriteError, type_: &str| {
+    let condition_of = |failure: &WriteError, type_: &str| {
         let node = node(0);
         let plan = plan(&node, &observed, &default_image()).unwrap();
         let status = status(&node, &observed, &plan, Some(failure));
@@ -194,15 +194,15 @@ fn a_pod_rejected_by_the_api_server_stalls_the_node() {
     };
     let refused = failed(422, "FieldValueInvalid");
     for (type_, expected) in [(condition::READY, "False/WriteRefused"), (condition::STALLED, "True/WriteRefused")] {
-        let (said, message) = told(&refused, type_);
-        assert_eq!(said, expected);
+        let (actual, message) = condition_of(&refused, type_);
+        assert_eq!(actual, expected);
         assert!(message.contains("spec.tolerations[2].effect"), "{message}");
     }
-    assert_eq!(told(&refused, condition::RECONCILING).0, "False/Stalled");
-    for passing in [failed(500, ""), failed(403, "NamespaceTerminating")] {
-        assert_eq!(told(&passing, condition::READY).0, "False/PodMissing");
-        assert_eq!(told(&passing, condition::RECONCILING).0, "True/WriteFailed");
-        assert_eq!(told(&passing, condition::STALLED).0, "False/NotStalled");
+    assert_eq!(condition_of(&refused, condition::RECONCILING).0, "False/Stalled");
+    for transient in [failed(500, ""), failed(403, "NamespaceTerminating")] {
+        assert_eq!(condition_of(&transient, condition::READY).0, "False/PodMissing");
+        assert_eq!(condition_of(&transient, condition::RECONCILING).0, "True/WriteFailed");
+        assert_eq!(condition_of(&transient, condition::STALLED).0, "False/NotStalled");
     }
 }
 
@@ -210,25 +210,25 @@ fn a_pod_rejected_by_the_api_server_stalls_the_node() {
 fn a_node_with_a_jailed_key_is_fenced_whatever_its_spec_says() {
     let mut jailed = node(0);
     let key = "05".repeat(32);
-    let mut observed = observed_with(Some(running()), says(SyncState::InSync, SigningState::Allowed));
+    let mut observed = observed_with(Some(running()), reporting(SyncState::InSync, SigningState::Allowed));
     let jailing = serde_json::json!({"id": format!("{key}@77"), "validator": "owner", "node": "demo-v0", "publicKey": key, "height": 77});
     let network = observed.network.as_mut().unwrap();
     network.status.get_or_insert_default().jailings = vec![serde_json::from_value(jailing).unwrap()];
-    assert_eq!(told(&jailed, &observed, condition::FENCED), "none", "it has another key");
+    assert_eq!(condition_of(&jailed, &observed, condition::FENCED), "none", "it has another key");
     jailed.status.get_or_insert_default().public_key = Some(key);
     let written = plan(&jailed, &observed, &default_image()).unwrap().steps[0].write.clone();
     let config: k8s_openapi::api::core::v1::ConfigMap = crate::controllers::fixtures::written(&written);
     assert!(config_map::is_fenced(&config.data.as_ref().unwrap()[config_map::FILE]));
     observed.config = Some(config);
-    assert_eq!(told(&jailed, &observed, condition::FENCED), "False/FencePending");
-    let mut word = says(SyncState::InSync, SigningState::Fenced);
-    if let ReportedStatus::Status(said) = &mut word {
-        said.power = 1;
+    assert_eq!(condition_of(&jailed, &observed, condition::FENCED), "False/FencePending");
+    let mut reported = reporting(SyncState::InSync, SigningState::Fenced);
+    if let ReportedStatus::Status(polled) = &mut reported {
+        polled.power = 1;
     }
-    observed.word = word;
+    observed.reported = reported;
     for (type_, expected) in
         [(condition::FENCED, "True/Jailed"), (condition::READY, "False/Jailed"), (condition::DEGRADED, "True/Jailed")]
     {
-        assert_eq!(told(&jailed, &observed, type_), expected);
+        assert_eq!(condition_of(&jailed, &observed, type_), expected);
     }
 }

@@ -9,10 +9,10 @@ use std::{
 use stateright::{Checker as _, HasDiscoveries, Model, Property};
 
 use super::{
-    shipped::{Guard, Leaving, Shipped},
+    shipped::{Guard, PlannedEviction, Production},
     world::{
-        Breach, Core, Eviction, FaultBudget, Granted, Held, Image, Life, NODES, NetworkObject, NodeObject, NodeWork,
-        Paused, Which, World,
+        Core, Eviction, FaultBudget, Granted, Image, Liveness, NODES, NetworkObject, NodeObject, NodeWork, Paused,
+        PodRef, RolloutStatus, Violation, World,
     },
 };
 
@@ -76,9 +76,9 @@ pub(super) struct Bounds {
     /// Images that the spec may be changed to.
     pub images: Vec<Image>,
     /// How many faults of each kind may occur.
-    pub trouble: FaultBudget,
+    pub budget: FaultBudget,
     /// Nodes that fall behind, die or are deleted.
-    pub struck: Vec<usize>,
+    pub faulty_nodes: Vec<usize>,
     /// Safeguards that are disabled.
     pub without: Vec<Guard>,
 }
@@ -106,14 +106,14 @@ pub(super) struct Summary {
 
 struct Exploration {
     bounds: Bounds,
-    shipped: Shipped,
+    shipped: Production,
     settled: Mutex<HashMap<Core, Outcome>>,
     quiet: Mutex<HashMap<Core, bool>>,
 }
 
 impl Exploration {
     fn new(bounds: Bounds) -> Self {
-        let shipped = Shipped::new(bounds.powers, &bounds.without);
+        let shipped = Production::new(bounds.powers, &bounds.without);
         Self { bounds, shipped, settled: Mutex::default(), quiet: Mutex::default() }
     }
 
@@ -128,29 +128,29 @@ impl Exploration {
 
     fn network_seen(&self, world: &mut World, seen: &NetworkObject, unchanged: bool, stop: Option<Stop>) {
         let plan = self.shipped.plan_network(seen, &world.core.nodes, &world.core.pods);
-        self.network_writes(world, &plan.templates, plan.held, unchanged, stop);
+        self.network_writes(world, &plan.templates, plan.rollout, unchanged, stop);
     }
 
     fn network_writes(
         &self,
         world: &mut World,
         templates: &[(usize, Image)],
-        held: Held,
+        rollout: RolloutStatus,
         unchanged: bool,
         stop: Option<Stop>,
     ) {
         for (number, (node, image)) in templates.iter().enumerate() {
             if stop == Some(Stop::Before(number)) {
                 let templates = templates[number..].to_vec();
-                return world.pause(Paused::NetworkWrites { templates, held, unchanged });
+                return world.pause(Paused::NetworkWrites { templates, rollout, unchanged });
             }
             world.apply(*node, *image);
         }
         if stop == Some(Stop::Before(templates.len())) {
-            return world.pause(Paused::NetworkWrites { templates: Vec::new(), held, unchanged });
+            return world.pause(Paused::NetworkWrites { templates: Vec::new(), rollout, unchanged });
         }
         if unchanged || !self.shipped.has(Guard::CompareAndSwap) {
-            world.set_held(held);
+            world.set_rollout(rollout);
         }
     }
 
@@ -166,12 +166,12 @@ impl Exploration {
     fn node_seen(
         &self,
         world: &mut World,
-        who: (usize, bool),
+        target: (usize, bool),
         object: &NodeObject,
         seen: &NetworkObject,
         stop: Option<Stop>,
     ) {
-        let (node, ours) = who;
+        let (node, ours) = target;
         let plan = self.shipped.plan_node(node, ours, object, seen, &world.core.pods);
         let paused = world.paused.len();
         if let Some(image) = plan.create {
@@ -180,81 +180,81 @@ impl Exploration {
             }
             world.create(node, image, ours);
         }
-        match plan.leaving {
+        match plan.eviction {
             None => {}
-            Some(Leaving::NotNeeded { bound }) => {
+            Some(PlannedEviction::NotNeeded { bound }) => {
                 let unchanged = bound.then_some(true);
-                let eviction = Eviction { permitted: false, safe: true, pod: Which::Present, unchanged };
-                self.evict(world, who, eviction, stop.map(|_| Stop::Before(0)), 0);
+                let eviction = Eviction { permitted: false, safe: true, pod: PodRef::Present, unchanged };
+                self.evict(world, target, eviction, stop.map(|_| Stop::Before(0)), 0);
             }
-            Some(Leaving::Granted(permit)) => self.check(world, who, &permit, stop),
+            Some(PlannedEviction::Granted(permit)) => self.check(world, target, &permit, stop),
         }
         let was_stopped = world.paused.len() != paused;
         if let Some(live) = world.core.nodes[node].as_mut().filter(|live| ours && !was_stopped && *live == object) {
-            live.told = plan.told;
+            live.report = plan.report;
         }
     }
 
     /// Rereads the permit, …
-    fn check(&self, world: &mut World, who: (usize, bool), permit: &Granted, stop: Option<Stop>) {
+    fn check(&self, world: &mut World, target: (usize, bool), permit: &Granted, stop: Option<Stop>) {
         if stop == Some(Stop::Before(0)) {
-            return world.pause(Paused::Node { node: who.0, ours: who.1, work: NodeWork::Check(*permit) });
+            return world.pause(Paused::Node { node: target.0, ours: target.1, work: NodeWork::Check(*permit) });
         }
         if !self.shipped.has(Guard::ReadBack) || self.shipped.is_held(&world.core.network, permit) {
-            self.judge(world, who, permit, stop);
+            self.check_quorum(world, target, permit, stop);
         }
     }
 
     /// … polls every node, …
-    fn judge(&self, world: &mut World, who: (usize, bool), permit: &Granted, stop: Option<Stop>) {
+    fn check_quorum(&self, world: &mut World, target: (usize, bool), permit: &Granted, stop: Option<Stop>) {
         if stop == Some(Stop::Before(1)) {
-            return world.pause(Paused::Node { node: who.0, ours: who.1, work: NodeWork::Judge(*permit) });
+            return world.pause(Paused::Node { node: target.0, ours: target.1, work: NodeWork::CheckQuorum(*permit) });
         }
         let Core { network, nodes, pods } = &world.core;
-        let safe = self.shipped.quorum_votes(pods, Some(who.0));
-        if !self.shipped.has(Guard::Asking) || self.shipped.may_go(network, permit, nodes, pods) {
+        let safe = self.shipped.quorum_votes(pods, Some(target.0));
+        if !self.shipped.has(Guard::Repoll) || self.shipped.may_stop(network, permit, nodes, pods) {
             let eviction = Eviction { permitted: true, safe, pod: permit.pod, unchanged: None };
-            self.evict(world, who, eviction, stop, 2);
+            self.evict(world, target, eviction, stop, 2);
         }
     }
 
     /// … and evicts. The API server checks UID, resource version and disruption budget.
-    fn evict(&self, world: &mut World, who: (usize, bool), eviction: Eviction, stop: Option<Stop>, number: usize) {
-        let (node, ours) = who;
+    fn evict(&self, world: &mut World, target: (usize, bool), eviction: Eviction, stop: Option<Stop>, number: usize) {
+        let (node, ours) = target;
         if stop == Some(Stop::Before(number)) {
             return world.pause(Paused::Node { node, ours, work: NodeWork::Evict(eviction) });
         }
-        let Some(pod) = world.core.pods[node].filter(|pod| !pod.ending) else { return };
-        let is_found = eviction.pod == Which::Present && eviction.unchanged != Some(false);
+        let Some(pod) = world.core.pods[node].filter(|pod| !pod.terminating) else { return };
+        let is_found = eviction.pod == PodRef::Present && eviction.unchanged != Some(false);
         if !is_found || !self.shipped.budget_allows(&world.core.pods, node) {
             return;
         }
-        let runs = pod.life != Life::Down;
-        let others_away = (0..NODES).any(|other| other != node && world.away[other]);
-        world.breach = world.breach.or(match (runs, eviction.permitted) {
-            (true, false) => Some(Breach::VoterWithoutPermit),
-            (true, true) if !eviction.safe => Some(Breach::QuorumAtRisk),
-            (true, true) if pod.votes() && others_away => Some(Breach::TwoAtOnce),
+        let runs = pod.liveness != Liveness::Down;
+        let others_down = (0..NODES).any(|other| other != node && world.down[other]);
+        world.violation = world.violation.or(match (runs, eviction.permitted) {
+            (true, false) => Some(Violation::VoterWithoutPermit),
+            (true, true) if !eviction.safe => Some(Violation::QuorumAtRisk),
+            (true, true) if pod.votes() && others_down => Some(Violation::TwoAtOnce),
             _ => None,
         });
-        world.away[node] |= pod.votes() && eviction.permitted;
-        world.change_pod(node, |pod| pod.ending = true);
+        world.down[node] |= pod.votes() && eviction.permitted;
+        world.change_pod(node, |pod| pod.terminating = true);
     }
 
     fn resume(&self, world: &mut World, number: usize) {
         match world.paused.remove(number) {
             Paused::NetworkRead { seen, unchanged } => self.network_seen(world, &seen, unchanged, None),
-            Paused::NetworkWrites { templates, held, unchanged } => {
-                self.network_writes(world, &templates, held, unchanged, None);
+            Paused::NetworkWrites { templates, rollout, unchanged } => {
+                self.network_writes(world, &templates, rollout, unchanged, None);
             }
             Paused::Node { node, ours, work } => {
-                let who = (node, ours);
+                let target = (node, ours);
                 match work {
-                    NodeWork::Read { object, seen } => self.node_seen(world, who, &object, &seen, None),
+                    NodeWork::Read { object, seen } => self.node_seen(world, target, &object, &seen, None),
                     NodeWork::Create(image) => world.create(node, image, ours),
-                    NodeWork::Check(permit) => self.check(world, who, &permit, None),
-                    NodeWork::Judge(permit) => self.judge(world, who, &permit, None),
-                    NodeWork::Evict(eviction) => self.evict(world, who, eviction, None, 0),
+                    NodeWork::Check(permit) => self.check(world, target, &permit, None),
+                    NodeWork::CheckQuorum(permit) => self.check_quorum(world, target, &permit, None),
+                    NodeWork::Evict(eviction) => self.evict(world, target, eviction, None, 0),
                 }
             }
         }
@@ -282,42 +282,42 @@ impl Exploration {
     /// Runs all fault-free actions in turn until the state converges. Time advances only when no other action applies.
     fn settle(&self, core: &Core) -> Outcome {
         let mut world = World { core: *core, ..World::new(FaultBudget::default()) };
-        let mut way = Vec::new();
+        let mut trace = Vec::new();
         let outcome = loop {
             if let Some(known) = self.settled.lock().unwrap().get(&world.core) {
                 break known.clone();
             }
-            way.push(world.core);
-            if way.len() as u32 > ROUNDS_MAX {
+            trace.push(world.core);
+            if trace.len() as u32 > ROUNDS_MAX {
                 break Outcome::Diverges;
             }
             for action in Self::regular() {
                 world = self.perform(&world, &action).unwrap_or(world);
             }
-            if Some(&world.core) == way.last() {
+            if Some(&world.core) == trace.last() {
                 world.tick();
-                if Some(&world.core) == way.last() {
-                    break self.judge_rest(&world.core);
+                if Some(&world.core) == trace.last() {
+                    break self.classify_stable(&world.core);
                 }
             }
         };
         let mut settled = self.settled.lock().unwrap();
-        settled.extend(way.into_iter().map(|core| (core, outcome.clone())));
+        settled.extend(trace.into_iter().map(|core| (core, outcome.clone())));
         outcome
     }
 
-    fn judge_rest(&self, core: &Core) -> Outcome {
+    fn classify_stable(&self, core: &Core) -> Outcome {
         let Core { network, nodes, pods } = core;
-        let is_there = |node: usize| {
+        let is_converged = |node: usize| {
             nodes[node].is_some_and(|node| node.image == network.spec)
                 && pods[node].is_some_and(|pod| pod.image == network.spec && pod.ours && pod.votes())
         };
         let plan = self.shipped.plan_network(network, nodes, pods);
-        let Held { permit, failed, .. } = network.held;
+        let RolloutStatus { permit, failed, .. } = network.rollout;
         match plan.stalled {
-            None if (0..NODES).all(is_there) && permit.is_none() && failed.is_none() => Outcome::Desired,
+            None if (0..NODES).all(is_converged) && permit.is_none() && failed.is_none() => Outcome::Desired,
             Some(reason) if self.shipped.quorum_votes(pods, None) && permit.is_none() => Outcome::Stalled(reason),
-            stalled => Outcome::Wrong(format!("at rest, stalled: {stalled:?}, {core:?}")),
+            stalled => Outcome::Wrong(format!("stable, stalled: {stalled:?}, {core:?}")),
         }
     }
 
@@ -328,7 +328,7 @@ impl Exploration {
         match action {
             Action::EditSpec(_) => left.edits = left.edits.checked_sub(1)?,
             Action::DeletePod(_) | Action::DeleteNode(_) => left.deletions = left.deletions.checked_sub(1)?,
-            Action::TakePermit => left.thefts = left.thefts.checked_sub(1)?,
+            Action::TakePermit => left.permit_removals = left.permit_removals.checked_sub(1)?,
             Action::FallBehind(..) | Action::Die(_) => left.faults = left.faults.checked_sub(1)?,
             Action::Tick if !self.is_quiet(&world.core) => left.delays = left.delays.checked_sub(1)?,
             _ => {}
@@ -343,21 +343,21 @@ impl Exploration {
             Action::Collect(node) => next.collect(node),
             Action::Tick => next.tick(),
             Action::EditSpec(image) => next.set_spec(image),
-            Action::DeletePod(node) => next.change_pod(node, |pod| pod.ending = true),
+            Action::DeletePod(node) => next.change_pod(node, |pod| pod.terminating = true),
             Action::DeleteNode(node) => {
                 next.core.nodes[node]?;
                 next.delete_node(node);
             }
-            Action::TakePermit => next.set_held(Held { permit: None, ..world.core.network.held }),
+            Action::TakePermit => next.set_rollout(RolloutStatus { permit: None, ..world.core.network.rollout }),
             Action::FallBehind(node, is_seen) => {
-                world.core.pods[node].filter(|pod| pod.life == Life::InSync && !pod.ending)?;
+                world.core.pods[node].filter(|pod| pod.liveness == Liveness::InSync && !pod.terminating)?;
                 next.change_pod(node, |pod| {
-                    pod.life = Life::Behind;
+                    pod.liveness = Liveness::Behind;
                     pod.seems_in_sync &= !is_seen;
                 });
             }
             Action::Die(node) => next.change_pod(node, |pod| {
-                pod.life = Life::Down;
+                pod.liveness = Liveness::Down;
                 pod.seems_in_sync = false;
             }),
         }
@@ -369,19 +369,19 @@ impl Exploration {
         let Core { network, nodes, pods } = &world.core;
         actions.push(Action::Network(Some(Stop::Reading)));
         let plan = self.shipped.plan_network(network, nodes, pods);
-        if !plan.templates.is_empty() || plan.held != network.held {
+        if !plan.templates.is_empty() || plan.rollout != network.rollout {
             actions.extend((0..=plan.templates.len()).map(|number| Action::Network(Some(Stop::Before(number)))));
         }
         for (node, object) in nodes.iter().enumerate() {
             let Some(object) = object else { continue };
             actions.push(Action::Node(node, Some(Stop::Reading)));
             let plan = self.shipped.plan_node(node, true, object, network, pods);
-            let looks = match plan.leaving {
-                Some(Leaving::Granted(_)) => 3,
-                Some(Leaving::NotNeeded { .. }) => 1,
+            let pause_points = match plan.eviction {
+                Some(PlannedEviction::Granted(_)) => 3,
+                Some(PlannedEviction::NotNeeded { .. }) => 1,
                 None => usize::from(plan.create.is_some()),
             };
-            actions.extend((0..looks).map(|number| Action::Node(node, Some(Stop::Before(number)))));
+            actions.extend((0..pause_points).map(|number| Action::Node(node, Some(Stop::Before(number)))));
         }
     }
 }
@@ -392,7 +392,7 @@ impl Model for Exploration {
 
     fn init_states(&self) -> Vec<World> {
         // The operator observes the network before the first fault.
-        let mut world = World::new(self.bounds.trouble);
+        let mut world = World::new(self.bounds.budget);
         for action in Self::regular().chain(Self::regular()) {
             world = self.perform(&world, &action).unwrap_or(world);
         }
@@ -400,7 +400,7 @@ impl Model for Exploration {
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
-        if world.breach.is_some() {
+        if world.violation.is_some() {
             return;
         }
         actions.extend(Self::regular().chain([Action::Tick]));
@@ -412,7 +412,7 @@ impl Model for Exploration {
             actions.extend(self.bounds.images.iter().copied().map(Action::EditSpec));
         }
         actions.push(Action::TakePermit);
-        for node in self.bounds.struck.iter().copied() {
+        for node in self.bounds.faulty_nodes.iter().copied() {
             actions.extend([Action::DeletePod(node), Action::DeleteNode(node), Action::Die(node)]);
             actions.extend([true, false].map(|is_seen| Action::FallBehind(node, is_seen)));
         }
@@ -424,16 +424,15 @@ impl Model for Exploration {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(QUORUM, |_, world: &World| world.breach != Some(Breach::QuorumAtRisk)),
-            Property::always(ONE_AT_A_TIME, |_, world: &World| world.breach != Some(Breach::TwoAtOnce)),
-            Property::always(PERMITTED, |_, world: &World| world.breach != Some(Breach::VoterWithoutPermit)),
+            Property::always(QUORUM, |_, world: &World| world.violation != Some(Violation::QuorumAtRisk)),
+            Property::always(ONE_AT_A_TIME, |_, world: &World| world.violation != Some(Violation::TwoAtOnce)),
+            Property::always(PERMITTED, |_, world: &World| world.violation != Some(Violation::VoterWithoutPermit)),
             Property::always(CONVERGES, |exploration: &Self, world: &World| {
                 matches!(exploration.settle(&world.core), Outcome::Desired | Outcome::Stalled(_))
             }),
             Property::always(NO_NEEDLESS_STOP, |exploration: &Self, world: &World| {
                 // The spec works, and no node misses its deadline.
-                let may_stop =
-                    !world.core.network.spec.works() || world.left.delays < exploration.bounds.trouble.delays;
+                let may_stop = !world.core.network.spec.works() || world.left.delays < exploration.bounds.budget.delays;
                 let outcome = exploration.settle(&world.core);
                 may_stop || !matches!(outcome, Outcome::Stalled(reason) if reason != "WouldBreakQuorum")
             }),
@@ -441,7 +440,7 @@ impl Model for Exploration {
                 world.core.pods.iter().all(|pod| pod.is_some_and(|pod| pod.image != Image::First && pod.votes()))
             }),
             Property::sometimes("a permit is active and another node falls out of sync", |_, world: &World| {
-                let permit = world.core.network.held.permit;
+                let permit = world.core.network.rollout.permit;
                 permit.is_some_and(|permit| {
                     (0..NODES).any(|node| node != permit.node && world.core.pods[node].is_some_and(|pod| !pod.votes()))
                 })

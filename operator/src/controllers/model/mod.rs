@@ -2,8 +2,9 @@
 //! cluster, a careless user and time on a network of four validators.
 //!
 //! Production code makes all decisions: `network::plan`, `network::report`, `bizra_node::plan`, `bizra_node::report`,
-//! the final check before an eviction (`bizra_node::act::is_held` and `judge`), and the census that they all use. It
-//! receives real objects ([`shipped`]) built from a compact state ([`world`]). The rest is modeled ([`explore`]):
+//! the final check before an eviction (`bizra_node::act::is_held` and `check_quorum`), and the census that they all
+//! use. It receives real objects ([`shipped`]) built from a compact state ([`world`]). The rest is modeled
+//! ([`explore`]):
 //!
 //! * The API server: creates that fail with `AlreadyExists`, forced applies, evictions subject to a UID precondition
 //!   and the disruption budget, and status writes with compare-and-swap.
@@ -46,51 +47,57 @@ const UNEQUAL: [u64; 4] = [5, 5, 1, 1];
 /// One validator can never be evicted, and two of the other three can be down together.
 const LOPSIDED: [u64; 4] = [9, 1, 1, 1];
 /// No faults.
-const NO_FAULTS: FaultBudget = FaultBudget { edits: 0, deletions: 0, thefts: 0, faults: 0, pauses: 0, delays: 0 };
+const NO_FAULTS: FaultBudget =
+    FaultBudget { edits: 0, deletions: 0, permit_removals: 0, faults: 0, pauses: 0, delays: 0 };
 
 fn explore(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     println!("{bounds:?}:");
     let summary = check(bounds, jobs, limit);
     let Summary { states, generated, depth, calls, is_complete, violations, unreached, elapsed } = &summary;
     println!(
-        "  {states} states ({generated} generated), depth {depth}, {calls} calls of shipped functions, {:.1} s, {}; not met: {unreached:?}",
+        "  {states} states ({generated} generated), depth {depth}, {calls} calls of production functions, {:.1} s, {}; not reached: {unreached:?}",
         elapsed.as_secs_f64(),
         if *is_complete { "all within the bounds" } else { "not all within the bounds" },
     );
-    for (promise, how) in violations {
-        println!("  broken: {promise}: {how}");
+    for (property, how) in violations {
+        println!("  violated: {property}: {how}");
     }
     summary
 }
 
 /// Explores for at most `limit` and asserts that no property is violated.
-fn assert_kept(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
+fn assert_holds(bounds: Bounds, jobs: usize, limit: Duration) -> Summary {
     let summary = explore(bounds, jobs, limit);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert!(summary.states > 100, "{summary:?}");
     summary
 }
 
-fn bounds(powers: [u64; 4], images: &[Image], struck: &[usize], trouble: FaultBudget) -> Bounds {
-    Bounds { powers, images: images.to_vec(), trouble, struck: struck.to_vec(), without: Vec::new() }
+fn bounds(powers: [u64; 4], images: &[Image], faulty_nodes: &[usize], budget: FaultBudget) -> Bounds {
+    Bounds { powers, images: images.to_vec(), budget, faulty_nodes: faulty_nodes.to_vec(), without: Vec::new() }
 }
 
 #[test]
-fn no_order_of_steps_breaks_a_promise() {
+fn no_interleaving_violates_a_property() {
     use Image::{Broken, Second, Stuck};
     let all = vec![
         // An operator is paused, or two lead, while a node fails during a rollout.
         bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS }),
-        bounds(UNEQUAL, &[Second], &[3], FaultBudget { edits: 1, faults: 1, pauses: 1, thefts: 1, ..NO_FAULTS }),
+        bounds(
+            UNEQUAL,
+            &[Second],
+            &[3],
+            FaultBudget { edits: 1, faults: 1, pauses: 1, permit_removals: 1, ..NO_FAULTS },
+        ),
         // A user deletes a pod or a BizraNode, and removes the permit.
-        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, deletions: 1, thefts: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Second], &[0], FaultBudget { edits: 1, deletions: 1, permit_removals: 1, ..NO_FAULTS }),
         // The image is changed to broken ones, and a node misses its deadline.
         bounds(EQUAL, &[Second, Broken], &[], FaultBudget { edits: 2, delays: 1, ..NO_FAULTS }),
-        bounds(EQUAL, &[Stuck], &[0], FaultBudget { edits: 1, thefts: 1, pauses: 1, delays: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Stuck], &[0], FaultBudget { edits: 1, permit_removals: 1, pauses: 1, delays: 1, ..NO_FAULTS }),
     ];
     for bounds in all {
         // The limit is many times the usual duration.
-        let summary = assert_kept(bounds, 1, Duration::from_mins(20));
+        let summary = assert_holds(bounds, 1, Duration::from_mins(20));
         assert!(summary.is_complete, "{summary:?}");
     }
 }
@@ -103,8 +110,13 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
     let every = &[0, 1, 2, 3];
     let all = vec![
         bounds(EQUAL, &[Second], every, FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS }),
-        bounds(EQUAL, &[Second], every, FaultBudget { edits: 1, deletions: 1, thefts: 1, ..NO_FAULTS }),
-        bounds(EQUAL, &[First, Second, Stuck], &[], FaultBudget { edits: 2, pauses: 1, thefts: 1, ..NO_FAULTS }),
+        bounds(EQUAL, &[Second], every, FaultBudget { edits: 1, deletions: 1, permit_removals: 1, ..NO_FAULTS }),
+        bounds(
+            EQUAL,
+            &[First, Second, Stuck],
+            &[],
+            FaultBudget { edits: 2, pauses: 1, permit_removals: 1, ..NO_FAULTS },
+        ),
         bounds(EQUAL, &[Second], &[0, 2], FaultBudget { edits: 1, faults: 1, pauses: 2, ..NO_FAULTS }),
         bounds(EQUAL, &[Second], &[0, 2], FaultBudget { edits: 1, deletions: 1, pauses: 1, ..NO_FAULTS }),
         bounds(
@@ -118,41 +130,41 @@ fn no_order_of_steps_breaks_a_promise_within_wider_bounds() {
             UNEQUAL,
             &[First, Second],
             &[2, 3],
-            FaultBudget { edits: 2, faults: 1, pauses: 1, thefts: 1, ..NO_FAULTS },
+            FaultBudget { edits: 2, faults: 1, pauses: 1, permit_removals: 1, ..NO_FAULTS },
         ),
     ];
     for bounds in all {
-        assert_kept(bounds, 2, Duration::from_secs(seconds));
+        assert_holds(bounds, 2, Duration::from_secs(seconds));
     }
 }
 
 /// Asserts that disabling these safeguards violates the property.
-fn assert_missed(powers: [u64; 4], struck: &[usize], trouble: FaultBudget, without: &[Guard], promise: &str) {
-    let bounds = Bounds { without: without.to_vec(), ..bounds(powers, &[Image::Second], struck, trouble) };
+fn assert_violated(powers: [u64; 4], faulty_nodes: &[usize], budget: FaultBudget, without: &[Guard], property: &str) {
+    let bounds = Bounds { without: without.to_vec(), ..bounds(powers, &[Image::Second], faulty_nodes, budget) };
     let summary = explore(bounds, 1, Duration::from_mins(20));
-    assert!(summary.violations.iter().any(|(broken, _)| *broken == promise), "{summary:?}");
+    assert!(summary.violations.iter().any(|(broken, _)| *broken == property), "{summary:?}");
 }
 
 #[test]
 fn treating_an_unresponsive_node_as_healthy_endangers_the_quorum() {
-    let trouble = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
-    assert_missed(EQUAL, &[2], trouble, &[Guard::SilenceIsUnknown], QUORUM);
+    let budget = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
+    assert_violated(EQUAL, &[2], budget, &[Guard::SilenceIsUnknown], QUORUM);
 }
 
 #[test]
 fn using_a_permit_without_polling_all_nodes_again_endangers_the_quorum() {
-    let trouble = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
-    assert_missed(EQUAL, &[2], trouble, &[Guard::Asking], QUORUM);
+    let budget = FaultBudget { edits: 1, faults: 1, ..NO_FAULTS };
+    assert_violated(EQUAL, &[2], budget, &[Guard::Repoll], QUORUM);
 }
 
 #[test]
 fn a_pod_that_did_not_vote_may_do_so_by_the_time_it_is_evicted() {
-    let trouble = FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS };
-    assert_missed(EQUAL, &[0], trouble, &[Guard::Version], PERMITTED);
+    let budget = FaultBudget { edits: 1, faults: 1, pauses: 1, ..NO_FAULTS };
+    assert_violated(EQUAL, &[0], budget, &[Guard::Version], PERMITTED);
 }
 
 #[test]
 fn without_a_disruption_budget_a_paused_leader_uses_a_second_permit() {
-    let trouble = FaultBudget { edits: 1, faults: 1, pauses: 1, delays: 1, ..NO_FAULTS };
-    assert_missed(LOPSIDED, &[3], trouble, &[Guard::Budget], ONE_AT_A_TIME);
+    let budget = FaultBudget { edits: 1, faults: 1, pauses: 1, delays: 1, ..NO_FAULTS };
+    assert_violated(LOPSIDED, &[3], budget, &[Guard::Budget], ONE_AT_A_TIME);
 }

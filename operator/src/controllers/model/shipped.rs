@@ -19,13 +19,16 @@ use k8s_openapi::{
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::world::{Age, Failed, Granted, Held, Image, Life, NODES, NetworkObject, NodeObject, PodObject, Told, Which};
+use super::world::{
+    Age, Failed, Granted, Image, Liveness, NODES, NetworkObject, NodeObject, NodeReport, PodObject, PodRef,
+    RolloutStatus,
+};
 use crate::{
     api::{BizraNode, BizraNodeStatus, FailedRevision, Network, NetworkStatus, Permit, condition},
     controllers::{
         bizra_node::{
             self,
-            act::{is_held, judge},
+            act::{check_quorum, is_held},
             plan::Authorization,
         },
         fixtures,
@@ -50,7 +53,7 @@ pub(super) enum Guard {
     /// The permit is reread before it is used.
     ReadBack,
     /// Every node is polled again before a permit is used.
-    Asking,
+    Repoll,
     /// The disruption budget.
     Budget,
     /// A status write requires the resource version that it was computed from.
@@ -59,32 +62,32 @@ pub(super) enum Guard {
     Version,
 }
 
-/// What a Network's reconciliation would write.
+/// The writes of a Network reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NetworkPlan {
     pub templates: Vec<(usize, Image)>,
-    pub held: Held,
+    pub rollout: RolloutStatus,
     /// Reason of the condition `Stalled`, if it is true.
     pub stalled: Option<String>,
 }
 
-/// The eviction that a node's plan asks for.
+/// The eviction in a node's plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Leaving {
+pub(super) enum PlannedEviction {
     NotNeeded { bound: bool },
     Granted(Granted),
 }
 
-/// What a node's reconciliation would write.
+/// The writes of a node reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NodePlan {
     pub create: Option<Image>,
-    pub leaving: Option<Leaving>,
-    pub told: Told,
+    pub eviction: Option<PlannedEviction>,
+    pub report: NodeReport,
 }
 
 /// The production operator logic.
-pub(super) struct Shipped {
+pub(super) struct Production {
     /// Power of each validator on the chain.
     pub powers: [u64; NODES],
     without: Vec<Guard>,
@@ -94,7 +97,7 @@ pub(super) struct Shipped {
     pods: BTreeMap<(usize, Image), Pod>,
     revisions: BTreeMap<Image, String>,
     /// The disruption budget's `minAvailable`.
-    pub least_available: usize,
+    pub min_available: usize,
     network_plans: Memoized<(NetworkObject, Nodes, Pods), NetworkPlan>,
     node_plans: Memoized<(usize, bool, NodeObject, NetworkObject, Option<PodObject>), NodePlan>,
     verdicts: Memoized<(Granted, Nodes, Pods), bool>,
@@ -108,13 +111,13 @@ impl<K: Eq + Hash, V: Clone> Memoized<K, V> {
         Self(Mutex::default())
     }
 
-    fn recall(&self, question: K, answer: impl FnOnce(&K) -> V) -> V {
-        if let Some(known) = self.0.lock().unwrap().get(&question) {
+    fn get_or_compute(&self, input: K, compute: impl FnOnce(&K) -> V) -> V {
+        if let Some(known) = self.0.lock().unwrap().get(&input) {
             return known.clone();
         }
-        let answer = answer(&question);
-        self.0.lock().unwrap().insert(question, answer.clone());
-        answer
+        let output = compute(&input);
+        self.0.lock().unwrap().insert(input, output.clone());
+        output
     }
 
     fn len(&self) -> usize {
@@ -124,17 +127,17 @@ impl<K: Eq + Hash, V: Clone> Memoized<K, V> {
 
 /// The pods as last seen by the poller and the API server.
 pub(super) fn polled(pods: &Pods) -> Pods {
-    let seen = |pod: PodObject| match pod.life {
-        Life::Down => pod,
-        Life::Behind | Life::InSync if pod.seems_in_sync => PodObject { life: Life::InSync, ..pod },
-        Life::Behind | Life::InSync => PodObject { life: Life::Behind, ..pod },
+    let seen = |pod: PodObject| match pod.liveness {
+        Liveness::Down => pod,
+        Liveness::Behind | Liveness::InSync if pod.seems_in_sync => PodObject { liveness: Liveness::InSync, ..pod },
+        Liveness::Behind | Liveness::InSync => PodObject { liveness: Liveness::Behind, ..pod },
     };
     pods.map(|pod| pod.map(seen))
 }
 
 /// The pods as a fresh poll would see them.
 pub(super) fn asked(pods: &Pods) -> Pods {
-    pods.map(|pod| pod.map(|pod| PodObject { seems_in_sync: pod.life == Life::InSync, ..pod }))
+    pods.map(|pod| pod.map(|pod| PodObject { seems_in_sync: pod.liveness == Liveness::InSync, ..pod }))
 }
 
 fn tag(image: Image) -> String {
@@ -154,7 +157,7 @@ fn node_uid(node: usize, ours: bool) -> String {
     format!("{}-{node}", if ours { "node" } else { "former-node" })
 }
 
-impl Shipped {
+impl Production {
     /// Uses these voting powers on the chain (the genesis powers are equal), and disables these safeguards.
     pub(super) fn new(powers: [u64; NODES], without: &[Guard]) -> Self {
         let reports: Vec<_> = (1..=NODES as u8).map(|seed| fixtures::report(seed, "demo-1", None)).collect();
@@ -166,7 +169,7 @@ impl Shipped {
             nodes: BTreeMap::new(),
             pods: BTreeMap::new(),
             revisions: BTreeMap::new(),
-            least_available: 0,
+            min_available: 0,
             network_plans: Memoized::new(),
             node_plans: Memoized::new(),
             verdicts: Memoized::new(),
@@ -179,7 +182,7 @@ impl Shipped {
 
     /// Builds the objects for an image with the production planners.
     fn prepare(&mut self, image: Image) {
-        let network = self.network(&NetworkObject { spec: image, held: Held::default() });
+        let network = self.network(&NetworkObject { spec: image, rollout: RolloutStatus::default() });
         let observed = self.observed(&[None; NODES], &[None; NODES]);
         let plan = network::plan::plan(&network, &observed, &fixtures::default_image()).unwrap();
         for step in plan.steps {
@@ -196,17 +199,18 @@ impl Shipped {
                     let Some(IntOrString::Int(least)) = budget.spec.unwrap().min_available else {
                         panic!("no integer")
                     };
-                    self.least_available = usize::try_from(least).unwrap();
+                    self.min_available = usize::try_from(least).unwrap();
                 }
                 _ => {}
             }
         }
         for node in 0..NODES {
-            let object = self.node(node, true, &NodeObject { image, told: Told::Nothing });
+            let object = self.node(node, true, &NodeObject { image, report: NodeReport::Nothing });
             let observed = self.observed_by_node(node, &network, None);
             let plan = bizra_node::plan::plan(&object, &observed, &fixtures::default_image()).unwrap();
-            let makes_pod = |write: &&Write| matches!(write, Write::Create(made) if made.target.kind() == "Pod");
-            let create = plan.steps.iter().map(|step| &step.write).find(makes_pod).unwrap();
+            let creates_pod =
+                |write: &&Write| matches!(write, Write::Create(created) if created.target.kind() == "Pod");
+            let create = plan.steps.iter().map(|step| &step.write).find(creates_pod).unwrap();
             self.pods.insert((node, image), fixtures::written(create));
         }
     }
@@ -220,9 +224,9 @@ impl Shipped {
         self.network_plans.len() + self.node_plans.len() + self.verdicts.len()
     }
 
-    /// True if more than two thirds of the power is actually voting, excluding `aside`.
-    pub(super) fn quorum_votes(&self, pods: &Pods, aside: Option<usize>) -> bool {
-        let voting = (0..NODES).filter(|node| Some(*node) != aside && pods[*node].is_some_and(PodObject::votes));
+    /// True if more than two thirds of the power is actually voting, not counting `excluded`.
+    pub(super) fn quorum_votes(&self, pods: &Pods, excluded: Option<usize>) -> bool {
+        let voting = (0..NODES).filter(|node| Some(*node) != excluded && pods[*node].is_some_and(PodObject::votes));
         voting.map(|node| self.powers[node]).sum::<u64>() * 3 > self.powers.iter().sum::<u64>() * 2
     }
 
@@ -230,12 +234,12 @@ impl Shipped {
     pub(super) fn budget_allows(&self, pods: &Pods, node: usize) -> bool {
         let ready = pods.iter().flatten().filter(|pod| pod.is_ready()).count();
         let is_protected = pods[node].is_some_and(PodObject::is_ready);
-        !self.has(Guard::Budget) || !is_protected || ready > self.least_available
+        !self.has(Guard::Budget) || !is_protected || ready > self.min_available
     }
 
     /// `network::plan` and `network::report`.
     pub(super) fn plan_network(&self, seen: &NetworkObject, nodes: &Nodes, pods: &Pods) -> NetworkPlan {
-        self.network_plans.recall((*seen, *nodes, polled(pods)), |(seen, nodes, pods)| {
+        self.network_plans.get_or_compute((*seen, *nodes, polled(pods)), |(seen, nodes, pods)| {
             let network = self.network(seen);
             let observed = self.observed(nodes, pods);
             let plan = network::plan::plan(&network, &observed, &fixtures::default_image()).unwrap();
@@ -250,12 +254,12 @@ impl Shipped {
                     }
                     // Services and similar objects do not affect the model.
                     Write::Apply(manifest) if manifest.target.kind() != "Pod" => {}
-                    other => panic!("not modelled: {}", other.describe()),
+                    other => panic!("not modeled: {}", other.describe()),
                 }
             }
             let status = network::report::status(&network, &observed, &plan, None);
             let stalled = find(&status.conditions, condition::STALLED).filter(|stalled| stalled.status == "True");
-            let held = Held {
+            let rollout = RolloutStatus {
                 good: status.good_revision.as_deref().map(|revision| self.image_of(revision)),
                 permit: status.permit.as_ref().map(|permit| self.granted(permit)),
                 failed: status.failed_revision.as_ref().map(|failed| Failed {
@@ -264,7 +268,7 @@ impl Shipped {
                     back_to: failed.rolled_back_to.as_deref().map(|revision| self.image_of(revision)),
                 }),
             };
-            NetworkPlan { templates, held, stalled: stalled.map(|stalled| stalled.reason.clone()) }
+            NetworkPlan { templates, rollout, stalled: stalled.map(|stalled| stalled.reason.clone()) }
         })
     }
 
@@ -277,8 +281,8 @@ impl Shipped {
         seen: &NetworkObject,
         pods: &Pods,
     ) -> NodePlan {
-        let question = (node, ours, *object, *seen, polled(pods)[node]);
-        self.node_plans.recall(question, |(node, ours, object, seen, pod)| {
+        let input = (node, ours, *object, *seen, polled(pods)[node]);
+        self.node_plans.get_or_compute(input, |(node, ours, object, seen, pod)| {
             let network = self.network(seen);
             let live = self.node(*node, *ours, object);
             let observed = self.observed_by_node(*node, &network, pod.as_ref());
@@ -287,36 +291,36 @@ impl Shipped {
             for step in &plan.steps {
                 match &step.write {
                     Write::Create(manifest) if manifest.target.kind() == "Pod" => {
-                        let made: Pod = fixtures::written(&step.write);
-                        create = Some(image(pod::image(&made).unwrap()));
+                        let created: Pod = fixtures::written(&step.write);
+                        create = Some(image(pod::image(&created).unwrap()));
                     }
                     // The configuration, and metadata patches to the PVC and the pod.
                     Write::Create(manifest) if manifest.target.kind() == "ConfigMap" => {}
                     Write::Apply(_) | Write::Merge { .. } => {}
-                    other => panic!("not modelled: {}", other.describe()),
+                    other => panic!("not modeled: {}", other.describe()),
                 }
             }
-            let leaving = plan.eviction.as_ref().and_then(|(write, authorization)| {
-                let Write::Evict { resource_version, .. } = write else { panic!("not modelled: {}", write.describe()) };
+            let eviction = plan.eviction.as_ref().and_then(|(write, authorization)| {
+                let Write::Evict { resource_version, .. } = write else { panic!("not modeled: {}", write.describe()) };
                 match authorization {
                     Authorization::Missing => None,
                     Authorization::NotNeeded => {
-                        Some(Leaving::NotNeeded { bound: self.bound(resource_version.as_ref()) })
+                        Some(PlannedEviction::NotNeeded { bound: self.bound(resource_version.as_ref()) })
                     }
-                    Authorization::Granted(permit) => Some(Leaving::Granted(self.granted(permit))),
+                    Authorization::Granted(permit) => Some(PlannedEviction::Granted(self.granted(permit))),
                 }
             });
             let status = bizra_node::report::status(&live, &observed, &plan, None);
-            let made = self.pods[&(*node, object.image)].annotations().get(labels::REVISION);
+            let created = self.pods[&(*node, object.image)].annotations().get(labels::REVISION);
             assert!(
-                status.revision.is_none() || status.revision.as_ref() == made,
+                status.revision.is_none() || status.revision.as_ref() == created,
                 "a pod depends on more than its image"
             );
-            let told = Told::Current {
+            let report = NodeReport::Current {
                 revision: status.revision.is_some(),
                 ready: is_true(&status.conditions, condition::READY),
             };
-            NodePlan { create, leaving, told }
+            NodePlan { create, eviction, report }
         })
     }
 
@@ -325,17 +329,17 @@ impl Shipped {
         is_held(&self.network(live), &self.permit(permit), fixtures::now())
     }
 
-    /// `bizra_node::act::judge`.
-    pub(super) fn may_go(&self, live: &NetworkObject, permit: &Granted, nodes: &Nodes, pods: &Pods) -> bool {
-        self.verdicts.recall((*permit, *nodes, asked(pods)), |(permit, nodes, pods)| {
+    /// `bizra_node::act::check_quorum`.
+    pub(super) fn may_stop(&self, live: &NetworkObject, permit: &Granted, nodes: &Nodes, pods: &Pods) -> bool {
+        self.verdicts.get_or_compute((*permit, *nodes, asked(pods)), |(permit, nodes, pods)| {
             let observed = self.observed(nodes, pods);
-            judge(
+            check_quorum(
                 &self.network(live),
                 &self.permit(permit),
                 observed.genesis.as_ref(),
                 &observed.nodes,
                 &observed.pods,
-                &observed.words,
+                &observed.statuses,
             )
             .is_ok()
         })
@@ -353,7 +357,7 @@ impl Shipped {
     fn network(&self, seen: &NetworkObject) -> Network {
         let mut network = fixtures::network("demo-1");
         network.spec.template.image.tag = Some(tag(seen.spec));
-        let Held { good, permit, failed } = seen.held;
+        let RolloutStatus { good, permit, failed } = seen.rollout;
         network.status = Some(NetworkStatus {
             good_revision: good.map(|good| self.revisions[&good].clone()),
             permit: permit.as_ref().map(|permit| self.permit(permit)),
@@ -372,9 +376,9 @@ impl Shipped {
         let (expires_in, deadline_in) = times(granted.age);
         let after = |seconds| Time(fixtures::now() + SignedDuration::from_secs(seconds));
         let pod_uid = match granted.pod {
-            Which::Nobody => String::new(),
-            Which::Present => format!("pod-{}", granted.node),
-            Which::Former => format!("former-pod-{}", granted.node),
+            PodRef::NoPod => String::new(),
+            PodRef::Present => format!("pod-{}", granted.node),
+            PodRef::Former => format!("former-pod-{}", granted.node),
         };
         serde_json::from_value(json!({
             "node": names::validator("demo", granted.node as i32),
@@ -392,32 +396,32 @@ impl Shipped {
         let remaining = (seconds(permit.expires_at.0), seconds(permit.deadline_at.0));
         let age = [Age::Fresh, Age::Expired, Age::Overdue].into_iter().find(|age| times(*age) == remaining);
         let pod = match permit.pod_uid.as_str() {
-            "" => Which::Nobody,
-            uid if uid == format!("pod-{node}") => Which::Present,
-            _ => Which::Former,
+            "" => PodRef::NoPod,
+            uid if uid == format!("pod-{node}") => PodRef::Present,
+            _ => PodRef::Former,
         };
         Granted { node, pod, revision: self.image_of(&permit.revision), age: age.unwrap() }
     }
 
     fn node(&self, node: usize, ours: bool, object: &NodeObject) -> BizraNode {
         let mut live = self.nodes[&(node, object.image)].clone();
-        let generation = if object.told == Told::Outdated { 2 } else { 1 };
+        let generation = if object.report == NodeReport::Outdated { 2 } else { 1 };
         live.metadata.uid = Some(node_uid(node, ours));
         live.metadata.resource_version = Some("1".to_owned());
         live.metadata.generation = Some(generation);
-        let (revision, ready) = match object.told {
-            Told::Nothing => return live,
-            Told::Outdated => (true, false),
-            Told::Current { revision, ready } => (revision, ready),
+        let (revision, ready) = match object.report {
+            NodeReport::Nothing => return live,
+            NodeReport::Outdated => (true, false),
+            NodeReport::Current { revision, ready } => (revision, ready),
         };
         let mut conditions = Conditions::new(&[], generation, fixtures::now());
         conditions.set(condition::READY, ConditionStatus::from(ready), &Reason::new("Modelled", "in the model"));
-        let made = self.pods[&(node, object.image)].annotations().get(labels::REVISION);
+        let created = self.pods[&(node, object.image)].annotations().get(labels::REVISION);
         live.status = Some(BizraNodeStatus {
             observed_generation: 1,
             conditions: conditions.finish(),
             power: Some(self.powers[node].to_string()),
-            revision: made.filter(|_| revision).cloned(),
+            revision: created.filter(|_| revision).cloned(),
             ..BizraNodeStatus::default()
         });
         live
@@ -430,15 +434,15 @@ impl Shipped {
         for owner in live.metadata.owner_references.iter_mut().flatten() {
             owner.uid = node_uid(node, object.ours);
         }
-        if object.ending {
+        if object.terminating {
             live.metadata.deletion_timestamp = Some(Time(fixtures::now()));
         }
-        let status = match object.life {
-            Life::Down => {
+        let status = match object.liveness {
+            Liveness::Down => {
                 let waiting = json!({"waiting": {"reason": "ContainerCreating"}});
                 json!({"phase": "Pending", "containerStatuses": [fixtures::container(pod::NODE_CONTAINER, &waiting)]})
             }
-            Life::Behind | Life::InSync => {
+            Liveness::Behind | Liveness::InSync => {
                 let running = json!({"running": {}});
                 let done = json!({"terminated": {"exitCode": 0}});
                 json!({
@@ -456,9 +460,9 @@ impl Shipped {
         live
     }
 
-    fn word(&self, node: usize, life: Life) -> ReportedStatus {
-        if life == Life::Down || (life == Life::Behind && self.has(Guard::SilenceIsUnknown)) {
-            return ReportedStatus::Unknown("no answer".to_owned());
+    fn reported(&self, node: usize, liveness: Liveness) -> ReportedStatus {
+        if liveness == Liveness::Down || (liveness == Liveness::Behind && self.has(Guard::SilenceIsUnknown)) {
+            return ReportedStatus::Unknown("no response".to_owned());
         }
         ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
@@ -478,7 +482,7 @@ impl Shipped {
             observed.nodes.extend(nodes[ordinal].as_ref().map(|object| self.node(ordinal, true, object)));
             if let Some(object) = &pods[ordinal] {
                 let pod = self.pod(ordinal, object);
-                observed.words.insert(pod.name_any(), self.word(ordinal, object.life));
+                observed.statuses.insert(pod.name_any(), self.reported(ordinal, object.liveness));
                 observed.pods.push(pod);
             }
         }
@@ -496,7 +500,7 @@ impl Shipped {
         observed.claim = Some(self.claims[node].clone());
         observed.genesis = Some(self.genesis.clone());
         observed.pod = pod.map(|object| self.pod(node, object));
-        observed.word = self.word(node, pod.map_or(Life::Down, |object| object.life));
+        observed.reported = self.reported(node, pod.map_or(Liveness::Down, |object| object.liveness));
         observed
     }
 }

@@ -38,8 +38,8 @@ pub(super) enum Age {
 
 /// Identifies a pod of a node. UIDs are never reused, so all previous pods are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) enum Which {
-    Nobody,
+pub(super) enum PodRef {
+    NoPod,
     Present,
     Former,
 }
@@ -48,7 +48,7 @@ pub(super) enum Which {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Granted {
     pub node: usize,
-    pub pod: Which,
+    pub pod: PodRef,
     pub revision: Image,
     pub age: Age,
 }
@@ -61,9 +61,9 @@ pub(super) struct Failed {
     pub back_to: Option<Image>,
 }
 
-/// What plans read of `Network.status`.
+/// The fields of `Network.status` that plans read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Held {
+pub(super) struct RolloutStatus {
     pub good: Option<Image>,
     pub permit: Option<Granted>,
     pub failed: Option<Failed>,
@@ -73,12 +73,12 @@ pub(super) struct Held {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct NetworkObject {
     pub spec: Image,
-    pub held: Held,
+    pub rollout: RolloutStatus,
 }
 
 /// The content of a `BizraNode`'s status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) enum Told {
+pub(super) enum NodeReport {
     Nothing,
     /// Describes a previous spec.
     Outdated,
@@ -93,13 +93,13 @@ pub(super) enum Told {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct NodeObject {
     pub image: Image,
-    pub told: Told,
+    pub report: NodeReport,
 }
 
 /// The actual state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) enum Life {
-    /// Its container does not run, and its kubelet says so.
+pub(super) enum Liveness {
+    /// Its container is not running, and its kubelet reports that.
     Down,
     /// It runs, is out of sync and does not respond to the operator.
     Behind,
@@ -114,24 +114,24 @@ pub(super) struct PodObject {
     /// The pod is owned by the current `BizraNode`.
     pub ours: bool,
     /// The pod was deleted or evicted, and its kubelet has not terminated it yet.
-    pub ending: bool,
-    pub life: Life,
+    pub terminating: bool,
+    pub liveness: Liveness,
     /// The poller and the readiness probe last saw the node in sync.
     pub seems_in_sync: bool,
 }
 
 impl PodObject {
     fn new(image: Image, ours: bool) -> Self {
-        Self { image, ours, ending: false, life: Life::Down, seems_in_sync: false }
+        Self { image, ours, terminating: false, liveness: Liveness::Down, seems_in_sync: false }
     }
 
     pub(super) fn votes(self) -> bool {
-        self.life == Life::InSync && !self.ending
+        self.liveness == Liveness::InSync && !self.terminating
     }
 
-    /// As the disruption budget sees it.
+    /// True if the disruption budget counts the pod as ready.
     pub(super) fn is_ready(self) -> bool {
-        self.seems_in_sync && self.life != Life::Down && !self.ending
+        self.seems_in_sync && self.liveness != Liveness::Down && !self.terminating
     }
 }
 
@@ -150,7 +150,7 @@ pub(super) enum Paused {
     /// The Network was read, nothing else.
     NetworkRead { seen: NetworkObject, unchanged: bool },
     /// Templates remain to be written, then the status. `unchanged`: the Network has not been written since the read.
-    NetworkWrites { templates: Vec<(usize, Image)>, held: Held, unchanged: bool },
+    NetworkWrites { templates: Vec<(usize, Image)>, rollout: RolloutStatus, unchanged: bool },
     /// Work on one node. `ours`: its `BizraNode` has not been deleted since.
     Node { node: usize, ours: bool, work: NodeWork },
 }
@@ -165,7 +165,7 @@ pub(super) enum NodeWork {
     /// The permit is to be read once more.
     Check(Granted),
     /// The permit was reread, and the nodes are to be polled.
-    Judge(Granted),
+    CheckQuorum(Granted),
     /// The pod is to be evicted.
     Evict(Eviction),
 }
@@ -178,14 +178,14 @@ pub(super) struct Eviction {
     /// Whether the other nodes actually held more than two thirds of the power at the time of the poll.
     pub safe: bool,
     /// Whether the observed pod is still the current one.
-    pub pod: Which,
+    pub pod: PodRef,
     /// For an eviction that requires an unchanged pod, whether it is unchanged. `None` if only the UID matters.
     pub unchanged: Option<bool>,
 }
 
 /// A violated safety property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Breach {
+pub(super) enum Violation {
     /// A permit was used while the power in sync without its node was two thirds or less.
     QuorumAtRisk,
     /// A permit was used on a voting node while another node was still down under an earlier permit.
@@ -202,7 +202,7 @@ pub(super) struct FaultBudget {
     /// Deletions of pods and `BizraNode`s by a user.
     pub deletions: u8,
     /// Removals of the permit from the status.
-    pub thefts: u8,
+    pub permit_removals: u8,
     /// Nodes that fall out of sync or die.
     pub faults: u8,
     /// Operators paused during a reconcile.
@@ -218,36 +218,36 @@ pub(super) struct World {
     pub paused: Vec<Paused>,
     pub left: FaultBudget,
     /// Nodes that voted when they were taken down with a permit, and have not been in sync since.
-    pub away: [bool; NODES],
-    pub breach: Option<Breach>,
+    pub down: [bool; NODES],
+    pub violation: Option<Violation>,
 }
 
 impl World {
-    /// Every validator in sync with the first image, and nothing known to the operator yet.
+    /// The initial state: every validator is in sync on the first image, and the operator has observed nothing yet.
     pub(super) fn new(left: FaultBudget) -> Self {
-        let node = NodeObject { image: Image::First, told: Told::Nothing };
-        let life = PodObject { life: Life::InSync, seems_in_sync: true, ..PodObject::new(Image::First, true) };
-        let network = NetworkObject { spec: Image::First, held: Held::default() };
-        let core = Core { network, nodes: [Some(node); NODES], pods: [Some(life); NODES] };
-        Self { core, paused: Vec::new(), left, away: [false; NODES], breach: None }
+        let node = NodeObject { image: Image::First, report: NodeReport::Nothing };
+        let pod = PodObject { liveness: Liveness::InSync, seems_in_sync: true, ..PodObject::new(Image::First, true) };
+        let network = NetworkObject { spec: Image::First, rollout: RolloutStatus::default() };
+        let core = Core { network, nodes: [Some(node); NODES], pods: [Some(pod); NODES] };
+        Self { core, paused: Vec::new(), left, down: [false; NODES], violation: None }
     }
 
-    /// Keeps unfinished work.
+    /// Records the unfinished work of a paused operator.
     pub(super) fn pause(&mut self, work: Paused) {
         self.left.pauses -= 1;
         self.paused.push(work);
-        self.tidy();
+        self.normalize();
     }
 
     /// Drops paused work that can no longer have an effect, and sorts the rest.
-    fn tidy(&mut self) {
+    fn normalize(&mut self) {
         self.paused.retain(|work| match work {
             Paused::NetworkWrites { templates, unchanged, .. } => *unchanged || !templates.is_empty(),
             Paused::Node { work: NodeWork::Evict(eviction), .. } => {
-                eviction.pod == Which::Present && eviction.unchanged != Some(false)
+                eviction.pod == PodRef::Present && eviction.unchanged != Some(false)
             }
-            Paused::Node { work: NodeWork::Check(permit) | NodeWork::Judge(permit), .. } => {
-                permit.pod == Which::Present
+            Paused::Node { work: NodeWork::Check(permit) | NodeWork::CheckQuorum(permit), .. } => {
+                permit.pod == PodRef::Present
             }
             _ => true,
         });
@@ -257,13 +257,13 @@ impl World {
     fn permits(&mut self) -> impl Iterator<Item = &mut Granted> {
         let paused = self.paused.iter_mut().filter_map(|work| match work {
             Paused::NetworkRead { seen, .. } | Paused::Node { work: NodeWork::Read { seen, .. }, .. } => {
-                seen.held.permit.as_mut()
+                seen.rollout.permit.as_mut()
             }
-            Paused::NetworkWrites { held, .. } => held.permit.as_mut(),
-            Paused::Node { work: NodeWork::Check(permit) | NodeWork::Judge(permit), .. } => Some(permit),
+            Paused::NetworkWrites { rollout, .. } => rollout.permit.as_mut(),
+            Paused::Node { work: NodeWork::Check(permit) | NodeWork::CheckQuorum(permit), .. } => Some(permit),
             Paused::Node { .. } => None,
         });
-        self.core.network.held.permit.as_mut().into_iter().chain(paused)
+        self.core.network.rollout.permit.as_mut().into_iter().chain(paused)
     }
 
     /// Time passes.
@@ -274,7 +274,7 @@ impl World {
                 Age::Expired | Age::Overdue => Age::Overdue,
             };
         }
-        self.tidy();
+        self.normalize();
     }
 
     /// Records a write to the Network. Status writes based on an earlier version now fail.
@@ -284,7 +284,7 @@ impl World {
                 *unchanged = false;
             }
         }
-        self.tidy();
+        self.normalize();
     }
 
     /// A pod's status or metadata has been written.
@@ -296,22 +296,22 @@ impl World {
                 eviction.unchanged = eviction.unchanged.map(|_| false);
             }
         }
-        self.tidy();
+        self.normalize();
     }
 
     fn pod_removed(&mut self, removed: usize) {
         self.core.pods[removed] = None;
-        for permit in self.permits().filter(|permit| permit.node == removed && permit.pod == Which::Present) {
-            permit.pod = Which::Former;
+        for permit in self.permits().filter(|permit| permit.node == removed && permit.pod == PodRef::Present) {
+            permit.pod = PodRef::Former;
         }
         for work in &mut self.paused {
             if let Paused::Node { node, work: NodeWork::Evict(eviction), .. } = work
                 && *node == removed
             {
-                eviction.pod = Which::Former;
+                eviction.pod = PodRef::Former;
             }
         }
-        self.tidy();
+        self.normalize();
     }
 
     pub(super) fn set_spec(&mut self, image: Image) {
@@ -319,24 +319,24 @@ impl World {
         self.network_changed();
     }
 
-    pub(super) fn set_held(&mut self, held: Held) {
-        if self.core.network.held != held {
-            self.core.network.held = held;
+    pub(super) fn set_rollout(&mut self, rollout: RolloutStatus) {
+        if self.core.network.rollout != rollout {
+            self.core.network.rollout = rollout;
             self.network_changed();
         }
     }
 
-    /// An apply of a `BizraNode`.
+    /// Applies a `BizraNode`.
     pub(super) fn apply(&mut self, node: usize, image: Image) {
         match &mut self.core.nodes[node] {
             Some(object) if object.image == image => {}
             Some(object) => {
                 object.image = image;
-                if object.told != Told::Nothing {
-                    object.told = Told::Outdated;
+                if object.report != NodeReport::Nothing {
+                    object.report = NodeReport::Outdated;
                 }
             }
-            None => self.core.nodes[node] = Some(NodeObject { image, told: Told::Nothing }),
+            None => self.core.nodes[node] = Some(NodeObject { image, report: NodeReport::Nothing }),
         }
     }
 
@@ -359,7 +359,7 @@ impl World {
                 *ours = false;
             }
         }
-        self.tidy();
+        self.normalize();
     }
 
     /// Changes a pod and the state of its node.
@@ -372,10 +372,10 @@ impl World {
             return;
         }
         if after.votes() {
-            self.away[node] = false;
+            self.down[node] = false;
         }
-        if after != (PodObject { life: after.life, ..before })
-            || (before.life == Life::Down) != (after.life == Life::Down)
+        if after != (PodObject { liveness: after.liveness, ..before })
+            || (before.liveness == Liveness::Down) != (after.liveness == Liveness::Down)
         {
             self.pod_changed(node);
         }
@@ -384,13 +384,13 @@ impl World {
     /// The kubelet terminates a pod, or its node makes progress.
     pub(super) fn advance(&mut self, node: usize) {
         match self.core.pods[node] {
-            Some(pod) if pod.ending => self.pod_removed(node),
-            Some(PodObject { life: Life::Down, image, .. }) if image != Image::Broken => {
-                self.change_pod(node, |pod| pod.life = Life::Behind);
+            Some(pod) if pod.terminating => self.pod_removed(node),
+            Some(PodObject { liveness: Liveness::Down, image, .. }) if image != Image::Broken => {
+                self.change_pod(node, |pod| pod.liveness = Liveness::Behind);
             }
-            Some(PodObject { life: Life::Behind, image, .. }) if image.works() => {
+            Some(PodObject { liveness: Liveness::Behind, image, .. }) if image.works() => {
                 self.change_pod(node, |pod| {
-                    pod.life = Life::InSync;
+                    pod.liveness = Liveness::InSync;
                     pod.seems_in_sync = true;
                 });
             }
@@ -400,11 +400,11 @@ impl World {
 
     /// The poller and the readiness probe check the node.
     pub(super) fn poll(&mut self, node: usize) {
-        self.change_pod(node, |pod| pod.seems_in_sync = pod.life == Life::InSync);
+        self.change_pod(node, |pod| pod.seems_in_sync = pod.liveness == Liveness::InSync);
     }
 
     /// The garbage collector deletes the pod if its `BizraNode` is gone.
     pub(super) fn collect(&mut self, node: usize) {
-        self.change_pod(node, |pod| pod.ending |= !pod.ours);
+        self.change_pod(node, |pod| pod.terminating |= !pod.ours);
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     controllers::{Context, ReconcileError},
     domain::conditions::Reason,
     resources::{config_map, labels, names},
-    runtime::{Announcement, Manifest, Severity, Write, WriteOutcome},
+    runtime::{Manifest, NewEvent, Severity, Write, WriteOutcome},
 };
 
 /// Executes the steps in order, and stops at the first write that fails or loses a race. The exception is a rejected
@@ -45,7 +45,7 @@ pub(super) async fn act(
             }
         };
         match context.write(&write).await {
-            Ok(WriteOutcome::Written) => announce(context, network, event),
+            Ok(WriteOutcome::Written) => emit(context, network, event),
             Ok(WriteOutcome::Superseded | WriteOutcome::Refused(_)) => break,
             Err(error) if error.is_refusal() && is_for_clients(&write) => {
                 refused.get_or_insert(error);
@@ -60,10 +60,10 @@ fn is_for_clients(write: &Write) -> bool {
     matches!(write.target().kind(), "Service" | "Deployment" | "HorizontalPodAutoscaler")
 }
 
-fn announce(context: &Context, network: &Network, event: Option<Reason>) {
+fn emit(context: &Context, network: &Network, event: Option<Reason>) {
     if let Some(event) = event {
-        let announcement = Announcement { severity: Severity::Normal, reason: event.word, note: event.message };
-        context.recorder.announce(network.object_ref(&()), announcement);
+        let new_event = NewEvent { severity: Severity::Normal, reason: event.code, note: event.message };
+        context.recorder.emit(network.object_ref(&()), new_event);
     }
 }
 
@@ -109,7 +109,7 @@ pub(super) fn issue(
 ) -> Result<Option<Write>, ReconcileError> {
     let Some(issuer) = &plan.authorities.issuer else { return Ok(None) };
     let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
-    let present = observed.certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
+    let existing = observed.certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
     let (nodes, operators) = plan.authorities.bundles();
     let mut data = BTreeMap::from([
         (config_map::AUTHORITY.to_owned(), nodes),
@@ -117,7 +117,7 @@ pub(super) fn issue(
     ]);
     for node in keep {
         let key = config_map::certificate_key(node);
-        if let Some(certificate) = present.and_then(|present| present.get(&key)) {
+        if let Some(certificate) = existing.and_then(|existing| existing.get(&key)) {
             data.insert(key, certificate.clone());
         }
     }

@@ -95,7 +95,7 @@ pub struct Decision {
 impl Decision {
     /// The operator's trusted roots and client CA. Nodes may still have certificates from any existing CA.
     pub fn trust(&self) -> Option<Trust> {
-        let certificate = |kept: &StoredAuthority| kept.authority.certificate.clone();
+        let certificate = |stored: &StoredAuthority| stored.authority.certificate.clone();
         Some(Trust {
             roots: self.trusted.iter().chain(&self.retired).map(certificate).collect(),
             client: self.issuer.as_ref()?.authority.clone(),
@@ -104,8 +104,8 @@ impl Decision {
 
     /// The PEM bundles of the node CAs and of the operator CAs.
     pub fn bundles(&self) -> (String, String) {
-        let nodes = self.trusted.iter().map(|kept| kept.authority.certificate.as_str()).collect();
-        let operators = self.trusted.iter().map(|kept| kept.authority.operator_certificate.as_str()).collect();
+        let nodes = self.trusted.iter().map(|stored| stored.authority.certificate.as_str()).collect();
+        let operators = self.trusted.iter().map(|stored| stored.authority.operator_certificate.as_str()).collect();
         (nodes, operators)
     }
 }
@@ -127,44 +127,50 @@ pub fn decide(network: &Network, observed: &Observed) -> Decision {
         return Decision { issuer: None, trusted, retired, create: None, stage: Stage::Alone, due_at: None };
     }
     let published = Published::read(observed);
-    let mut kept = observed.authorities.clone();
-    kept.sort_by_key(|kept| kept.generation);
-    let mut decision =
-        Decision { issuer: None, trusted: kept, retired: Vec::new(), create: None, stage: Stage::Alone, due_at: None };
+    let mut stored = observed.authorities.clone();
+    stored.sort_by_key(|stored| stored.generation);
+    let mut decision = Decision {
+        issuer: None,
+        trusted: stored,
+        retired: Vec::new(),
+        create: None,
+        stage: Stage::Alone,
+        due_at: None,
+    };
     let Some(newest) = decision.trusted.last().cloned() else {
         decision.create = Some(1);
         return decision;
     };
     decision.issuer = Some(newest.clone());
     let Some(facts) = inspect(&newest.authority.certificate) else { return decision };
-    let Some(elder) = decision.trusted.iter().rev().nth(1).cloned() else {
+    let Some(previous) = decision.trusted.iter().rev().nth(1).cloned() else {
         // Do not rotate before the first certificates are published.
         let wanted = spec.rotation > newest.rotation || is_due(&facts, spec.authority_lifetime(), now);
         decision.create = (wanted && published.any).then(|| newest.generation.saturating_add(1));
-        let dues = published.leaves.values().map(CertificateFacts::renew_at);
-        decision.due_at = dues.chain([facts.renew_at()]).min();
+        let renewals = published.leaves.values().map(CertificateFacts::renew_at);
+        decision.due_at = renewals.chain([facts.renew_at()]).min();
         return decision;
     };
 
     let running = running(observed);
     let lacking = |has: &dyn Fn(&NodeStatus) -> bool| -> Vec<String> {
-        let has = |word: &ReportedStatus| matches!(word, ReportedStatus::Status(said) if has(said));
-        running.iter().filter(|(_, word)| !has(word)).map(|(name, _)| name.clone()).collect()
+        let has = |reported: &ReportedStatus| matches!(reported, ReportedStatus::Status(polled) if has(polled));
+        running.iter().filter(|(_, reported)| !has(reported)).map(|(name, _)| name.clone()).collect()
     };
     let operators = inspect(&newest.authority.operator_certificate).map(|facts| facts.fingerprint);
-    let unaware = lacking(&|said| {
-        let trusts = |fingerprint: &String| said.trusted_authorities.contains(fingerprint);
+    let unaware = lacking(&|polled| {
+        let trusts = |fingerprint: &String| polled.trusted_authorities.contains(fingerprint);
         trusts(&facts.fingerprint) && operators.as_ref().is_some_and(trusts)
     });
     let handed_over = published.leaves.values().any(|leaf| is_signed_by(leaf, &newest.authority));
     let introduced = published.names(&newest.authority) && unaware.is_empty();
-    let end = inspect(&elder.authority.certificate);
+    let end = inspect(&previous.authority.certificate);
     if !handed_over && !introduced && end.as_ref().is_none_or(|end| now < latest_introduction(end)) {
-        decision.issuer = Some(elder);
+        decision.issuer = Some(previous);
         decision.stage = Stage::Introducing(unaware);
         return decision;
     }
-    let behind = lacking(&|said| said.certificate_authority == facts.fingerprint);
+    let behind = lacking(&|polled| polled.certificate_authority == facts.fingerprint);
     let mut leaves = published.leaves.values().peekable();
     let all_signed = leaves.peek().is_some() && leaves.all(|leaf| is_signed_by(leaf, &newest.authority));
     let over = end.is_some_and(|end| now >= end.not_after);
@@ -214,14 +220,14 @@ impl Published {
 /// The nodes that their kubelets report as running, with their latest statuses. The other nodes load the current
 /// certificates when they start.
 fn running(observed: &Observed) -> Vec<(String, ReportedStatus)> {
-    let runs = |seen: &PodSummary| seen.runs && !seen.is_ending;
+    let runs = |seen: &PodSummary| seen.runs && !seen.is_terminating;
     let read = observed.pods.iter().filter(|pod| runs(&PodSummary::of(pod))).map(kube::ResourceExt::name_any);
     let unread = observed.bystanders.iter().filter(|(_, seen)| runs(seen)).map(|(name, _)| name.clone());
-    let with_word = |name: String| {
-        let word = observed.words.get(&name).cloned().unwrap_or(ReportedStatus::Unasked);
-        (name, word)
+    let with_status = |name: String| {
+        let reported = observed.statuses.get(&name).cloned().unwrap_or(ReportedStatus::Unasked);
+        (name, reported)
     };
-    read.chain(unread).map(with_word).collect()
+    read.chain(unread).map(with_status).collect()
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ fn only_the_certificate_of_a_deleted_node_is_removed() {
 }
 
 impl World {
-    /// With a genesis and certificates that every node has read.
+    /// A network with a genesis, and with certificates that every node has loaded.
     fn settled() -> Self {
         let mut world = Self { network: crate::controllers::fixtures::network("demo-1"), observed: network_observed() };
         world.observed.claims = (0..4).map(claim_of).collect();
@@ -66,11 +66,11 @@ impl World {
         let plan = self.plan();
         assert_eq!(plan.stalled, None);
         let now = seconds(&self.observed);
-        let mut told = Vec::new();
+        let mut steps = Vec::new();
         for step in &plan.steps {
             match step {
                 Step::CreateAuthority { generation } => {
-                    told.push(format!("authority {generation}"));
+                    steps.push(format!("authority {generation}"));
                     let write = act::create_authority(&self.network, "bizra-system", *generation, now).unwrap();
                     let mut secret: Secret = written(&write);
                     secret.metadata.uid = Some(format!("authority-{generation}"));
@@ -78,18 +78,18 @@ impl World {
                 }
                 Step::CreateOwners => self.observed.owners = Some(crate::controllers::fixtures::owners()),
                 Step::IssueCertificates { requests, keep } => {
-                    told.push(format!("certificates of {}, {} stay", requests.len(), keep.len()));
+                    steps.push(format!("certificates of {}, {} stay", requests.len(), keep.len()));
                     let issued =
                         act::issue(&self.network, &self.observed, &plan, requests, keep, now).unwrap().unwrap();
                     self.observed.certificates = Some(written(&issued));
                 }
                 Step::Write(write, _) => {
-                    told.push(write.describe());
+                    steps.push(write.describe());
                     self.write(write);
                 }
             }
         }
-        told
+        steps
     }
 
     fn write(&mut self, write: &Write) {
@@ -109,7 +109,7 @@ impl World {
             }
             Write::Delete { target, .. } => {
                 let before = observed.authorities.len();
-                observed.authorities.retain(|kept| kept.secret.name_any() != target.name());
+                observed.authorities.retain(|stored| stored.secret.name_any() != target.name());
                 assert_eq!(observed.authorities.len(), before - 1, "{target:?}");
             }
             other => panic!("{other:?}"),
@@ -131,7 +131,7 @@ impl World {
         let nodes = parts(config_map::AUTHORITY);
         let signer = nodes.iter().find(|one| one.key_identifier == leaf.authority_key_identifier);
         let signer = signer.unwrap_or_else(|| panic!("{name} was given a certificate that it cannot verify"));
-        let said = NodeStatus {
+        let polled = NodeStatus {
             certificate_authority: signer.fingerprint.clone(),
             trusted_authorities: nodes
                 .iter()
@@ -140,7 +140,7 @@ impl World {
                 .collect(),
             ..NodeStatus::default()
         };
-        self.observed.words.insert(name, ReportedStatus::Status(Box::new(said)));
+        self.observed.statuses.insert(name, ReportedStatus::Status(Box::new(polled)));
         self.nodes_trust_each_other();
     }
 
@@ -150,30 +150,30 @@ impl World {
 
     /// Asserts that all nodes trust each other, whichever certificates each has loaded.
     fn nodes_trust_each_other(&self) {
-        let said: Vec<&NodeStatus> = self
+        let polled: Vec<&NodeStatus> = self
             .observed
-            .words
+            .statuses
             .values()
-            .filter_map(|word| match word {
-                ReportedStatus::Status(said) => Some(said.as_ref()),
+            .filter_map(|reported| match reported {
+                ReportedStatus::Status(polled) => Some(polled.as_ref()),
                 _ => None,
             })
             .collect();
-        for one in &said {
-            for other in &said {
+        for one in &polled {
+            for other in &polled {
                 assert!(
                     one.trusted_authorities.contains(&other.certificate_authority),
                     "two nodes do not trust each other"
                 );
             }
         }
-        // And the operator.
+        // The nodes and the operator also trust each other.
         let trust = self.plan().authorities.trust().unwrap();
         let client = inspect(&trust.client.operator_certificate).unwrap().fingerprint;
         let roots: Vec<String> = trust.roots.iter().map(|root| inspect(root).unwrap().fingerprint).collect();
-        for one in &said {
-            assert!(one.trusted_authorities.contains(&client), "a node refuses the operator");
-            assert!(roots.contains(&one.certificate_authority), "the operator refuses a node");
+        for one in &polled {
+            assert!(one.trusted_authorities.contains(&client), "a node does not trust the operator");
+            assert!(roots.contains(&one.certificate_authority), "the operator does not trust a node");
         }
     }
 
@@ -204,8 +204,11 @@ fn a_ca_is_rotated_in_stages_without_ever_breaking_trust() {
         assert_eq!(world.step(), Vec::<String>::new());
         world.read(ordinal);
     }
-    let former = world.observed.authorities[0].secret.name_any();
-    assert_eq!(world.step(), ["certificates of 0, 4 stay".to_owned(), format!("delete Secret bizra-system/{former}")]);
+    let previous = world.observed.authorities[0].secret.name_any();
+    assert_eq!(
+        world.step(),
+        ["certificates of 0, 4 stay".to_owned(), format!("delete Secret bizra-system/{previous}")]
+    );
     world.all_read();
     assert_eq!((world.step(), world.stage()), (Vec::new(), Stage::Alone));
     assert_eq!(world.observed.authorities[0].generation, 2);
@@ -237,12 +240,12 @@ fn rotation_waits_for_an_unresponsive_node_until_a_sixth_of_the_lifetime_remains
     world.step();
     world.all_read();
     // It may be unreachable only from the operator.
-    for word in [
-        ReportedStatus::Unknown("no answer".to_owned()),
+    for reported in [
+        ReportedStatus::Unknown("no response".to_owned()),
         ReportedStatus::Unasked,
         ReportedStatus::Status(Box::default()),
     ] {
-        world.observed.words.insert("demo-v3".to_owned(), word);
+        world.observed.statuses.insert("demo-v3".to_owned(), reported);
         assert_eq!(world.stage(), Stage::Introducing(names(&[3])));
     }
     let mut late = World { network: world.network.clone(), observed: world.observed.clone() };
@@ -268,7 +271,7 @@ fn renewals_and_new_nodes_do_not_start_the_handover_early() {
     // Once the handover has begun, an unresponsive node does not reverse it.
     world.all_read();
     world.step();
-    world.observed.words.insert("demo-v1".to_owned(), ReportedStatus::Unasked);
+    world.observed.statuses.insert("demo-v1".to_owned(), ReportedStatus::Unasked);
     assert!(matches!(world.stage(), Stage::HandingOver(_)));
     assert_eq!(world.plan().authorities.issuer.unwrap().generation, 2);
 }
@@ -279,7 +282,7 @@ fn before_the_first_certificates_there_is_nothing_to_replace() {
     network.spec.certificates.rotation = 5;
     let mut observed = network_observed();
     assert_eq!(decide(&network, &observed).create, Some(1));
-    observed.authorities = vec![crate::controllers::fixtures::kept(1)];
+    observed.authorities = vec![crate::controllers::fixtures::stored_authority(1)];
     assert_eq!(decide(&network, &observed).create, None);
 }
 
@@ -306,8 +309,8 @@ fn a_secret_without_a_valid_ca_is_rejected() {
     };
     assert!(read(|_| {}).unwrap().is_some());
     assert!(read(|data| drop(data.remove("ca.key"))).is_err());
-    let told = read(|data| drop(data.insert("ca.crt".to_owned(), b"text".to_vec()))).unwrap_err().to_string();
-    assert!(told.starts_with("ca.crt"), "{told}");
-    let told = read(|data| drop(data.insert("operator-ca.crt".to_owned(), b"text".to_vec()))).unwrap_err().to_string();
-    assert!(told.starts_with("operator-ca.crt"), "{told}");
+    let error = read(|data| drop(data.insert("ca.crt".to_owned(), b"text".to_vec()))).unwrap_err().to_string();
+    assert!(error.starts_with("ca.crt"), "{error}");
+    let error = read(|data| drop(data.insert("operator-ca.crt".to_owned(), b"text".to_vec()))).unwrap_err().to_string();
+    assert!(error.starts_with("operator-ca.crt"), "{error}");
 }

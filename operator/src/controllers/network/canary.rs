@@ -59,9 +59,9 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
     for node in observed.nodes.iter().filter(|node| is_canary(network, node)) {
         let name = node.name_any();
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
-        match judge(node, named(&observed.pods, &name), &reference, observed.now - deadline) {
+        match evaluate(node, named(&observed.pods, &name), &reference, observed.now - deadline) {
             Ok(since) => steady_since = steady_since.max(Some(since)),
-            Err(NotPassed::Passing(what)) => {
+            Err(NotPassed::Pending(what)) => {
                 waiting.get_or_insert(format!("{name} of NodePool {pool} {what}"));
             }
             Err(NotPassed::Failure(what)) => {
@@ -90,37 +90,37 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
 
 /// Why a canary has not passed: there is no result yet, or the image has failed.
 enum NotPassed {
-    Passing(String),
+    Pending(String),
     Failure(String),
 }
 
 /// Returns the time since which the node has run this image in sync and without a restart. A node that is out of sync
 /// has failed if its pod was created before `overdue`.
-fn judge(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, NotPassed> {
-    let passing = |what: &str| Err(NotPassed::Passing(what.to_owned()));
+fn evaluate(node: &BizraNode, pod: Option<&Pod>, reference: &str, overdue: Timestamp) -> Result<Timestamp, NotPassed> {
+    let pending = |what: &str| Err(NotPassed::Pending(what.to_owned()));
     let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
-        return passing("has no running pod");
+        return pending("has no running pod");
     };
     if pod::image(pod) != Some(reference) {
         return match image_reference(&node.spec.template.image) {
-            own if own == reference => passing("is being updated to the image"),
-            own => passing(&format!("has image {own}; remove spec.image from that pool, or update it too")),
+            own if own == reference => pending("is being updated to the image"),
+            own => pending(&format!("has image {own}; remove spec.image from that pool, or update it too")),
         };
     }
     let status = pod::node_status(pod);
     if let Some(status) = status.filter(|status| status.restart_count > 0) {
         let ended = status.last_state.as_ref().and_then(|state| state.terminated.as_ref());
         let why = ended.map(|ended| termination_reason(&status.name, ended));
-        let why = why.map(|why| format!(" ({}: {})", why.word, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
+        let why = why.map(|why| format!(" ({}: {})", why.code, shorten(&why.message, TERMINATION_MESSAGE_MAX_BYTES)));
         return Err(NotPassed::Failure(format!("has restarted{}", why.unwrap_or_default())));
     }
     let running = status.and_then(|status| status.state.as_ref()?.running.as_ref()?.started_at.as_ref());
-    let said = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
-    let ready = said.and_then(|status| find(&status.conditions, condition::READY));
+    let current = node.status.as_ref().filter(|status| Some(status.observed_generation) == node.metadata.generation);
+    let ready = current.and_then(|status| find(&status.conditions, condition::READY));
     match (running, ready) {
         (Some(started), Some(ready)) if ready.status == "True" => Ok(started.0.max(ready.last_transition_time.0)),
-        _ if pod.metadata.creation_timestamp.as_ref().is_none_or(|made| made.0 > overdue) => {
-            passing("is not in sync yet")
+        _ if pod.metadata.creation_timestamp.as_ref().is_none_or(|created| created.0 > overdue) => {
+            pending("is not in sync yet")
         }
         (_, ready) => {
             let why = ready.map(|ready| format!(" ({}: {})", ready.reason, ready.message)).unwrap_or_default();

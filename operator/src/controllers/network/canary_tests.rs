@@ -35,11 +35,11 @@ fn unready(world: &mut (Network, Observed)) {
 }
 
 /// Reason and message.
-fn said((network, observed): &(Network, Observed)) -> (&'static str, String) {
+fn outcome((network, observed): &(Network, Observed)) -> (&'static str, String) {
     match objection(network, observed, &default_image()) {
         None => ("", String::new()),
-        Some(Progress::Waiting(reason)) => ("waiting", format!("{}: {}", reason.word, reason.message)),
-        Some(Progress::Stalled(reason)) => ("stalled", format!("{}: {}", reason.word, reason.message)),
+        Some(Progress::Waiting(reason)) => ("waiting", format!("{}: {}", reason.code, reason.message)),
+        Some(Progress::Stalled(reason)) => ("stalled", format!("{}: {}", reason.code, reason.message)),
         Some(other) => ("other", format!("{other:?}")),
     }
 }
@@ -47,14 +47,14 @@ fn said((network, observed): &(Network, Observed)) -> (&'static str, String) {
 #[test]
 fn validators_get_an_image_that_has_run_for_long_enough() {
     let mut world = world();
-    assert_eq!(said(&world).0, "");
+    assert_eq!(outcome(&world).0, "");
     world.0.spec.canary.as_mut().unwrap().soak_seconds = 101;
-    let (kind, message) = said(&world);
+    let (kind, message) = outcome(&world);
     assert_eq!(kind, "waiting");
     let due = now() + SignedDuration::from_secs(1);
     assert!(message.contains("WaitingForCanary") && message.contains(&due.to_string()), "{message}");
     world.0.spec.canary = None;
-    assert_eq!(said(&world).0, "");
+    assert_eq!(outcome(&world).0, "");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_restart_fails_the_canary_whenever_it_happened() {
     let since = now() - SignedDuration::from_secs(95);
     let running = json!({"running": {"startedAt": since.to_string()}});
     container(&mut world, &json!({"restartCount": 1, "state": running, "lastState": {"terminated": ended}}));
-    let (kind, message) = said(&world);
+    let (kind, message) = outcome(&world);
     assert_eq!(kind, "stalled");
     assert!(message.contains("CanaryFailed") && message.contains("state differs from the certified one"), "{message}");
 }
@@ -73,24 +73,24 @@ fn a_restart_fails_the_canary_whenever_it_happened() {
 fn a_canary_that_never_syncs_fails_after_the_update_deadline() {
     let mut world = world();
     unready(&mut world);
-    assert_eq!(said(&world).0, "waiting");
+    assert_eq!(outcome(&world).0, "waiting");
     world.0.spec.update_deadline_seconds = 99;
-    assert!(said(&world).1.contains("CanaryFailed"), "{:?}", said(&world));
+    assert!(outcome(&world).1.contains("CanaryFailed"), "{:?}", outcome(&world));
     // The same applies if its container never started.
     container(&mut world, &json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}}));
-    assert_eq!(said(&world).0, "stalled");
+    assert_eq!(outcome(&world).0, "stalled");
 }
 
 #[test]
 fn a_canary_that_cannot_test_the_image_is_reported() {
     let mut world = world();
     world.1.pods[0].spec.as_mut().unwrap().containers[0].image = Some("localhost/bizra:old".to_owned());
-    assert!(said(&world).1.contains("is being updated to the image"));
+    assert!(outcome(&world).1.contains("is being updated to the image"));
     world.1.nodes[0].spec.template.image.tag = Some("old".to_owned());
-    assert!(said(&world).1.contains("remove spec.image from that pool"));
+    assert!(outcome(&world).1.contains("remove spec.image from that pool"));
     // A voting node is a validator, regardless of what created it.
     world.1.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
-    assert!(said(&world).1.contains("CanaryMissing"));
+    assert!(outcome(&world).1.contains("CanaryMissing"));
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn an_image_is_on_trial_until_a_validator_has_it() {
     assert!(is_on_trial(&network, canary, [&validator].into_iter(), &default_image()));
     let mut other = network.clone();
     other.spec.template.image = validator.spec.template.image.clone();
-    assert!(!is_on_trial(&other, canary, [&validator].into_iter(), &default_image()), "an image of the pool's own");
+    assert!(!is_on_trial(&other, canary, [&validator].into_iter(), &default_image()), "the pool sets its own image");
     network.spec.canary = None;
     assert!(!is_on_trial(&network, canary, [&validator].into_iter(), &default_image()));
 }

@@ -57,8 +57,8 @@ pub fn validator_names(network: &Network, config_map: Option<&ConfigMap>) -> Vec
 /// The power of one of the network's own validators, from its node's status or else from the genesis. Before the
 /// genesis exists, all powers are equal.
 pub(super) fn power(ceremony: &Ceremony, name: &str, node: Option<&BizraNode>) -> u64 {
-    let told = node.and_then(|node| node.status.as_ref()?.power.as_ref()?.parse().ok());
-    told.unwrap_or_else(|| match ceremony {
+    let reported = node.and_then(|node| node.status.as_ref()?.power.as_ref()?.parse().ok());
+    reported.unwrap_or_else(|| match ceremony {
         Ceremony::Done { genesis, .. } => {
             let of_genesis = genesis.validators.iter().find(|validator| validator.name == name);
             of_genesis.and_then(GenesisValidator::power).unwrap_or(0)
@@ -67,7 +67,7 @@ pub(super) fn power(ceremony: &Ceremony, name: &str, node: Option<&BizraNode>) -
     })
 }
 
-/// Names of the validators the spec asks for.
+/// Names of the desired validators.
 pub fn wanted_names(network: &Network) -> Vec<String> {
     let name = network.name_any();
     (0..network.spec.validators).map(|ordinal| names::validator(&name, ordinal)).collect()
@@ -140,7 +140,7 @@ pub fn assess(
     now_milliseconds: u64,
 ) -> Ceremony {
     let chain_id = &network.spec.chain_id;
-    if let Some(reason) = claims.iter().find_map(|claim| estate::of_another_chain(claim, chain_id)) {
+    if let Some(reason) = claims.iter().find_map(|claim| estate::chain_mismatch(claim, chain_id)) {
         return Ceremony::Stalled(reason);
     }
     let readings: Vec<(String, KeyReading)> =
@@ -207,11 +207,11 @@ fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeCl
         KeyReading::Reported(report) => Some((format!("node {name}"), report.genesis_hash.clone()?)),
         _ => None,
     });
-    let labelled = claims.iter().filter_map(|claim| {
+    let labeled = claims.iter().filter_map(|claim| {
         let hash = pod::annotation(&claim.metadata, labels::GENESIS_HASH)?;
         Some((format!("PVC {}", claim.name_any()), hash.to_owned()))
     });
-    reported.chain(labelled).collect()
+    reported.chain(labeled).collect()
 }
 
 fn compose(

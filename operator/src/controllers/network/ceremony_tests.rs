@@ -16,9 +16,9 @@ fn claims() -> Vec<PersistentVolumeClaim> {
     (0..4).map(claim_of).collect()
 }
 
-fn stall_word(ceremony: Ceremony) -> String {
+fn stall_code(ceremony: Ceremony) -> String {
     match ceremony {
-        Ceremony::Stalled(reason) => reason.word,
+        Ceremony::Stalled(reason) => reason.code,
         other => format!("not stalled: {other:?}"),
     }
 }
@@ -46,12 +46,12 @@ fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
 
 #[test]
 fn no_genesis_without_the_seed_of_the_owners() {
-    let judged = assess(&network("demo-1"), None, &pods(&reports()), &claims(), None, NOW);
-    assert_eq!(judged, Ceremony::Waiting(Vec::new()));
+    let ceremony = assess(&network("demo-1"), None, &pods(&reports()), &claims(), None, NOW);
+    assert_eq!(ceremony, Ceremony::Waiting(Vec::new()));
 }
 
 #[test]
-fn it_waits_for_the_last_one() {
+fn the_ceremony_waits_for_the_last_key() {
     let mut pods = pods(&reports());
     pods[2] = pod_of(2, None);
     let waiting = assess(&network("demo-1"), None, &pods, &claims(), Some(&seed()), NOW);
@@ -73,23 +73,23 @@ fn a_report_of_another_volume_does_not_count() {
 fn a_key_that_is_not_proven_or_not_distinct_stalls() {
     let mut forged = reports();
     forged[0].proof_of_possession = forged[1].proof_of_possession.clone();
-    let judged = assess(&network("demo-1"), None, &pods(&forged), &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "InvalidKeyReport");
+    let ceremony = assess(&network("demo-1"), None, &pods(&forged), &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "InvalidKeyReport");
     let mut double = reports();
     double[0] = double[1].clone();
-    let judged = assess(&network("demo-1"), None, &pods(&double), &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "InvalidGenesis");
+    let ceremony = assess(&network("demo-1"), None, &pods(&double), &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "InvalidGenesis");
 }
 
 #[test]
-fn an_existing_genesis_is_the_genesis() {
+fn an_existing_genesis_is_authoritative() {
     let map = genesis_map(&reports());
     let Ceremony::Done { hash, .. } = assess(&network("demo-1"), Some(&map), &[], &claims(), Some(&seed()), NOW) else {
         panic!("not done")
     };
     let pinned: Vec<KeyReport> = (1..=4).map(|seed| report(seed, "demo-1", Some(&hash))).collect();
-    let judged = assess(&network("demo-1"), Some(&map), &pods(&pinned), &claims(), Some(&seed()), NOW);
-    assert!(matches!(judged, Ceremony::Done { .. }));
+    let ceremony = assess(&network("demo-1"), Some(&map), &pods(&pinned), &claims(), Some(&seed()), NOW);
+    assert!(matches!(ceremony, Ceremony::Done { .. }));
 }
 
 #[test]
@@ -97,40 +97,40 @@ fn a_pinned_genesis_is_never_replaced() {
     let hash = "a".repeat(64);
     let mut pinned = reports();
     pinned[3].genesis_hash = Some(hash.clone());
-    let judged = assess(&network("demo-1"), None, &pods(&pinned), &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "GenesisLost");
+    let ceremony = assess(&network("demo-1"), None, &pods(&pinned), &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "GenesisLost");
     pinned[0].genesis_hash = Some("b".repeat(64));
-    let judged = assess(&network("demo-1"), None, &pods(&pinned), &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "DataFromAnotherChain");
+    let ceremony = assess(&network("demo-1"), None, &pods(&pinned), &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "DataFromAnotherChain");
     let map = genesis_map(&reports());
-    let judged = assess(&network("demo-1"), Some(&map), &pods(&pinned), &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "DataFromAnotherChain");
+    let ceremony = assess(&network("demo-1"), Some(&map), &pods(&pinned), &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "DataFromAnotherChain");
     // A retained PVC shows the pinned genesis even before its pod runs.
-    let mut labelled = claims();
-    labelled[0].metadata.annotations.get_or_insert_default().insert(labels::GENESIS_HASH.to_owned(), hash);
-    let judged = assess(&network("demo-1"), None, &[], &labelled, Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "GenesisLost");
+    let mut labeled = claims();
+    labeled[0].metadata.annotations.get_or_insert_default().insert(labels::GENESIS_HASH.to_owned(), hash);
+    let ceremony = assess(&network("demo-1"), None, &[], &labeled, Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "GenesisLost");
 }
 
 #[test]
 fn data_of_another_chain_is_refused() {
-    let judged = assess(&network("demo-2"), None, &[], &claims(), Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "DataFromAnotherChain");
+    let ceremony = assess(&network("demo-2"), None, &[], &claims(), Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "DataFromAnotherChain");
     let map = genesis_map(&reports());
-    let judged = assess(&network("demo-2"), Some(&map), &[], &[], Some(&seed()), NOW);
-    assert_eq!(stall_word(judged), "DataFromAnotherChain");
+    let ceremony = assess(&network("demo-2"), Some(&map), &[], &[], Some(&seed()), NOW);
+    assert_eq!(stall_code(ceremony), "DataFromAnotherChain");
     let mut more = network("demo-1");
     more.spec.genesis.spare_validators = 3;
-    let judged = assess(&more, Some(&endowed(&reports())), &[], &[], None, NOW);
-    assert_eq!(stall_word(judged), "DataFromAnotherChain");
+    let ceremony = assess(&more, Some(&endowed(&reports())), &[], &[], None, NOW);
+    assert_eq!(stall_code(ceremony), "DataFromAnotherChain");
 }
 
 #[test]
 fn the_number_of_validators_is_fixed_only_if_they_have_no_owners() {
     let mut more = network("demo-1");
     more.spec.validators = 5;
-    let judged = assess(&more, Some(&genesis_map(&reports())), &[], &[], None, NOW);
-    assert_eq!(stall_word(judged), "ValidatorsFixed");
-    let judged = assess(&more, Some(&endowed(&reports())), &[], &[], None, NOW);
-    assert!(matches!(judged, Ceremony::Done { .. }), "{judged:?}");
+    let ceremony = assess(&more, Some(&genesis_map(&reports())), &[], &[], None, NOW);
+    assert_eq!(stall_code(ceremony), "ValidatorsFixed");
+    let ceremony = assess(&more, Some(&endowed(&reports())), &[], &[], None, NOW);
+    assert!(matches!(ceremony, Ceremony::Done { .. }), "{ceremony:?}");
 }

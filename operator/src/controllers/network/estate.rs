@@ -31,7 +31,7 @@ pub(super) struct RetainedResources {
 }
 
 /// Determines which resources belong to this Network's chain.
-pub(super) fn judge(network: &Network, observed: &Observed) -> RetainedResources {
+pub(super) fn classify(network: &Network, observed: &Observed) -> RetainedResources {
     let chain = network.spec.chain_id.as_str();
     let (genesis, owners) = (observed.genesis.as_ref(), observed.owners.as_ref());
     let claims = observed.claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
@@ -73,7 +73,7 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> RetainedResources
 }
 
 /// Why a network of this chain cannot use a volume: it holds a different or unknown chain.
-pub fn of_another_chain(claim: &PersistentVolumeClaim, chain: &str) -> Option<Reason> {
+pub fn chain_mismatch(claim: &PersistentVolumeClaim, chain: &str) -> Option<Reason> {
     let name = claim.name_any();
     let message = match id(&claim.metadata) {
         Some(id) if id == chain => return None,

@@ -32,7 +32,7 @@ pub struct Membership {
     /// The `Validator` that is to leave the chain now.
     pub leaves: Option<String>,
     /// The `BizraNode` to delete.
-    pub goes: Option<String>,
+    pub node_to_delete: Option<String>,
     /// Why scaling is not complete yet.
     pub waiting: Option<Reason>,
 }
@@ -48,8 +48,8 @@ pub fn decide(network: &Network, observed: &Observed, ceremony: &Ceremony, censu
         }
         // There is no genesis yet, so the number can change freely.
         (Ceremony::Waiting(_) | Ceremony::Compose(_), _) => {
-            let goes = view.surplus(&wanted).last().cloned();
-            Membership { nodes: wanted, goes, ..Membership::default() }
+            let node_to_delete = view.surplus(&wanted).last().cloned();
+            Membership { nodes: wanted, node_to_delete, ..Membership::default() }
         }
         _ => Membership { nodes: wanted, ..Membership::default() },
     }
@@ -99,18 +99,18 @@ impl View<'_> {
     }
 
     /// Why this validator is not ready, if it is not.
-    fn trouble(&self, name: &str) -> Option<Reason> {
+    fn not_ready(&self, name: &str) -> Option<Reason> {
         let Some(validator) = self.validator(name) else {
             return Some(Reason::new("ValidatorPending", format!("Validator {name} is being created")));
         };
-        let told = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let conditions = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         let is_leaving = validator.metadata.deletion_timestamp.is_some();
-        if is_true(told, condition::READY) && !is_leaving {
+        if is_true(conditions, condition::READY) && !is_leaving {
             return None;
         }
-        let said = find(told, condition::READY).map_or("no status yet", |ready| ready.message.as_str());
-        let (word, what) = if is_leaving { ("ScalingDown", "is leaving") } else { ("ScalingUp", "is not active yet") };
-        Some(Reason::new(word, format!("Validator {name} {what}: {said}")))
+        let message = find(conditions, condition::READY).map_or("no status yet", |ready| ready.message.as_str());
+        let (code, what) = if is_leaving { ("ScalingDown", "is leaving") } else { ("ScalingUp", "is not active yet") };
+        Some(Reason::new(code, format!("Validator {name} {what}: {message}")))
     }
 
     fn of_chain(&self, wanted: Vec<String>, in_genesis: &dyn Fn(&str) -> bool, census: &Census) -> Membership {
@@ -129,11 +129,11 @@ impl View<'_> {
             .clone()
             .find(|name| self.validator(name).is_some_and(|validator| validator.metadata.deletion_timestamp.is_some()));
         let next_to_leave = surplus.iter().rev().find(|name| self.validator(name).is_some());
-        let joins = |name: &&String| self.has_node(name) && self.power(name) == 0 && self.trouble(name).is_some();
+        let joins = |name: &&String| self.has_node(name) && self.power(name) == 0 && self.not_ready(name).is_some();
         let joining = nodes.iter().find(joins);
-        let under_way = leaving.or(joining);
-        if let Some(name) = under_way {
-            membership.waiting = self.trouble(name);
+        let in_progress = leaving.or(joining);
+        if let Some(name) = in_progress {
+            membership.waiting = self.not_ready(name);
         } else if let Some(name) = next_to_leave {
             // The quorum does not depend on a validator that has not joined yet.
             let node = self.validator(name).map_or(name.as_str(), replacement::present);
@@ -146,13 +146,13 @@ impl View<'_> {
                 Verdict::NotNow(reason) | Verdict::Never(reason) => membership.waiting = Some(reason),
             }
         } else if let Some(next) = later.first() {
-            let trouble = others.find_map(|name| self.trouble(name));
-            if trouble.is_none() {
+            let not_ready = others.find_map(|name| self.not_ready(name));
+            if not_ready.is_none() {
                 nodes.push(next.clone());
                 validators.push(next.clone());
             }
             let joins = || Reason::new("ScalingUp", format!("adding Validator {next}"));
-            membership.waiting = Some(trouble.unwrap_or_else(joins));
+            membership.waiting = Some(not_ready.unwrap_or_else(joins));
         }
 
         // The node of a departing validator is managed normally until its Validator is gone.
@@ -165,8 +165,8 @@ impl View<'_> {
                 );
                 membership.waiting.get_or_insert(Reason::new("StillVotes", message));
                 nodes.push(name);
-            } else if membership.goes.is_none() {
-                membership.goes = Some(name);
+            } else if membership.node_to_delete.is_none() {
+                membership.node_to_delete = Some(name);
             }
         }
         Membership { nodes, validators, ..membership }

@@ -34,7 +34,7 @@ fn name(ordinal: i32) -> String {
     names::validator("demo", ordinal)
 }
 
-/// A chain whose genesis names four, with nodes of these ordinals; the first `active` of them are active validators.
+/// A chain with four genesis validators and `count` nodes, of which the first `active` are active validators.
 fn world(count: i32, active: i32) -> Observed {
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
     let mut observed = Observed { genesis: Some(endowed(&reports)), ..network_observed() };
@@ -42,7 +42,7 @@ fn world(count: i32, active: i32) -> Observed {
         observed.nodes.push(node(ordinal));
         observed.claims.push(claim_of(ordinal));
         observed.validators.push(validator(ordinal, ordinal < active));
-        come_in_sync(&mut observed, ordinal, u64::from(ordinal < active), active);
+        mark_in_sync(&mut observed, ordinal, u64::from(ordinal < active), active);
     }
     observed
 }
@@ -60,24 +60,24 @@ fn validator(ordinal: i32, is_active: bool) -> Validator {
     validator
 }
 
-fn come_in_sync(observed: &mut Observed, ordinal: i32, power: u64, total: i32) {
+fn mark_in_sync(observed: &mut Observed, ordinal: i32, power: u64, total: i32) {
     let mut pod = pod_of(ordinal, None);
     pod.status = Some(
         serde_json::from_value(json!({"containerStatuses": [container("node", &json!({"running": {}}))]})).unwrap(),
     );
     observed.pods.push(pod);
-    let mut said = NodeStatus { power, total_power: u64::try_from(total).unwrap(), ..NodeStatus::default() };
-    said.set_sync_state(SyncState::InSync);
-    said.set_signing_state(if power > 0 { SigningState::Allowed } else { SigningState::NotAValidator });
-    observed.words.insert(name(ordinal), ReportedStatus::Status(Box::new(said)));
+    let mut polled = NodeStatus { power, total_power: u64::try_from(total).unwrap(), ..NodeStatus::default() };
+    polled.set_sync_state(SyncState::InSync);
+    polled.set_signing_state(if power > 0 { SigningState::Allowed } else { SigningState::NotAValidator });
+    observed.statuses.insert(name(ordinal), ReportedStatus::Status(Box::new(polled)));
 }
 
 fn of(validators: i32, observed: &Observed) -> Membership {
     plan(&network_of(validators), observed, &default_image()).unwrap().membership
 }
 
-fn word(membership: &Membership) -> Option<&str> {
-    membership.waiting.as_ref().map(|reason| reason.word.as_str())
+fn waiting_code(membership: &Membership) -> Option<&str> {
+    membership.waiting.as_ref().map(|reason| reason.code.as_str())
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn the_genesis_validators_are_created_at_once() {
     let membership = of(4, &fresh);
     let all: Vec<String> = (0..4).map(name).collect();
     assert_eq!((&membership.nodes, &membership.validators), (&all, &all));
-    assert_eq!((word(&membership), &membership.leaves, &membership.goes), (None, &None, &None));
+    assert_eq!((waiting_code(&membership), &membership.leaves, &membership.node_to_delete), (None, &None, &None));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn additional_validators_join_one_at_a_time() {
     let joins = |observed: &Observed| {
         let membership = of(7, observed);
         assert_eq!(membership.leaves, None);
-        (membership.nodes.len(), membership.validators.len(), word(&membership).map(str::to_owned))
+        (membership.nodes.len(), membership.validators.len(), waiting_code(&membership).map(str::to_owned))
     };
     let waits = Some("ScalingUp".to_owned());
     assert_eq!(joins(&world(4, 4)), (5, 5, waits.clone()));
@@ -104,9 +104,9 @@ fn additional_validators_join_one_at_a_time() {
     assert_eq!(joins(&world(5, 5)), (6, 6, waits));
     assert_eq!(joins(&world(7, 7)), (7, 7, None));
     // One of the others is not ready.
-    let mut troubled = world(4, 4);
-    troubled.validators[1] = validator(1, false);
-    assert_eq!(joins(&troubled).0, 4);
+    let mut degraded = world(4, 4);
+    degraded.validators[1] = validator(1, false);
+    assert_eq!(joins(&degraded).0, 4);
 }
 
 #[test]
@@ -121,20 +121,23 @@ fn a_node_with_a_volume_starts_at_once_because_the_quorum_may_need_it() {
 fn the_highest_ordinal_leaves_first_and_its_node_is_deleted_last() {
     let mut observed = world(7, 7);
     let first = of(4, &observed);
-    assert_eq!((first.leaves.as_deref(), word(&first)), (Some("demo-v6"), Some("ScalingDown")));
+    assert_eq!((first.leaves.as_deref(), waiting_code(&first)), (Some("demo-v6"), Some("ScalingDown")));
     assert_eq!(first.nodes.len(), 7, "the node is managed until its Validator is gone");
 
     observed.validators[6] = deleting(observed.validators[6].clone());
     let leaving = of(4, &observed);
-    assert_eq!((leaving.leaves, leaving.goes, leaving.nodes.len()), (None, None, 7));
+    assert_eq!((leaving.leaves, leaving.node_to_delete, leaving.nodes.len()), (None, None, 7));
 
     // Its Validator is gone but it still votes: the finalizer was removed, or the Validator was abandoned.
     observed.validators.pop();
     let abandoned = of(4, &observed);
-    assert_eq!((abandoned.goes, abandoned.nodes.len()), (None, 7));
-    come_in_sync(&mut observed, 6, 0, 6);
+    assert_eq!((abandoned.node_to_delete, abandoned.nodes.len()), (None, 7));
+    mark_in_sync(&mut observed, 6, 0, 6);
     let left = of(4, &observed);
-    assert_eq!((left.goes.as_deref(), left.leaves.as_deref(), left.nodes.len()), (Some("demo-v6"), Some("demo-v5"), 6));
+    assert_eq!(
+        (left.node_to_delete.as_deref(), left.leaves.as_deref(), left.nodes.len()),
+        (Some("demo-v6"), Some("demo-v5"), 6)
+    );
     // The remaining writes are still planned.
     let writes = plan(&network_of(4), &observed, &default_image()).unwrap();
     assert!(writes.needs_live_reads(&network_of(4)));
@@ -144,14 +147,14 @@ fn the_highest_ordinal_leaves_first_and_its_node_is_deleted_last() {
 fn a_validator_needed_for_the_quorum_does_not_leave() {
     let mut observed = world(7, 7);
     for ordinal in [0, 1] {
-        observed.words.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
+        observed.statuses.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
     }
     let membership = of(6, &observed);
-    assert_eq!((membership.leaves.as_ref(), word(&membership)), (None, Some("WaitingForQuorum")));
+    assert_eq!((membership.leaves.as_ref(), waiting_code(&membership)), (None, Some("WaitingForQuorum")));
     // The departing validator is itself one of those that are down.
     let mut observed = world(7, 7);
     for ordinal in [0, 6] {
-        observed.words.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
+        observed.statuses.insert(name(ordinal), ReportedStatus::Unknown("silent".to_owned()));
     }
     assert_eq!(of(6, &observed).leaves.as_deref(), Some("demo-v6"));
 }
@@ -166,18 +169,18 @@ fn user_created_objects_are_never_touched() {
     observed.nodes.push(theirs);
     observed.validators.push(other);
     let membership = of(4, &observed);
-    assert_eq!((membership.nodes.len(), membership.leaves, membership.goes), (4, None, None));
+    assert_eq!((membership.nodes.len(), membership.leaves, membership.node_to_delete), (4, None, None));
     // But its name is taken.
     observed.validators[4].metadata.name = Some(name(4));
     let plan = plan(&network_of(5), &observed, &default_image()).unwrap();
-    assert_eq!(plan.stalled.unwrap().word, "NameTaken");
+    assert_eq!(plan.stalled.unwrap().code, "NameTaken");
 }
 
 #[test]
 fn before_the_genesis_the_number_of_validators_changes_freely() {
     let mut observed = Observed { nodes: (0..5).map(node).collect(), ..network_observed() };
     let membership = of(4, &observed);
-    assert_eq!((membership.nodes.len(), membership.goes.as_deref()), (4, Some("demo-v4")));
+    assert_eq!((membership.nodes.len(), membership.node_to_delete.as_deref()), (4, Some("demo-v4")));
     observed.nodes.pop();
-    assert_eq!(of(4, &observed).goes, None);
+    assert_eq!(of(4, &observed).node_to_delete, None);
 }

@@ -22,7 +22,7 @@ use bizra_proto::ceremony::{Genesis, decode_hex};
 use bizra_simplex::types::Digest;
 use ceremony::Ceremony;
 pub use ceremony::{genesis_of, parse as parse_genesis, validator_names};
-pub use estate::of_another_chain;
+pub use estate::chain_mismatch;
 use kube::{Resource as _, ResourceExt as _};
 pub use sweep::sweep_authorities;
 
@@ -30,7 +30,7 @@ use super::{Action, Context, ReconcileError, Source};
 use crate::{
     api::Network,
     resources::{genesis, labels},
-    runtime::{Announcement, Severity},
+    runtime::{NewEvent, Severity},
 };
 
 /// Requeue delay while a permit is active or a CA is being rotated.
@@ -56,7 +56,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     };
     // An operator that has the network's CA Secrets has been handed the network.
     if !context.manages(Some(&network)) && observed.authorities.is_empty() && observed.unreadable_authority.is_none() {
-        context.recorder.announce(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
+        context.recorder.emit(network.object_ref(&()), elsewhere(&network, &context.settings.operator_namespace));
         return Ok(Action::requeue(REQUEUE_UNMANAGED));
     }
     // This must precede the first poll of any node.
@@ -78,10 +78,10 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     outcome?;
     context.succeeded(&uid);
     let replaces = plan.authorities.trusted.len() > 1;
-    let is_held_up = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
+    let is_blocked = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
     let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
         REQUEUE_IN_PROGRESS
-    } else if ready && !is_held_up && !projections::are_late(&network, &observed) {
+    } else if ready && !is_blocked && !projections::are_late(&network, &observed) {
         context.settings.status_interval
     } else {
         REQUEUE_NOT_READY.min(context.settings.status_interval)
@@ -93,26 +93,26 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
 }
 
 /// The Event for a network that another operator manages.
-fn elsewhere(network: &Network, own: &str) -> Announcement {
+fn elsewhere(network: &Network, own: &str) -> NewEvent {
     let other = network.status.as_ref().and_then(|status| status.operator.as_deref()).unwrap_or_default();
     let name = network.name_any();
     let note = format!(
         "this network is managed by the operator in namespace {other}, so the operator in {own} ignores it; to move it, copy the Secrets labeled {}={name} from {other} to {own} (docs/install.md, Moving)",
         labels::NETWORK
     );
-    Announcement { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }
+    NewEvent { severity: Severity::Warning, reason: "OperatedElsewhere".to_owned(), note }
 }
 
 /// The chain's genesis and its hash. This includes a genesis that is about to be created, because nodes may start a
 /// moment later. While the network is stalled for another reason, its previously recorded genesis still applies.
 fn own_genesis(network: &Network, observed: &observe::Observed, plan: &plan::Plan) -> Option<(Genesis, String)> {
     if let Ceremony::Compose(genesis) = &plan.ceremony {
-        let made = genesis::config_map(&network.name_any(), &network.namespace().unwrap_or_default(), genesis);
-        return ceremony::chain_of(network, &made.ok()?).ok();
+        let created = genesis::config_map(&network.name_any(), &network.namespace().unwrap_or_default(), genesis);
+        return ceremony::chain_of(network, &created.ok()?).ok();
     }
     let (genesis, hash) = ceremony::chain_of(network, observed.genesis.as_ref()?).ok()?;
-    let noted = network.status.as_ref().and_then(|status| status.genesis_hash.as_ref());
-    (matches!(plan.ceremony, Ceremony::Done { .. }) || noted == Some(&hash)).then_some((genesis, hash))
+    let recorded = network.status.as_ref().and_then(|status| status.genesis_hash.as_ref());
+    (matches!(plan.ceremony, Ceremony::Done { .. }) || recorded == Some(&hash)).then_some((genesis, hash))
 }
 
 /// Reads the network and its resources, and makes a plan. Returns `None` if the network was deleted or recreated.

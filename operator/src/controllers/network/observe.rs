@@ -56,7 +56,7 @@ pub struct Observed {
     /// have a hundred, and is reconciled whenever one changes.
     pub bystanders: BTreeMap<String, PodSummary>,
     /// The latest statuses of the nodes in these pods, by node name.
-    pub words: BTreeMap<String, ReportedStatus>,
+    pub statuses: BTreeMap<String, ReportedStatus>,
     /// The validator set by which the nodes' reports are weighted, if known.
     pub validator_set: Option<Mark>,
     /// The network's PVCs.
@@ -98,7 +98,7 @@ impl Observed {
 }
 
 /// Names of the nodes whose pods are always read: current and future validators, and the holder of the permit.
-fn central(network: &Network, genesis: Option<&ConfigMap>, validators: &[Validator]) -> BTreeSet<String> {
+fn essential_nodes(network: &Network, genesis: Option<&ConfigMap>, validators: &[Validator]) -> BTreeSet<String> {
     let permit = network.status.as_ref().and_then(|status| status.permit.as_ref());
     let of_validators = validators.iter().flat_map(replacement::nodes).map(str::to_owned);
     validator_names(network, genesis)
@@ -129,34 +129,34 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
 
     // Read PVCs first, so that they are no newer than the pods that refer to them.
     let claims = reading::of_network(context, source, &namespace, &name, "the PVCs").await?;
-    let word = |name: &str, uid: &str| context.probes.latest(&(namespace.clone(), name.to_owned()), uid);
-    let (mut bystanders, mut words) = (BTreeMap::new(), BTreeMap::new());
+    let reported = |name: &str, uid: &str| context.probes.latest(&(namespace.clone(), name.to_owned()), uid);
+    let (mut bystanders, mut statuses) = (BTreeMap::new(), BTreeMap::new());
     if source == Source::Cache {
         // These two only determine which pods can be skipped. The copies that the plan uses are read after the pods.
-        let told = |name: String| context.caches.config_maps.last_watched(&(namespace.clone(), name));
-        let (genesis, certificates) = (told(names::genesis(&name)), told(names::certificates(&name)));
-        let central = central(network, genesis.as_deref(), &validators);
+        let cached_map = |name: String| context.caches.config_maps.last_watched(&(namespace.clone(), name));
+        let (genesis, certificates) = (cached_map(names::genesis(&name)), cached_map(names::certificates(&name)));
+        let essential_nodes = essential_nodes(network, genesis.as_deref(), &validators);
         let has_certificate = |node: &str| {
             let data = certificates.as_ref().and_then(|certificates| certificates.data.as_ref());
             data.is_some_and(|data| data.contains_key(&config_map::certificate_key(node)))
         };
-        bystanders = reading::sightings(context, &namespace, &name).await?;
-        bystanders.retain(|name, seen| {
+        bystanders = reading::pod_summaries(context, &namespace, &name).await?;
+        bystanders.retain(|name, summary| {
             let Some(node) = named(&nodes, name) else { return false };
-            if central.contains(name) || !has_certificate(name) || canary::is_canary(network, node) {
+            if essential_nodes.contains(name) || !has_certificate(name) || canary::is_canary(network, node) {
                 return false;
             }
-            let word = word(name, &seen.uid);
-            let is_bystander = quorum::is_bystander(node, seen, &word);
+            let reported = reported(name, &summary.uid);
+            let is_bystander = quorum::is_bystander(node, summary, &reported);
             if is_bystander {
-                words.insert(name.clone(), word);
+                statuses.insert(name.clone(), reported);
             }
             is_bystander
         });
     }
     let is_read = |name: &str| !bystanders.contains_key(name);
     let pods: Vec<Pod> = reading::some_of_network(context, source, (&namespace, &name), "the pods", is_read).await?;
-    words.extend(pods.iter().map(|pod| (pod.name_any(), word(&pod.name_any(), &pod.uid().unwrap_or_default()))));
+    statuses.extend(pods.iter().map(|pod| (pod.name_any(), reported(&pod.name_any(), &pod.uid().unwrap_or_default()))));
     let (authorities, unreadable_authority) = authorities(context, source, network).await?;
     let one = (context, source, namespace.as_str());
     let genesis = single(one, &names::genesis(&name), "the genesis").await?;
@@ -185,7 +185,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         validators,
         pods,
         bystanders,
-        words,
+        statuses,
         validator_set: context.probes.mark(&network.uid().unwrap_or_default()),
         claims,
         genesis,
@@ -217,26 +217,26 @@ async fn authorities(
     {
         return Ok((vec![sole], None));
     }
-    context.note_sole_authority(network, None);
+    context.cache_sole_authority(network, None);
     let (own, selector) = (&context.settings.operator_namespace, format!("{}={uid}", labels::NETWORK_UID));
     let secrets: Vec<Secret> = reading::list(&context.client, own, &selector, "the certificate authorities").await?;
     let (mut authorities, mut unreadable) = (Vec::new(), None);
     for secret in secrets {
         let name = secret.name_any();
         match StoredAuthority::read(secret) {
-            Ok(kept) => authorities.extend(kept),
+            Ok(stored) => authorities.extend(stored),
             Err(error) => unreadable = Some(format!("Secret {own}/{name} cannot be read: {error}")),
         }
     }
     // Do not cache the result of a live read: the writes that follow may change the CAs.
     if let (Source::Cache, [sole], None) = (source, authorities.as_slice(), &unreadable) {
-        context.note_sole_authority(network, Some(sole.clone()));
+        context.cache_sole_authority(network, Some(sole.clone()));
     }
     Ok((authorities, unreadable))
 }
 
 /// Reads an optional object. A cache miss is confirmed with a live read only if the object should exist.
-async fn wanted<K: caches::Kept>(
+async fn wanted<K: caches::CachedKind>(
     (context, source, namespace): (&Context, Source, &str),
     name: &str,
     what: &'static str,
@@ -287,7 +287,7 @@ pub(super) fn available(deployment: &Deployment) -> i32 {
     deployment.status.as_ref().and_then(|status| status.available_replicas).unwrap_or(0)
 }
 
-async fn several<K: caches::Kept>(
+async fn several<K: caches::CachedKind>(
     one: (&Context, Source, &str),
     names: &[&String],
     is_wanted: bool,
@@ -299,7 +299,7 @@ async fn several<K: caches::Kept>(
     Ok(found)
 }
 
-async fn single<K: caches::Kept>(
+async fn single<K: caches::CachedKind>(
     (context, source, namespace): (&Context, Source, &str),
     name: &str,
     what: &'static str,

@@ -20,7 +20,7 @@ const NAMES_MAX: usize = 4;
 
 /// Validators that share a failure domain.
 #[derive(Default)]
-struct Place<'a> {
+struct FailureDomain<'a> {
     power: u128,
     validators: Vec<&'a str>,
 }
@@ -32,17 +32,17 @@ pub fn concentration(census: &Census, pods: &[Pod]) -> Option<Reason> {
     let zone_of = |pod: &'_ Pod| pod::label(&pod.metadata, pod::ZONE).map(str::to_owned);
     let hosts = with_a_third(census, &by_name, "host", host_of);
     let zones = with_a_third(census, &by_name, "zone", zone_of);
-    let word = match (hosts.is_empty(), zones.is_empty()) {
+    let code = match (hosts.is_empty(), zones.is_empty()) {
         (true, true) => return None,
         (false, _) => "HostHoldsThird",
         (true, false) => "ZoneHoldsThird",
     };
-    let places: Vec<String> = hosts.into_iter().chain(zones).collect();
+    let domains: Vec<String> = hosts.into_iter().chain(zones).collect();
     let message = format!(
         "losing one of these would remove at least a third of the voting power and halt the chain until it recovers: {}; spread the validators over more hosts (spec.hostSpread: Required) and at least four zones",
-        places.join("; ")
+        domains.join("; ")
     );
-    Some(Reason::new(word, message))
+    Some(Reason::new(code, message))
 }
 
 /// Describes each host or zone that holds at least a third of the power, sorted by name.
@@ -50,26 +50,26 @@ fn with_a_third(
     census: &Census,
     pods: &BTreeMap<String, &Pod>,
     what: &str,
-    place_of: impl Fn(&Pod) -> Option<String>,
+    domain_of: impl Fn(&Pod) -> Option<String>,
 ) -> Vec<String> {
-    let mut places: BTreeMap<String, Place<'_>> = BTreeMap::new();
+    let mut domains: BTreeMap<String, FailureDomain<'_>> = BTreeMap::new();
     for (name, power) in census.powers() {
-        let Some(place) = pods.get(name).and_then(|pod| place_of(pod)) else { continue };
-        let place = places.entry(place).or_default();
-        place.power += power;
-        place.validators.push(name);
+        let Some(domain) = pods.get(name).and_then(|pod| domain_of(pod)) else { continue };
+        let domain = domains.entry(domain).or_default();
+        domain.power += power;
+        domain.validators.push(name);
     }
     let total = census.total();
-    places.retain(|_, place| place.power * 3 >= total);
-    let told = places.into_iter().map(|(name, mut place)| {
-        place.validators.sort_unstable();
-        let more = place.validators.len().saturating_sub(NAMES_MAX);
-        place.validators.truncate(NAMES_MAX);
-        let validators = place.validators.join(", ");
+    domains.retain(|_, domain| domain.power * 3 >= total);
+    let descriptions = domains.into_iter().map(|(name, mut domain)| {
+        domain.validators.sort_unstable();
+        let more = domain.validators.len().saturating_sub(NAMES_MAX);
+        domain.validators.truncate(NAMES_MAX);
+        let validators = domain.validators.join(", ");
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{what} {name} with power {} of {total} ({validators}{more})", place.power)
+        format!("{what} {name} with power {} of {total} ({validators}{more})", domain.power)
     });
-    told.collect()
+    descriptions.collect()
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use crate::{
     domain::quorum::Freshness,
 };
 
-/// Pods of validators on these hosts, each in this zone; an empty name is one that is not known.
-fn judged(places: &[(&str, &str)]) -> Option<Reason> {
+/// The concentration of validators on these hosts and zones. An empty name means unknown.
+fn concentration_of(places: &[(&str, &str)]) -> Option<Reason> {
     let count = i32::try_from(places.len()).unwrap();
     let nodes: Vec<_> = (0..count).map(node).collect();
     let reports: Vec<_> = (1..=4).map(|seed| report(seed, "demo-1", None)).collect();
@@ -32,25 +32,25 @@ fn judged(places: &[(&str, &str)]) -> Option<Reason> {
 
 #[test]
 fn four_hosts_in_four_zones_are_safe_and_unknown_placement_is_ignored() {
-    assert_eq!(judged(&[("a", "x"), ("b", "y"), ("c", "z"), ("d", "w")]), None);
-    assert_eq!(judged(&[("a", ""), ("b", ""), ("c", ""), ("d", "")]), None);
-    assert_eq!(judged(&[("", ""), ("", ""), ("", ""), ("", "")]), None);
+    assert_eq!(concentration_of(&[("a", "x"), ("b", "y"), ("c", "z"), ("d", "w")]), None);
+    assert_eq!(concentration_of(&[("a", ""), ("b", ""), ("c", ""), ("d", "")]), None);
+    assert_eq!(concentration_of(&[("", ""), ("", ""), ("", ""), ("", "")]), None);
 }
 
 #[test]
 fn a_host_with_two_of_four_validators_is_reported_by_name() {
-    let told = judged(&[("a", "x"), ("b", "y"), ("c", "z"), ("a", "x")]).unwrap();
-    assert_eq!(told.word, "HostHoldsThird");
-    assert!(told.message.contains("host a with power 2 of 4 (demo-v0, demo-v3)"), "{}", told.message);
-    assert!(told.message.contains("zone x with power 2 of 4"), "{}", told.message);
+    let reason = concentration_of(&[("a", "x"), ("b", "y"), ("c", "z"), ("a", "x")]).unwrap();
+    assert_eq!(reason.code, "HostHoldsThird");
+    assert!(reason.message.contains("host a with power 2 of 4 (demo-v0, demo-v3)"), "{}", reason.message);
+    assert!(reason.message.contains("zone x with power 2 of 4"), "{}", reason.message);
 }
 
 #[test]
 fn a_zone_can_hold_a_third_although_all_hosts_differ() {
-    let told = judged(&[("a", "x"), ("b", "x"), ("c", "y"), ("d", "z")]).unwrap();
-    assert_eq!(told.word, "ZoneHoldsThird");
-    assert!(!told.message.contains("host a"), "{}", told.message);
-    assert!(told.message.contains("zone x with power 2 of 4 (demo-v0, demo-v1)"), "{}", told.message);
+    let reason = concentration_of(&[("a", "x"), ("b", "x"), ("c", "y"), ("d", "z")]).unwrap();
+    assert_eq!(reason.code, "ZoneHoldsThird");
+    assert!(!reason.message.contains("host a"), "{}", reason.message);
+    assert!(reason.message.contains("zone x with power 2 of 4 (demo-v0, demo-v1)"), "{}", reason.message);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn the_condition_exists_only_while_power_is_concentrated() {
             pod.spec = serde_json::from_value(json!({"containers": [], "nodeName": host})).unwrap();
         }
         let plan = plan(&network, &observed, &default_image()).unwrap();
-        let told = status(&network, &observed, &plan, None).conditions;
-        assert_eq!(find(&told, condition::POWER_CONCENTRATED).map(|told| told.reason.as_str()), expected);
+        let conditions = status(&network, &observed, &plan, None).conditions;
+        assert_eq!(find(&conditions, condition::POWER_CONCENTRATED).map(|found| found.reason.as_str()), expected);
     }
 }

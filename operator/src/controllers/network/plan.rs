@@ -31,7 +31,7 @@ use crate::{
         budget, config_map,
         gateway::{self, Role},
         genesis, labels, names, network_policy, node as node_builder, projection,
-        service::{self, Entrance},
+        service::{self, ServiceTarget},
     },
     runtime::{Manifest, Write, named, needs_apply},
 };
@@ -151,7 +151,7 @@ fn census(network: &Network, observed: &Observed, ceremony: &Ceremony) -> Option
     let Ceremony::Done { genesis, .. } = ceremony else { return None };
     let name = network.name_any();
     let nodes: Vec<&BizraNode> = observed.nodes.iter().filter(|node| node.spec.network_ref.name == name).collect();
-    Some(Census::take(Some(genesis), &nodes, &observed.pods, &observed.words, Freshness::Polled))
+    Some(Census::take(Some(genesis), &nodes, &observed.pods, &observed.statuses, Freshness::Polled))
 }
 
 /// The available and desired numbers of gateway replicas. `None` if there is no gateway.
@@ -231,7 +231,7 @@ impl Planner<'_> {
                     self.write(Write::delete(node), None);
                 }
             }
-            let estate = estate::judge(self.network, observed);
+            let estate = estate::classify(self.network, observed);
             estate.deletions.into_iter().for_each(|deletion| self.write(deletion, None));
             kept = estate.kept;
             if planted::is(Bug::FinalizerKept) && self.plan.steps.is_empty() {
@@ -246,7 +246,7 @@ impl Planner<'_> {
         // A stalled network creates nothing. If it owns nothing yet, which may never change, it needs no finalizer.
         let is_bare = || {
             let is_stalled = matches!(self.plan.ceremony, Ceremony::Stalled(_));
-            is_stalled && estate::judge(self.network, self.observed).deletions.is_empty()
+            is_stalled && estate::classify(self.network, self.observed).deletions.is_empty()
         };
         if wants_finalizer != self.has_finalizer() && !(wants_finalizer && is_bare()) {
             self.set_finalizer(wants_finalizer, None);
@@ -267,16 +267,16 @@ impl Planner<'_> {
         if self.observed.genesis.is_none() && self.observed.owners.is_none() {
             self.plan.steps.push(Step::CreateOwners);
         }
-        let entrance = self.entrance();
-        self.services(entrance)?;
+        let service_target = self.service_target();
+        self.services(service_target)?;
         self.budget()?;
         // Create the policies before the first node, so that no node ever runs without them.
         let (name, namespace, operator) = (&self.name, &self.namespace, &self.observed.operator_namespace);
-        let nodes = network_policy::network_policy(self.network, name, namespace, operator, entrance);
-        let clients = network_policy::clients_policy(self.network, name, namespace, entrance);
+        let nodes = network_policy::network_policy(self.network, name, namespace, operator, service_target);
+        let clients = network_policy::clients_policy(self.network, name, namespace, service_target);
         self.policy(self.observed.policy.as_ref(), Some(nodes))?;
         self.policy(self.observed.clients_policy.as_ref(), clients)?;
-        if let Some(pod) = projections::with_former_genesis(self.observed) {
+        if let Some(pod) = projections::with_previous_genesis(self.observed) {
             let message = format!(
                 "waiting for pod {} of the previous Network to terminate, because its kubelet caches the previous genesis",
                 pod.name_any()
@@ -293,24 +293,24 @@ impl Planner<'_> {
             if let Some(Roll { progress: Progress::Stalled(reason), .. }) = &self.plan.roll {
                 self.plan.stalled = Some(reason.clone());
             }
-            if self.plan.stalled.is_none() && self.is_closed_off() {
+            if self.plan.stalled.is_none() && self.is_isolated() {
                 let invalid_peer = network_policy::invalid_peer(self.network);
                 self.plan.stalled = invalid_peer.map(|message| Reason::new("InvalidNetworkPolicyPeer", message));
             }
             if self.plan.stalled.is_none() {
-                self.plan.stalled = jailings::standstill(self.network, &self.plan.jailings);
+                self.plan.stalled = jailings::suspension(self.network, &self.plan.jailings);
             }
         }
         self.gateway()?;
         self.projections(default_image)
     }
 
-    fn is_closed_off(&self) -> bool {
+    fn is_isolated(&self) -> bool {
         self.network.spec.network_policy.mode == NetworkPolicyMode::DefaultDeny
     }
 
     /// Returns false and records the reason if an object with this name exists and is not ours.
-    fn may_have(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
+    fn may_own(&mut self, metadata: Option<&kube::api::ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.network)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
@@ -329,14 +329,14 @@ impl Planner<'_> {
 
     /// The target of the client Service: the nodes until the first gateway is available, and the gateways from then on,
     /// even while none is available.
-    fn entrance(&self) -> Entrance {
+    fn service_target(&self) -> ServiceTarget {
         let selector = self.observed.api_service.as_ref().and_then(|service| service.spec.as_ref()?.selector.as_ref());
-        let has_met = selector == Some(&Role::Gateway.selector(&self.name));
+        let selects_gateway = selector == Some(&Role::Gateway.selector(&self.name));
         let serving = serving(self.observed, &self.name);
         match self.network.spec.gateway {
-            Some(_) if has_met || serving.is_some_and(|(serving, _)| serving > 0) => Entrance::Gateway,
-            None if serving.is_none() => Entrance::Nodes,
-            _ => Entrance::Either,
+            Some(_) if selects_gateway || serving.is_some_and(|(serving, _)| serving > 0) => ServiceTarget::Gateway,
+            None if serving.is_none() => ServiceTarget::Nodes,
+            _ => ServiceTarget::Either,
         }
     }
 
@@ -385,7 +385,7 @@ impl Planner<'_> {
         for desired in wanted {
             let (name, kind) = (desired.name_any(), K::kind(&()));
             let live = named(live, &name);
-            if self.may_have(live.map(K::meta), &kind, &name)
+            if self.may_own(live.map(K::meta), &kind, &name)
                 && let Some(write) = needs_apply(live, desired)?
             {
                 self.write(write, None);
@@ -399,17 +399,17 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn services(&mut self, entrance: Entrance) -> Result<(), ReconcileError> {
+    fn services(&mut self, service_target: ServiceTarget) -> Result<(), ReconcileError> {
         let observed = self.observed;
         let wanted = [
             (&observed.nodes_service, service::nodes(self.network, &self.name, &self.namespace)),
-            (&observed.api_service, service::api(self.network, &self.name, &self.namespace, entrance)),
+            (&observed.api_service, service::api(self.network, &self.name, &self.namespace, service_target)),
         ];
         for (live, desired) in wanted {
             if planted::is(Bug::ServiceOnce) && live.is_some() {
                 continue;
             }
-            if self.may_have(live.as_ref().map(|live| &live.metadata), "Service", &desired.name_any())
+            if self.may_own(live.as_ref().map(|live| &live.metadata), "Service", &desired.name_any())
                 && let Some(write) = needs_apply(live.as_ref(), &desired)?
             {
                 self.write(write, None);
@@ -422,10 +422,10 @@ impl Planner<'_> {
         // The budget covers our validators, including those that do not vote yet, and nodes that became validators
         // later. A replacement counts in place of the validator that it replaced.
         let find = |name: &String| named(&self.observed.nodes, name);
-        let is_there = |name: &&String| !find(name).is_some_and(quorum::is_replaced);
+        let is_active = |name: &&String| !find(name).is_some_and(quorum::is_replaced);
         let power = |name: &String| ceremony::power(&self.plan.ceremony, name, find(name));
         let nodes = &self.plan.membership.nodes;
-        let mut powers: Vec<u64> = nodes.iter().filter(is_there).map(power).collect();
+        let mut powers: Vec<u64> = nodes.iter().filter(is_active).map(power).collect();
         let others = self.observed.nodes.iter().filter(|node| {
             let is_other = !nodes.contains(&node.name_any()) && !quorum::is_replaced(node);
             node.spec.network_ref.name == self.name && is_other
@@ -434,7 +434,7 @@ impl Planner<'_> {
         powers.extend(others.filter_map(power).filter(|power| *power > 0));
         let live = self.observed.budget.as_ref();
         let desired = budget::disruption_budget(self.network, &self.name, &self.namespace, &powers);
-        if self.may_have(live.map(|live| &live.metadata), "PodDisruptionBudget", &desired.name_any())
+        if self.may_own(live.map(|live| &live.metadata), "PodDisruptionBudget", &desired.name_any())
             && let Some(write) = needs_apply(live, &desired)?
         {
             self.write(write, None);
@@ -443,7 +443,7 @@ impl Planner<'_> {
     }
 
     fn policy(&mut self, live: Option<&NetworkPolicy>, desired: Option<NetworkPolicy>) -> Result<(), ReconcileError> {
-        let Some(desired) = desired.filter(|_| self.is_closed_off()) else {
+        let Some(desired) = desired.filter(|_| self.is_isolated()) else {
             // Leave a policy with this name alone unless it is ours.
             if let Some(live) = live.filter(|live| {
                 ownership(&live.metadata, self.network) == Ownership::Ours && live.metadata.deletion_timestamp.is_none()
@@ -452,7 +452,7 @@ impl Planner<'_> {
             }
             return Ok(());
         };
-        if !self.may_have(live.map(|live| &live.metadata), "NetworkPolicy", &desired.name_any()) {
+        if !self.may_own(live.map(|live| &live.metadata), "NetworkPolicy", &desired.name_any()) {
             return Ok(());
         }
         // Compare the whole spec, because any extra rule would allow more traffic.
@@ -470,12 +470,12 @@ impl Planner<'_> {
         let ours = observed.nodes.iter().filter(|node| ownership(&node.metadata, self.network) == Ownership::Ours);
         let default_image = node_builder::settled_image(ours.clone()).unwrap_or_else(|| default_image.clone());
         let template = node_builder::in_existing_notation(node_builder::template(self.network, &default_image), ours);
-        let standstill = jailings::standstill(self.network, &self.plan.jailings);
+        let suspension = jailings::suspension(self.network, &self.plan.jailings);
         let nodes = self.plan.membership.nodes.clone();
-        let roll = roll::decide(self.network, observed, census, &nodes, standstill.as_ref(), template)?;
+        let roll = roll::decide(self.network, observed, census, &nodes, suspension.as_ref(), template)?;
         for name in nodes {
             let live = named(&observed.nodes, &name);
-            if !self.may_have(live.map(|live| &live.metadata), "BizraNode", &name)
+            if !self.may_own(live.map(|live| &live.metadata), "BizraNode", &name)
                 || live.is_some_and(|live| live.metadata.deletion_timestamp.is_some())
             {
                 continue;
@@ -495,9 +495,9 @@ impl Planner<'_> {
             }
         }
         self.plan.roll = Some(roll);
-        let goes = self.plan.membership.goes.as_ref();
-        let goes = goes.and_then(|goes| named(&observed.nodes, goes));
-        if let Some(node) = goes.filter(|node| node.metadata.deletion_timestamp.is_none()) {
+        let node_to_delete = self.plan.membership.node_to_delete.as_ref();
+        let node_to_delete = node_to_delete.and_then(|node_to_delete| named(&observed.nodes, node_to_delete));
+        if let Some(node) = node_to_delete.filter(|node| node.metadata.deletion_timestamp.is_none()) {
             let message =
                 format!("deleting BizraNode {}, which is no longer a validator; its volume is kept", node.name_any());
             self.write(Write::delete(node), Some(Reason::new("ValidatorRetired", message)));
@@ -512,7 +512,7 @@ impl Planner<'_> {
         let find = |name: &str| named(&observed.validators, name);
         for name in self.plan.membership.validators.clone() {
             let live = find(&name);
-            if self.may_have(live.map(|live| &live.metadata), "Validator", &name) && live.is_none() {
+            if self.may_own(live.map(|live| &live.metadata), "Validator", &name) && live.is_none() {
                 let validator = owners::validator(self.network, &name, &parameters);
                 let event = Reason::new("ValidatorAppointed", format!("created Validator {name}"));
                 self.write(Write::Create(Manifest::of(&validator)?), Some(event));
@@ -551,7 +551,7 @@ impl Planner<'_> {
         }
         let Some(issuer) = self.plan.authorities.issuer.clone() else { return };
         let live = self.observed.certificates.as_ref();
-        if !self.may_have(live.map(|live| &live.metadata), "ConfigMap", &names::certificates(&self.name)) {
+        if !self.may_own(live.map(|live| &live.metadata), "ConfigMap", &names::certificates(&self.name)) {
             return;
         }
         if planted::is(Bug::CertificatesOnce) && live.is_none() && !matches!(self.plan.ceremony, Ceremony::Compose(_)) {
@@ -567,9 +567,9 @@ impl Planner<'_> {
 
         let mut requests = BTreeMap::new();
         let mut keep = Vec::new();
-        let mine: Vec<&BizraNode> =
+        let network_nodes: Vec<&BizraNode> =
             self.observed.nodes.iter().filter(|node| node.spec.network_ref.name == self.name).collect();
-        for node in &mine {
+        for node in &network_nodes {
             let name = node.name_any();
             let current = part(&config_map::certificate_key(&name)).and_then(certificates::inspect);
             let current = current.filter(|facts| authorities::is_signed_by(facts, &issuer.authority));
@@ -583,11 +583,11 @@ impl Planner<'_> {
         }
         // Drop the certificates of deleted nodes. Otherwise scaling a pool up and down would fill the object.
         let mut certified = data.into_iter().flat_map(BTreeMap::keys).filter_map(|key| key.strip_suffix(".crt"));
-        let of_nobody = certified.any(|name| {
+        let has_orphan = certified.any(|name| {
             !matches!(name, "ca" | "operator-ca")
-                && !mine.iter().any(|node| node.metadata.name.as_deref() == Some(name))
+                && !network_nodes.iter().any(|node| node.metadata.name.as_deref() == Some(name))
         });
-        if !requests.is_empty() || of_nobody || (live.is_some() && !same_authorities) {
+        if !requests.is_empty() || has_orphan || (live.is_some() && !same_authorities) {
             self.plan.steps.push(Step::IssueCertificates { requests, keep });
         }
         self.retire();
@@ -599,10 +599,10 @@ impl Planner<'_> {
         if planted::is(Bug::AuthorityKept) && !self.plan.steps.iter().any(publishes) {
             return;
         }
-        for kept in self.plan.authorities.retired.clone() {
+        for retired in self.plan.authorities.retired.clone() {
             let message =
-                format!("CA {} is no longer trusted; every node has a certificate from the new CA", kept.generation);
-            self.write(Write::delete(&kept.secret), Some(Reason::new("AuthorityRetired", message)));
+                format!("CA {} is no longer trusted; every node has a certificate from the new CA", retired.generation);
+            self.write(Write::delete(&retired.secret), Some(Reason::new("AuthorityRetired", message)));
         }
     }
 

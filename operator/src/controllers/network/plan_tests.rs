@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::*;
 use crate::{
     controllers::fixtures::{
-        claim_of, default_image, deleting, genesis_map, kept, network, network_observed, node, now, owners, pod_of,
-        report, written,
+        claim_of, default_image, deleting, genesis_map, network, network_observed, node, now, owners, pod_of, report,
+        stored_authority, written,
     },
     resources::revision,
     runtime::covers,
@@ -57,7 +57,7 @@ fn world_after(count: usize) -> Observed {
     let mut observed = network_observed();
     for step in plan_of(&network("demo-1"), &network_observed()).steps.iter().take(count) {
         match step {
-            Step::CreateAuthority { generation } => observed.authorities.push(kept(*generation)),
+            Step::CreateAuthority { generation } => observed.authorities.push(stored_authority(*generation)),
             Step::CreateOwners => observed.owners = Some(owners()),
             Step::Write(write, _) => {
                 let Write::Apply(manifest) = write.as_ref() else { panic!("{write:?}") };
@@ -103,7 +103,7 @@ fn the_genesis_is_created_and_then_certificates_are_issued_once() {
     assert_eq!(genesis.immutable, Some(true));
     assert_eq!(genesis.metadata.owner_references, None);
 
-    // A crash between the two leaves the certificates to be done, and the genesis as it is.
+    // After a crash between the two writes, the certificates are still issued and the genesis is unchanged.
     observed.genesis = Some(genesis);
     let validators = (0..4).map(|ordinal| format!("create Validator default/demo-v{ordinal}"));
     let rest: Vec<String> = validators.chain(["certificates of 4".to_owned()]).collect();
@@ -135,7 +135,7 @@ fn certificates_are_renewed_and_reissued_under_a_new_authority() {
     assert_eq!(targets(&plan_of(&network("demo-1"), &observed)), ["certificates of 4"]);
     observed.now = now();
     // The Secret was lost.
-    observed.authorities = vec![kept(1)];
+    observed.authorities = vec![stored_authority(1)];
     assert_eq!(targets(&plan_of(&network("demo-1"), &observed)), ["certificates of 4"]);
 }
 
@@ -144,12 +144,12 @@ fn a_name_conflict_stalls_and_a_previous_owner_is_awaited() {
     let mut observed = world_after(10);
     observed.nodes[1].metadata.owner_references = None;
     let plan = plan_of(&network("demo-1"), &observed);
-    assert_eq!(plan.stalled.map(|reason| reason.word).as_deref(), Some("NameTaken"));
+    assert_eq!(plan.stalled.map(|reason| reason.code).as_deref(), Some("NameTaken"));
 
     let mut observed = world_after(10);
     observed.nodes[1].metadata.owner_references.as_mut().unwrap()[0].uid = "network-0".to_owned();
     let plan = plan_of(&network("demo-1"), &observed);
-    assert_eq!((plan.stalled, plan.waiting.map(|reason| reason.word)), (None, Some("FormerTerminating".to_owned())));
+    assert_eq!((plan.stalled, plan.waiting.map(|reason| reason.code)), (None, Some("FormerTerminating".to_owned())));
 }
 
 #[test]
@@ -160,15 +160,15 @@ fn no_node_is_created_while_a_pod_mounts_the_previous_networks_genesis() {
         serde_json::from_value(json!({"metadata": {"name": "p"}, "status": {"containerStatuses": [container]}}))
             .unwrap()
     };
-    let makes_nodes = |observed: &Observed| {
+    let creates_nodes = |observed: &Observed| {
         targets(&plan_of(&network("demo-1"), observed)).iter().any(|step| step.contains("BizraNode"))
     };
     observed.projection_pods = vec![status(json!({"waiting": {"reason": "ContainerCreating"}}))];
-    assert!(makes_nodes(&observed), "one that waits for the genesis is of this network");
+    assert!(creates_nodes(&observed), "a pod that waits for the genesis belongs to this network");
     observed.projection_pods = vec![status(json!({"running": {}}))];
-    assert!(!makes_nodes(&observed));
+    assert!(!creates_nodes(&observed));
     let waiting = plan_of(&network("demo-1"), &observed).waiting.unwrap();
-    assert_eq!(waiting.word, "FormerTerminating");
+    assert_eq!(waiting.code, "FormerTerminating");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn data_of_another_chain_starts_nothing() {
     observed.claims = vec![claim_of(0)];
     let plan = plan_of(&network("demo-2"), &observed);
     assert_eq!(targets(&plan), Vec::<String>::new());
-    assert_eq!(plan.stalled.map(|reason| reason.word).as_deref(), Some("DataFromAnotherChain"));
+    assert_eq!(plan.stalled.map(|reason| reason.code).as_deref(), Some("DataFromAnotherChain"));
 }
 
 #[test]
@@ -194,8 +194,8 @@ fn removing_the_image_reverts_to_the_networks_original_default() {
     }
     let newer = node_builder::parse_image("localhost/bizra:newer");
     let roll = plan(&network("demo-1"), &observed, &newer).unwrap().roll.unwrap();
-    let made_with = node_builder::template(&network("demo-1"), &default_image());
-    assert_eq!(roll.target, revision::of_template(&made_with).unwrap());
+    let original = node_builder::template(&network("demo-1"), &default_image());
+    assert_eq!(roll.target, revision::of_template(&original).unwrap());
 }
 
 #[test]
@@ -203,43 +203,47 @@ fn only_the_policy_delete_deletes_data() {
     let mut observed = world_after(10);
     observed.claims = vec![claim_of(0)];
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
-    let ends = deleting(network("demo-1"));
-    assert_eq!(targets(&plan_of(&ends, &observed)), Vec::<String>::new());
+    let deleted = deleting(network("demo-1"));
+    assert_eq!(targets(&plan_of(&deleted, &observed)), Vec::<String>::new());
 
-    let mut ends = ends;
-    ends.spec.deletion_policy = DeletionPolicy::Delete;
-    ends.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
-    let planned = targets(&plan_of(&ends, &observed));
+    let mut deleted = deleted;
+    deleted.spec.deletion_policy = DeletionPolicy::Delete;
+    deleted.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
+    let planned = targets(&plan_of(&deleted, &observed));
     assert_eq!(planned.first().map(String::as_str), Some("delete BizraNode default/demo-v0"));
     assert!(planned.contains(&"delete PersistentVolumeClaim default/demo-v0-data".to_owned()));
     assert!(planned.contains(&"delete ConfigMap default/demo-genesis".to_owned()));
     assert_eq!(planned.last().map(String::as_str), Some("patch Network default/demo"));
     // After the policy is changed back, only the finalizer is removed.
-    ends.spec.deletion_policy = DeletionPolicy::Retain;
-    assert_eq!(targets(&plan_of(&ends, &observed)), ["patch Network default/demo"]);
+    deleted.spec.deletion_policy = DeletionPolicy::Retain;
+    assert_eq!(targets(&plan_of(&deleted, &observed)), ["patch Network default/demo"]);
 }
 
 #[test]
 fn a_misconfigured_network_deletes_nothing_of_the_chain_whose_name_it_reuses() {
-    let mut mistaken = network("demo-2");
-    mistaken.spec.deletion_policy = DeletionPolicy::Delete;
+    let mut misconfigured = network("demo-2");
+    misconfigured.spec.deletion_policy = DeletionPolicy::Delete;
     let mut observed = network_observed();
     observed.claims = (0..4).map(claim_of).collect();
     observed.genesis = Some(genesis_map(&(1..=4).map(|seed| report(seed, "demo-1", None)).collect::<Vec<_>>()));
     // It is stalled and has created nothing, so no operator has anything to clean up.
-    assert_eq!(targets(&plan_of(&mistaken, &observed)), Vec::<String>::new());
-    mistaken.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
-    assert_eq!(targets(&plan_of(&deleting(mistaken.clone()), &observed)), ["patch Network default/demo"]);
+    assert_eq!(targets(&plan_of(&misconfigured, &observed)), Vec::<String>::new());
+    misconfigured.metadata.finalizers = Some(vec![labels::DATA_FINALIZER.to_owned()]);
+    assert_eq!(targets(&plan_of(&deleting(misconfigured.clone()), &observed)), ["patch Network default/demo"]);
 
     // Resources that it created earlier are deleted with it.
     let mut own = claim_of(4);
     own.metadata.labels.get_or_insert_default().insert(labels::CHAIN_ID.to_owned(), "demo-2".to_owned());
     observed.claims.push(own);
-    let ends = deleting(mistaken.clone());
+    let deleted = deleting(misconfigured.clone());
     let planned = ["delete PersistentVolumeClaim default/demo-v4-data", "patch Network default/demo"];
-    assert_eq!(targets(&plan_of(&ends, &observed)), planned);
-    mistaken.metadata.finalizers = None;
-    assert_eq!(targets(&plan_of(&mistaken, &observed)), ["patch Network default/demo"], "the finalizer is set for it");
+    assert_eq!(targets(&plan_of(&deleted, &observed)), planned);
+    misconfigured.metadata.finalizers = None;
+    assert_eq!(
+        targets(&plan_of(&misconfigured, &observed)),
+        ["patch Network default/demo"],
+        "the finalizer is set for it"
+    );
 }
 
 #[test]
@@ -298,7 +302,7 @@ fn clients_are_moved_from_validators_to_full_nodes_and_back() {
     ];
     assert_eq!(targets(&plan_of(&pooled, &world_after(10))), moved);
     let mut observed = world_after(10);
-    observed.clients_policy = network_policy::clients_policy(&pooled, "demo", "default", Entrance::Nodes);
+    observed.clients_policy = network_policy::clients_policy(&pooled, "demo", "default", ServiceTarget::Nodes);
     assert_eq!(targets(&plan_of(&network("demo-1"), &observed)), ["delete NetworkPolicy default/demo-clients"]);
 }
 
@@ -307,7 +311,7 @@ fn an_invalid_policy_peer_stalls_the_network_but_blocks_no_other_step() {
     let mut network = network("demo-1");
     network.spec.network_policy.clients = Some(vec![NetworkPolicyPeer::default()]);
     let plan = plan_of(&network, &network_observed());
-    assert_eq!(plan.stalled.as_ref().map(|reason| reason.word.as_str()), Some("InvalidNetworkPolicyPeer"));
+    assert_eq!(plan.stalled.as_ref().map(|reason| reason.code.as_str()), Some("InvalidNetworkPolicyPeer"));
     assert_eq!(targets(&plan).len(), 10);
 }
 
@@ -317,7 +321,7 @@ fn an_unreadable_ca_is_reported_and_not_replaced() {
     observed.authorities.clear();
     observed.unreadable_authority = Some("Secret bizra-system/a cannot be read: it is empty".to_owned());
     let plan = plan_of(&network("demo-1"), &observed);
-    assert_eq!(plan.stalled.as_ref().map(|reason| reason.word.as_str()), Some("AuthorityUnreadable"));
+    assert_eq!(plan.stalled.as_ref().map(|reason| reason.code.as_str()), Some("AuthorityUnreadable"));
     assert_eq!(targets(&plan), Vec::<String>::new());
     assert!(plan.authorities.trust().is_none(), "the operator's trusted CAs do not change");
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Computes the `ProjectionsReady` condition. The chain does not depend on projections, so it does not affect `Ready`.
-pub(super) fn judge(network: &Network, observed: &Observed) -> (ConditionStatus, Reason) {
+pub(super) fn readiness(network: &Network, observed: &Observed) -> (ConditionStatus, Reason) {
     let parts = match &observed.projections {
         Ok(parts) => parts,
         Err(error) => return (ConditionStatus::Unknown, Reason::new("ProjectionsUnreadable", error.clone())),
@@ -32,11 +32,11 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (ConditionStatus,
     if late.is_empty() {
         return (ConditionStatus::True, Reason::new("InSync", "all projections are at the head of the chain"));
     }
-    let troubles =
-        late.iter().filter_map(|projection| Some(format!("{projection}: {}", trouble(observed, projection)?)));
-    let troubles: Vec<String> = troubles.collect();
-    if !troubles.is_empty() {
-        return (ConditionStatus::False, Reason::new("Failing", troubles.join("; ")));
+    let failures =
+        late.iter().filter_map(|projection| Some(format!("{projection}: {}", failure(observed, projection)?)));
+    let failures: Vec<String> = failures.collect();
+    if !failures.is_empty() {
+        return (ConditionStatus::False, Reason::new("Failing", failures.join("; ")));
     }
     let has_source = observed.nodes.iter().any(|node| {
         let is_full_node = pod::label(&node.metadata, labels::COMPONENT) == Some(labels::Component::FullNode.label());
@@ -57,12 +57,12 @@ pub(super) fn judge(network: &Network, observed: &Observed) -> (ConditionStatus,
 
 /// True if the condition may change soon. No watch covers the projections' pods.
 pub(super) fn are_late(network: &Network, observed: &Observed) -> bool {
-    !network.spec.projections.is_empty() && judge(network, observed).0 != ConditionStatus::True
+    !network.spec.projections.is_empty() && readiness(network, observed).0 != ConditionStatus::True
 }
 
 /// A projection pod that still mounts a deleted genesis. While it exists, its kubelet serves that immutable `ConfigMap`
 /// to every pod that mounts one with the same name.
-pub(super) fn with_former_genesis(observed: &Observed) -> Option<&Pod> {
+pub(super) fn with_previous_genesis(observed: &Observed) -> Option<&Pod> {
     let has_none = observed.projections.as_ref().is_ok_and(|parts| parts.deployments.is_empty());
     if observed.genesis.is_some() || !has_none {
         return None;
@@ -78,9 +78,9 @@ pub(super) fn with_former_genesis(observed: &Observed) -> Option<&Pod> {
 }
 
 /// Why a projection's pod is not running, according to its termination message or its kubelet.
-fn trouble(observed: &Observed, projection: &str) -> Option<String> {
-    let is_its = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
-    let containers = observed.projection_pods.iter().filter(is_its).filter_map(|pod| pod.status.as_ref());
+fn failure(observed: &Observed, projection: &str) -> Option<String> {
+    let is_own = |pod: &&Pod| pod::label(&pod.metadata, labels::COMPONENT) == Some(projection);
+    let containers = observed.projection_pods.iter().filter(is_own).filter_map(|pod| pod.status.as_ref());
     containers.flat_map(|status| status.container_statuses.iter().flatten()).find_map(container_failure)
 }
 
@@ -113,7 +113,7 @@ mod tests {
     }
 
     /// The condition for one projection with this many available pods and a container in this state.
-    fn word(available: i32, container: Option<&Value>) -> String {
+    fn condition_text(available: i32, container: Option<&Value>) -> String {
         let mut observed = fixtures::network_observed();
         let deployment = json!({
             "metadata": {"name": "demo-projection-sql"}, "spec": {"selector": {}, "template": {}},
@@ -138,21 +138,24 @@ mod tests {
             })
             .into_iter()
             .collect();
-        let (_, reason) = judge(&network(), &observed);
-        format!("{}: {}", reason.word, reason.message)
+        let (_, reason) = readiness(&network(), &observed);
+        format!("{}: {}", reason.code, reason.message)
     }
 
     #[test]
     fn the_condition_explains_why_a_projection_is_behind() {
-        assert!(word(1, None).starts_with("InSync"));
-        assert!(word(0, Some(&json!({"state": {"running": {}}}))).starts_with("NoFullNode"));
+        assert!(condition_text(1, None).starts_with("InSync"));
+        assert!(condition_text(0, Some(&json!({"state": {"running": {}}}))).starts_with("NoFullNode"));
         let wrong = "PostgreSQL says: password authentication failed";
         let ended = json!({"terminated": {"exitCode": 1, "message": wrong}});
         let again = json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}});
-        assert_eq!(word(0, Some(&json!({"state": again, "lastState": ended}))), format!("Failing: sql: {wrong}"));
+        assert_eq!(
+            condition_text(0, Some(&json!({"state": again, "lastState": ended}))),
+            format!("Failing: sql: {wrong}")
+        );
         let missing =
             json!({"waiting": {"reason": "CreateContainerConfigError", "message": "secret \"store\" not found"}});
-        assert_eq!(word(0, Some(&json!({"state": missing}))), "Failing: sql: secret \"store\" not found");
-        assert!(!word(0, Some(&json!({"state": {"running": {}}, "lastState": ended}))).contains(wrong));
+        assert_eq!(condition_text(0, Some(&json!({"state": missing}))), "Failing: sql: secret \"store\" not found");
+        assert!(!condition_text(0, Some(&json!({"state": {"running": {}}, "lastState": ended}))).contains(wrong));
     }
 }

@@ -23,17 +23,19 @@ use crate::{
     chain::{Mark, reached},
     controllers::{Context, ReconcileError, jailings, signed},
     domain::{
-        conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_true, refused},
+        conditions::{
+            ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
+        },
         quorum,
     },
     resources::{labels, names, pod},
-    runtime::{Announcement, named, shorten},
+    runtime::{NewEvent, named, shorten},
 };
 
 /// Maximum number of entries in `status.offenders`.
 const OFFENDERS_MAX: usize = 10;
 /// Maximum length of a validator's message when quoted in the Network's condition.
-const TROUBLE_MAX_BYTES: usize = 512;
+const BLOCKER_MAX_BYTES: usize = 512;
 /// A validator votes if its signature is in a certificate at most this many blocks old.
 const VOTING_WINDOW_BLOCKS: i64 = 64;
 /// A node may be this many blocks behind and still count as in sync.
@@ -51,40 +53,40 @@ pub async fn report(
     let old = network.status.clone().unwrap_or_default();
     let new = status(network, observed, plan, outcome.err());
     let ready = is_true(&new.conditions, condition::READY);
-    let changed = without_numbers(&old) != without_numbers(&new);
-    if !changed && (old == new || !context.numbers_are_due(&uid)) {
+    let changed = without_counters(&old) != without_counters(&new);
+    if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(ready);
     }
     let mut written = network.clone();
-    let news = announcements(&old.conditions, &new.conditions);
+    let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
     match context.write_status(&written).await {
         Ok(()) => {
             context.reported(&uid);
-            let steps = roll::news(&old, written.status.as_ref().unwrap_or(&old)).into_iter().map(Announcement::from);
-            for announcement in news.into_iter().chain(steps) {
-                context.recorder.announce(network.object_ref(&()), announcement);
+            let steps = roll::events(&old, written.status.as_ref().unwrap_or(&old)).into_iter().map(NewEvent::from);
+            for new_event in events.into_iter().chain(steps) {
+                context.recorder.emit(network.object_ref(&()), new_event);
             }
             Ok(ready)
         }
-        Err(kube::Error::Api(answer)) if matches!(answer.code, 404 | 409) => Ok(false),
+        Err(kube::Error::Api(response)) if matches!(response.code, 404 | 409) => Ok(false),
         Err(error) => Err(ReconcileError::Report(error)),
     }
 }
 
 /// The part of a status whose changes are written immediately.
-fn without_numbers(status: &NetworkStatus) -> NetworkStatus {
+fn without_counters(status: &NetworkStatus) -> NetworkStatus {
     NetworkStatus { height: None, lag: None, validator_set: None, ..status.clone() }
 }
 
 /// The validator set recorded in the status.
 pub(super) fn mark(status: &NetworkStatus) -> Option<Mark> {
-    let noted = status.validator_set.as_ref()?;
-    let block = noted.block.as_deref().and_then(decode_hex).map(Digest);
-    Some(Mark { epoch: u64::try_from(noted.epoch).ok()?, hash: Digest(decode_hex(&noted.hash)?), block })
+    let recorded = status.validator_set.as_ref()?;
+    let block = recorded.block.as_deref().and_then(decode_hex).map(Digest);
+    Some(Mark { epoch: u64::try_from(recorded.epoch).ok()?, hash: Digest(decode_hex(&recorded.hash)?), block })
 }
 
-fn noted(Mark { epoch, hash, block }: Mark) -> ProvenSet {
+fn proven_set(Mark { epoch, hash, block }: Mark) -> ProvenSet {
     ProvenSet { epoch: signed(epoch), hash: hash.to_string(), block: block.map(|block| block.to_string()) }
 }
 
@@ -122,8 +124,8 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     let voting = ready.iter().filter(|validator| votes(validator.status())).count();
     let total_power: u128 = validators.iter().map(|validator| validator.power).sum();
     let ready_power: u128 = ready.iter().map(|validator| validator.power).sum();
-    let told = validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
-    let height = reached(told, total_power);
+    let heights = validators.iter().filter_map(|validator| Some((validator.status()?.height?, validator.power)));
+    let height = reached(heights, total_power);
     let quorum = QuorumStatus {
         total_power: total_power.to_string(),
         ready_power: ready_power.to_string(),
@@ -146,7 +148,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         }),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
         stalled: plan.stalled.as_ref().or(refused.as_ref()),
-        order: order_obeyed(plan),
+        suspended_by: active_suspension(plan),
     });
     if let Some(paused) = &plan.paused {
         conditions.set(condition::PAUSED, ConditionStatus::True, paused);
@@ -157,16 +159,16 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     if let Some(concentration) = &plan.concentration {
         conditions.set(condition::POWER_CONCENTRATED, ConditionStatus::True, concentration);
     }
-    if let Some(standstill) = jailings::standstill(network, &plan.jailings) {
-        conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &standstill);
+    if let Some(suspension) = jailings::suspension(network, &plan.jailings) {
+        conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &suspension);
     }
     if network.spec.gateway.is_some() {
-        let (truth, reason) = gateway(observed, &network.name_any());
-        conditions.set(condition::GATEWAY_READY, truth, &reason);
+        let (condition_status, reason) = gateway(observed, &network.name_any());
+        conditions.set(condition::GATEWAY_READY, condition_status, &reason);
     }
     if !network.spec.projections.is_empty() {
-        let (truth, reason) = projections::judge(network, observed);
-        conditions.set(condition::PROJECTIONS_READY, truth, &reason);
+        let (condition_status, reason) = projections::readiness(network, observed);
+        conditions.set(condition::PROJECTIONS_READY, condition_status, &reason);
     }
     set_quorum(&mut conditions, plan, ready_power, total_power);
     set_synced(&mut conditions, lag);
@@ -200,7 +202,7 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         failed_revision: roll.map_or(old.failed_revision, |roll| roll.failed.clone()),
         offenders: offenders(&validators),
         jailings: plan.jailings.clone(),
-        validator_set: observed.validator_set.map(noted).or(old.validator_set),
+        validator_set: observed.validator_set.map(proven_set).or(old.validator_set),
     }
 }
 
@@ -280,14 +282,14 @@ fn readiness(plan: &Plan, validators: &[Validator<'_>], ready: usize) -> (bool, 
 fn first_blocker(validators: &[Validator<'_>]) -> String {
     let is_of_kubernetes =
         |reason: &str| reason == "Unschedulable" || reason.contains("Image") || reason.ends_with("Error");
-    let trouble = validators.iter().find_map(|validator| {
-        let told = &validator.status()?.conditions;
-        let stalled = find(told, condition::STALLED).filter(|stalled| stalled.status == "True");
-        let pending = || find(told, condition::READY).filter(|ready| is_of_kubernetes(&ready.reason));
-        let trouble = stalled.or_else(pending)?;
-        Some(format!("; {}: {}", validator.name, shorten(&trouble.message, TROUBLE_MAX_BYTES)))
+    let blocker = validators.iter().find_map(|validator| {
+        let conditions = &validator.status()?.conditions;
+        let stalled = find(conditions, condition::STALLED).filter(|stalled| stalled.status == "True");
+        let pending = || find(conditions, condition::READY).filter(|ready| is_of_kubernetes(&ready.reason));
+        let blocker = stalled.or_else(pending)?;
+        Some(format!("; {}: {}", validator.name, shorten(&blocker.message, BLOCKER_MAX_BYTES)))
     });
-    trouble.unwrap_or_default()
+    blocker.unwrap_or_default()
 }
 
 /// Computes the `GatewayReady` condition. The chain does not depend on the gateway, so it does not affect `Ready`.
@@ -318,13 +320,13 @@ fn gateway(observed: &Observed, network: &str) -> (ConditionStatus, Reason) {
 }
 
 /// The pause or hibernation in effect, once it needs no further steps.
-fn order_obeyed(plan: &Plan) -> Option<&Reason> {
-    let asleep = plan.hibernated.as_ref().filter(|reason| reason.word == "Hibernated" && plan.steps.is_empty());
-    plan.paused.as_ref().or(asleep)
+fn active_suspension(plan: &Plan) -> Option<&Reason> {
+    let hibernated = plan.hibernated.as_ref().filter(|reason| reason.code == "Hibernated" && plan.steps.is_empty());
+    plan.paused.as_ref().or(hibernated)
 }
 
 fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: u128) {
-    let (truth, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
+    let (condition_status, reason) = if !matches!(plan.ceremony, Ceremony::Done { .. }) {
         (ConditionStatus::Unknown, Reason::new("NoGenesis", "the genesis has not been created yet"))
     } else if let Some(reason) = &plan.hibernated {
         (ConditionStatus::Unknown, reason.clone())
@@ -339,23 +341,23 @@ fn set_quorum(conditions: &mut Conditions<'_>, plan: &Plan, ready: u128, total: 
         );
         (ConditionStatus::False, Reason::new("NoQuorum", message))
     };
-    conditions.set(condition::QUORUM_SAFE, truth, &reason);
+    conditions.set(condition::QUORUM_SAFE, condition_status, &reason);
 }
 
 /// The message omits the lag, which has its own status field. Including it would cause a write for every block.
 fn set_synced(conditions: &mut Conditions<'_>, lag: Option<i64>) {
-    let (truth, reason) = match lag {
+    let (condition_status, reason) = match lag {
         None => (ConditionStatus::Unknown, Reason::new("Unreachable", "no validator has reported its height")),
         Some(lag) if lag <= SYNCED_LAG_BLOCKS => {
             (ConditionStatus::True, Reason::new("InSync", "every reporting validator is at the head of the chain"))
         }
         Some(_) => (ConditionStatus::False, Reason::new("CatchingUp", "a validator is behind; see status.lag")),
     };
-    conditions.set(condition::SYNCED, truth, &reason);
+    conditions.set(condition::SYNCED, condition_status, &reason);
 }
 
 fn set_up_to_date(conditions: &mut Conditions<'_>, plan: &Plan) {
-    let (truth, reason) = match plan.roll.as_ref().map(|roll| &roll.progress) {
+    let (condition_status, reason) = match plan.roll.as_ref().map(|roll| &roll.progress) {
         None => match &plan.paused {
             Some(paused) => (ConditionStatus::Unknown, paused.clone()),
             None => (ConditionStatus::Unknown, Reason::new("NotDecided", "see the Ready condition")),
@@ -367,7 +369,7 @@ fn set_up_to_date(conditions: &mut Conditions<'_>, plan: &Plan) {
             (ConditionStatus::False, reason.clone())
         }
     };
-    conditions.set(condition::UP_TO_DATE, truth, &reason);
+    conditions.set(condition::UP_TO_DATE, condition_status, &reason);
 }
 
 fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: &Plan) {
@@ -377,7 +379,7 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
             "CA rotation is in progress; nodes not yet confirmed to {what}: {names} (upgrade any node whose version does not report this)"
         )
     };
-    let (truth, reason) = match &plan.authorities.stage {
+    let (condition_status, reason) = match &plan.authorities.stage {
         _ if observed.unreadable_authority.is_some() => {
             (ConditionStatus::Unknown, Reason::new("AuthorityUnreadable", "see the Stalled condition"))
         }
@@ -399,7 +401,7 @@ fn set_certificates(conditions: &mut Conditions<'_>, observed: &Observed, plan: 
             Reason::new("OneAuthority", "one CA is trusted, and it issues the certificates of all nodes"),
         ),
     };
-    conditions.set(condition::CERTIFICATES_CURRENT, truth, &reason);
+    conditions.set(condition::CERTIFICATES_CURRENT, condition_status, &reason);
 }
 
 fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
@@ -408,12 +410,13 @@ fn offenders(validators: &[Validator<'_>]) -> Vec<Offender> {
         .filter(|validator| !validator.is_ready())
         .take(OFFENDERS_MAX)
         .map(|validator| {
-            let told = validator.status().map(|status| status.conditions.as_slice()).unwrap_or_default();
-            let telling = find(told, condition::KEY_NOT_IN_GENESIS).or_else(|| find(told, condition::READY));
+            let conditions = validator.status().map(|status| status.conditions.as_slice()).unwrap_or_default();
+            let relevant =
+                find(conditions, condition::KEY_NOT_IN_GENESIS).or_else(|| find(conditions, condition::READY));
             Offender {
                 name: validator.name.to_owned(),
-                reason: telling.map_or_else(|| "Missing".to_owned(), |condition| shorten(&condition.reason, 64)),
-                message: telling.map_or_else(
+                reason: relevant.map_or_else(|| "Missing".to_owned(), |condition| shorten(&condition.reason, 64)),
+                message: relevant.map_or_else(
                     || "the node is being created".to_owned(),
                     |condition| shorten(&condition.message, 256),
                 ),

@@ -8,15 +8,15 @@ use crate::controllers::{
     network::plan::plan,
 };
 
-fn said(type_: &str, status: &str, reason: &str) -> serde_json::Value {
+fn condition_json(type_: &str, status: &str, reason: &str) -> serde_json::Value {
     json!({"type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})
 }
 
-fn node_saying(ordinal: i32, ready: &str, reason: &str, voted: i64) -> BizraNode {
+fn node_with_status(ordinal: i32, ready: &str, reason: &str, voted: i64) -> BizraNode {
     let mut node = node(ordinal);
     node.status = Some(
         serde_json::from_value(json!({
-            "conditions": [said("Ready", ready, reason)],
+            "conditions": [condition_json("Ready", ready, reason)],
             "height": 100, "lag": 0, "lastVotedHeight": voted, "version": "0.1.0", "power": "1",
         }))
         .unwrap(),
@@ -41,7 +41,7 @@ fn condition(status: &NetworkStatus, type_: &str) -> String {
 
 #[test]
 fn a_network_is_ready_when_all_its_validators_are() {
-    let status = status_of((0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect());
+    let status = status_of((0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect());
     assert_eq!(condition(&status, condition::READY), "True/AllValidatorsReady");
     assert_eq!(condition(&status, condition::QUORUM_SAFE), "True/QuorumInSync");
     assert_eq!((status.validators.ready, status.validators.voting), (4, 4));
@@ -51,8 +51,8 @@ fn a_network_is_ready_when_all_its_validators_are() {
 
 #[test]
 fn with_one_of_four_gone_the_quorum_is_safe_and_with_two_it_is_not() {
-    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
-    nodes[1] = node_saying(1, "Unknown", "Unreachable", 10);
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
+    nodes[1] = node_with_status(1, "Unknown", "Unreachable", 10);
     let status = status_of(nodes.clone());
     assert_eq!(condition(&status, condition::READY), "False/ValidatorsNotReady");
     assert_eq!(condition(&status, condition::QUORUM_SAFE), "True/QuorumInSync");
@@ -66,7 +66,7 @@ fn with_one_of_four_gone_the_quorum_is_safe_and_with_two_it_is_not() {
 
 #[test]
 fn voting_is_determined_from_heights_in_the_same_status() {
-    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
     // Its heights were written a minute later than those of the others.
     let later = nodes[0].status.as_mut().unwrap();
     (later.height, later.last_voted_height) = (Some(900), Some(899));
@@ -79,8 +79,8 @@ fn voting_is_determined_from_heights_in_the_same_status() {
 
 #[test]
 fn a_validator_whose_key_is_not_in_the_genesis_does_not_count() {
-    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
-    let extra = said(condition::KEY_NOT_IN_GENESIS, "True", "KeyNotInGenesis");
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
+    let extra = condition_json(condition::KEY_NOT_IN_GENESIS, "True", "KeyNotInGenesis");
     nodes[0].status.as_mut().unwrap().conditions.push(serde_json::from_value(extra).unwrap());
     let status = status_of(nodes);
     assert_eq!(status.validators.ready, 3);
@@ -89,13 +89,13 @@ fn a_validator_whose_key_is_not_in_the_genesis_does_not_count() {
 
 #[test]
 fn a_replacement_stands_in_for_its_validator() {
-    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
+    let mut nodes: Vec<BizraNode> = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
     let mut successor = nodes[0].clone();
     successor.metadata.name = Some("demo-v0-r1".to_owned());
     successor.metadata.owner_references = None;
     successor.annotations_mut().insert(labels::REPLACES.to_owned(), "demo-v0".to_owned());
-    nodes[0] = node_saying(0, "False", "Replaced", 9);
-    let replaced = said(condition::REPLACED, "True", "HostLost");
+    nodes[0] = node_with_status(0, "False", "Replaced", 9);
+    let replaced = condition_json(condition::REPLACED, "True", "HostLost");
     nodes[0].status.as_mut().unwrap().conditions.push(serde_json::from_value(replaced).unwrap());
     assert_eq!(status_of(nodes.clone()).validators.ready, 3);
     nodes.push(successor);
@@ -121,17 +121,17 @@ fn a_network_without_genesis_says_what_it_waits_for() {
 fn the_status_lists_the_client_endpoints() {
     let mut network = network("demo-1");
     let mut observed = network_observed();
-    let mut told = |service: serde_json::Value, network: &Network| {
+    let mut http_endpoint = |service: serde_json::Value, network: &Network| {
         observed.api_service = Some(serde_json::from_value(service).unwrap());
         let plan = plan(network, &observed, &default_image()).unwrap();
         status(network, &observed, &plan, None).endpoints.unwrap().http
     };
     let metadata = json!({"name": "demo-api", "namespace": "default"});
-    assert_eq!(told(json!({"metadata": metadata}), &network), "http://demo-api.default.svc:7300");
+    assert_eq!(http_endpoint(json!({"metadata": metadata}), &network), "http://demo-api.default.svc:7300");
     let balanced = |one| json!({"metadata": metadata, "status": {"loadBalancer": {"ingress": [one]}}});
-    assert_eq!(told(balanced(json!({"ip": "fd00::1"})), &network), "http://[fd00::1]:7300");
+    assert_eq!(http_endpoint(balanced(json!({"ip": "fd00::1"})), &network), "http://[fd00::1]:7300");
     network.spec.gateway = Some(serde_json::from_value(json!({"tls": {"secret": {"name": "own"}}})).unwrap());
-    assert_eq!(told(balanced(json!({"hostname": "chain.example"})), &network), "https://chain.example:7300");
+    assert_eq!(http_endpoint(balanced(json!({"hostname": "chain.example"})), &network), "https://chain.example:7300");
 }
 
 #[test]
@@ -139,20 +139,20 @@ fn a_network_reports_what_blocks_its_validators_from_starting() {
     let network = network("demo-1");
     let mut observed = network_observed();
     observed.nodes = (0..4).map(node).collect();
-    let mut stalled = said(condition::STALLED, "True", "WriteRefused");
+    let mut stalled = condition_json(condition::STALLED, "True", "WriteRefused");
     stalled["message"] = json!("exceeded quota: team, must specify limits.cpu");
     observed.nodes[1].status = Some(serde_json::from_value(json!({"conditions": [stalled]})).unwrap());
     let plan = plan(&network, &observed, &default_image()).unwrap();
     let status = status(&network, &observed, &plan, None);
     let ready = find(&status.conditions, condition::READY).unwrap();
     assert!(ready.message.ends_with("; demo-v1: exceeded quota: team, must specify limits.cpu"), "{}", ready.message);
-    for (reason, is_told) in [("Unschedulable", true), ("ErrImagePull", true), ("WaitingForGenesis", false)] {
-        let pending = json!({"conditions": [said("Ready", "False", reason)]});
+    for (reason, is_reported) in [("Unschedulable", true), ("ErrImagePull", true), ("WaitingForGenesis", false)] {
+        let pending = json!({"conditions": [condition_json("Ready", "False", reason)]});
         observed.nodes[1].status = Some(serde_json::from_value(pending).unwrap());
         let status = super::status(&network, &observed, &plan, None);
         assert_eq!(
             find(&status.conditions, condition::READY).unwrap().message.contains("; demo-v1: "),
-            is_told,
+            is_reported,
             "{reason}"
         );
     }
@@ -163,18 +163,18 @@ fn a_jailing_is_reported_with_its_remedy_until_it_is_acknowledged() {
     let reports: Vec<KeyReport> = (1..=4).map(|seed| key_report(seed, "demo-1", None)).collect();
     let mut observed = network_observed();
     observed.genesis = Some(genesis_map(&reports));
-    observed.nodes = (0..4).map(|ordinal| node_saying(ordinal, "True", "InSync", 99)).collect();
+    observed.nodes = (0..4).map(|ordinal| node_with_status(ordinal, "True", "InSync", 99)).collect();
     let key = "05".repeat(32);
     observed.nodes[3].status.as_mut().unwrap().public_key = Some(key.clone());
     let mut network = network("demo-1");
     let jailing =
         json!({"id": format!("{key}@77"), "validator": "owner", "node": "demo-v3", "publicKey": key, "height": 77});
     network.status.get_or_insert_default().jailings = vec![serde_json::from_value(jailing).unwrap()];
-    let told = |network: &Network| {
+    let status_for = |network: &Network| {
         let plan = plan(network, &observed, &default_image()).unwrap();
         status(network, &observed, &plan, None)
     };
-    let jailed = told(&network);
+    let jailed = status_for(&network);
     for (type_, expected) in [
         (condition::JAILED_VALIDATOR, "True/JailedValidator"),
         (condition::STALLED, "True/JailedValidator"),
@@ -186,8 +186,8 @@ fn a_jailing_is_reported_with_its_remedy_until_it_is_acknowledged() {
     assert!(message.contains("spec.acknowledgedJailings") && message.contains(&format!("{key}@77")), "{message}");
 
     network.spec.acknowledged_jailings.push(format!("{key}@77"));
-    let acknowledged = told(&network);
+    let acknowledged = status_for(&network);
     assert!(find(&acknowledged.conditions, condition::JAILED_VALIDATOR).is_none());
     assert_eq!(condition(&acknowledged, condition::READY), "True/AllValidatorsReady");
-    assert_eq!(acknowledged.jailings.len(), 1, "its key is still there");
+    assert_eq!(acknowledged.jailings.len(), 1, "a node still has the key");
 }

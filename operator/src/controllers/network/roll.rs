@@ -24,7 +24,7 @@ use crate::{
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
-        quorum::{self, Census, QuorumLoss, Standing, Verdict},
+        quorum::{self, Census, QuorumLoss, Verdict, VotingState},
     },
     planted::{self, Bug},
     resources::{labels, node::image_reference, pod, revision},
@@ -35,7 +35,7 @@ use crate::{
 pub(in crate::controllers) const PERMIT_SECONDS: i64 = 60;
 /// A pod that was created within this time counts as starting.
 const START_SECONDS: i64 = 120;
-/// Longest message of a failed revision, in bytes.
+/// Maximum length of the message of a failed revision, in bytes.
 const MESSAGE_MAX_BYTES: usize = 512;
 
 /// The state of a rollout.
@@ -54,7 +54,7 @@ pub enum Progress {
 /// The rollout decision.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Roll {
-    /// Revision the spec asks for.
+    /// The desired revision.
     pub target: String,
     /// The latest revision that was in sync on a validator.
     pub good: Option<String>,
@@ -70,7 +70,7 @@ pub struct Roll {
 }
 
 impl Roll {
-    /// The template this validator's `BizraNode` is to have now.
+    /// The template that this validator's `BizraNode` should have now.
     pub fn template(&self, name: &str) -> &NodeTemplate {
         self.held_back.get(name).unwrap_or(&self.wanted)
     }
@@ -84,7 +84,7 @@ struct Member<'a> {
     is_ours: bool,
     /// Revision of its assigned template.
     assigned: String,
-    standing: Standing,
+    voting_state: VotingState,
 }
 
 impl Member<'_> {
@@ -110,17 +110,17 @@ impl Member<'_> {
 
     /// True if the node runs its assigned revision and is in sync.
     fn is_in_place(&self) -> bool {
-        let takes_part = match self.standing {
-            Standing::InSync => true,
+        let takes_part = match self.voting_state {
+            VotingState::InSync => true,
             // A full node or a fenced node only needs to be in sync. If the pod is not running yet, the status may
             // describe the previous pod.
-            Standing::NotVoting => {
+            VotingState::NotVoting => {
                 self.pod.is_some_and(quorum::container_runs)
                     && self.ready().is_some_and(|ready| {
                         ready.status == "True" || matches!(ready.reason.as_str(), "Fenced" | "Jailed")
                     })
             }
-            Standing::Unknown => false,
+            VotingState::Unknown => false,
         };
         takes_part && self.pod_is_current() == Some(true)
     }
@@ -133,8 +133,8 @@ impl Member<'_> {
                 matches!(ready.reason.as_str(), "Hibernating" | "Hibernated" | "PodMissing")
             });
         };
-        let made = pod.metadata.creation_timestamp.as_ref();
-        made.is_some_and(|made| now < later(made.0, START_SECONDS))
+        let created = pod.metadata.creation_timestamp.as_ref();
+        created.is_some_and(|created| now < later(created.0, START_SECONDS))
     }
 
     /// The repair that the node's controller has recorded and needs a permit for.
@@ -164,14 +164,14 @@ impl Member<'_> {
 }
 
 /// Decides the rollout. `names` are the desired validators, and `census` comes from the same observation. Without a
-/// chain (`census` is `None`) no node votes, so all are updated at once. During a `standstill`, nodes are repaired but
+/// chain (`census` is `None`) no node votes, so all are updated at once. During a `suspension`, nodes are repaired but
 /// not updated.
 pub fn decide(
     network: &Network,
     observed: &Observed,
     census: Option<&Census>,
     names: &[String],
-    standstill: Option<&Reason>,
+    suspension: Option<&Reason>,
     wanted: NodeTemplate,
 ) -> Result<Roll, serde_json::Error> {
     let target = revision::of_template(&wanted)?;
@@ -196,7 +196,7 @@ pub fn decide(
     if members.iter().any(|member| member.is_ours && member.assigned == roll.target && member.is_in_place()) {
         roll.good = Some(roll.target.clone());
     }
-    roll.failed = standing_failure(&old, &roll.target, &members);
+    roll.failed = current_failure(&old, &roll.target, &members);
     if let Some(failed) = &mut roll.failed {
         // A rollback is impossible once no node has the previous template.
         failed.rolled_back_to = failed.rolled_back_to.take().filter(|good| known.contains_key(good));
@@ -210,7 +210,7 @@ pub fn decide(
         }
         return Ok(roll);
     }
-    settle_permit(&mut roll, &old, &members, &known, standstill, observed.now);
+    settle_permit(&mut roll, &old, &members, &known, suspension, observed.now);
     if roll.permit.is_none() {
         let deadline = i64::from(network.spec.update_deadline_seconds);
         roll.permit = permit_repair(census, &members, observed.now, deadline);
@@ -224,7 +224,7 @@ pub fn decide(
             let message = "the validators have just started; the rollout begins once they are voting";
             Reason::new("ValidatorsStarting", message)
         });
-        choose(&mut roll, network, observed, census, &members, standstill.or(waits.as_ref()));
+        choose(&mut roll, network, observed, census, &members, suspension.or(waits.as_ref()));
     }
     // A newly granted permit is acted on only once it is in the status.
     let permit = roll.permit.clone().filter(|permit| old.permit.as_ref() == Some(permit));
@@ -258,7 +258,7 @@ fn members<'a>(
             };
             Ok(Member {
                 pod: named(&observed.pods, &name),
-                standing: census.map_or(Standing::NotVoting, |census| census.standing(&name)),
+                voting_state: census.map_or(VotingState::NotVoting, |census| census.voting_state(&name)),
                 name,
                 node,
                 is_ours,
@@ -269,7 +269,7 @@ fn members<'a>(
 }
 
 /// The recorded failure, if it is for the desired revision and the node has not since synced on that revision.
-fn standing_failure(old: &NetworkStatus, target: &str, members: &[Member<'_>]) -> Option<FailedRevision> {
+fn current_failure(old: &NetworkStatus, target: &str, members: &[Member<'_>]) -> Option<FailedRevision> {
     let failed = old.failed_revision.clone().filter(|failed| failed.revision == target)?;
     let is_back =
         |member: &Member<'_>| member.name == failed.node && member.assigned == failed.revision && member.is_in_place();
@@ -282,7 +282,7 @@ fn settle_permit(
     old: &NetworkStatus,
     members: &[Member<'_>],
     known: &BTreeMap<String, NodeTemplate>,
-    standstill: Option<&Reason>,
+    suspension: Option<&Reason>,
     now: Timestamp,
 ) {
     let Some(permit) = old.permit.clone() else { return };
@@ -300,12 +300,12 @@ fn settle_permit(
         // The pod was lost and recreated from the previous template. The new pod needs its own permit.
         return;
     }
-    let is_made = member.assigned == permit.revision && member.pod_is_current() == Some(true);
+    let is_created = member.assigned == permit.revision && member.pod_is_current() == Some(true);
     let is_used = is_another
-        || is_made
+        || is_created
         || member.pod.is_some_and(|pod| pod.metadata.deletion_timestamp.is_some())
         || permit.pod_uid.is_empty();
-    if (now >= permit.expires_at.0 || standstill.is_some()) && !is_used {
+    if (now >= permit.expires_at.0 || suspension.is_some()) && !is_used {
         return;
     }
     if now < permit.deadline_at.0 {
@@ -347,7 +347,7 @@ fn settle_repair(member: &Member<'_>, permit: Permit, now: Timestamp) -> Option<
 /// node.
 fn permit_repair(census: &Census, members: &[Member<'_>], now: Timestamp, deadline: i64) -> Option<Permit> {
     let may = |member: &&Member<'_>, repair: &Repair| match repair.action {
-        RepairAction::Restart => census.may_go(&member.name) == Verdict::Safe,
+        RepairAction::Restart => census.may_stop(&member.name) == Verdict::Safe,
         RepairAction::Resync | RepairAction::NewVolume | RepairAction::NewKeys => {
             // G4: one node at a time, and only if other nodes hold its blocks.
             let height = member.node.status.as_ref().and_then(|status| status.height).unwrap_or(0);
@@ -387,7 +387,7 @@ fn choose(
     observed: &Observed,
     census: &Census,
     members: &[Member<'_>],
-    standstill: Option<&Reason>,
+    suspension: Option<&Reason>,
 ) {
     let now = observed.now;
     // An unproven revision is tested on one node. If that node's permit is lost, it gets another, so that the deadline
@@ -400,13 +400,13 @@ fn choose(
         .filter_map(|member| {
             let wanted = if member.is_ours { wanted_revision(roll, member) } else { member.assigned.clone() };
             // A non-voting node's own controller replaces its pod, without a permit.
-            let outdated = member.pod_is_current() == Some(false) && member.standing != Standing::NotVoting;
+            let outdated = member.pod_is_current() == Some(false) && member.voting_state != VotingState::NotVoting;
             (member.assigned != wanted || outdated || on_trial(member)).then_some((member, wanted))
         })
         .collect();
-    if let Some(standstill) = standstill {
+    if let Some(suspension) = suspension {
         if !candidates.is_empty() {
-            roll.progress = Progress::Waiting(standstill.clone());
+            roll.progress = Progress::Waiting(suspension.clone());
         }
         return;
     }
@@ -414,22 +414,22 @@ fn choose(
         candidates.retain(|(member, _)| on_trial(member));
     }
     // Unhealthy nodes first, otherwise by name.
-    candidates.sort_by_key(|(member, _)| (member.standing, Reverse(member.is_ours)));
+    candidates.sort_by_key(|(member, _)| (member.voting_state, Reverse(member.is_ours)));
     let allowed = network.spec.allow_quorum_loss_for.as_deref();
-    let mut obstacle = None;
+    let mut blocker = None;
     for (member, wanted) in candidates {
         // The canary never blocks a rollback.
         let image = if member.is_ours { &roll.wanted.image } else { &member.node.spec.template.image };
-        let goes_back = member.is_ours && wanted != roll.target;
+        let is_rollback = member.is_ours && wanted != roll.target;
         let objection =
-            if goes_back || member.runs_image(image) { None } else { canary::objection(network, observed, image) };
-        let refusal = objection.or_else(|| match census.may_go(&member.name) {
+            if is_rollback || member.runs_image(image) { None } else { canary::objection(network, observed, image) };
+        let refusal = objection.or_else(|| match census.may_stop(&member.name) {
             verdict if verdict.permits(QuorumLoss::of(allowed, &wanted)) => None,
             Verdict::Safe => None,
             Verdict::NotNow(reason) => Some(Progress::Waiting(reason)),
-            Verdict::Never(Reason { word, message }) => {
+            Verdict::Never(Reason { code, message }) => {
                 let message = format!("{message}; set spec.allowQuorumLossFor to {wanted} to proceed anyway");
-                Some(Progress::Stalled(Reason { word, message }))
+                Some(Progress::Stalled(Reason { code, message }))
             }
         });
         let Some(refusal) = refusal else {
@@ -450,12 +450,12 @@ fn choose(
             return;
         };
         // Report a blocker that needs intervention, or else the first one.
-        if obstacle.is_none() || matches!(refusal, Progress::Stalled(_)) {
-            obstacle = Some(refusal);
+        if blocker.is_none() || matches!(refusal, Progress::Stalled(_)) {
+            blocker = Some(refusal);
         }
     }
-    if let Some(obstacle) = obstacle {
-        roll.progress = obstacle;
+    if let Some(blocker) = blocker {
+        roll.progress = blocker;
     }
 }
 
@@ -495,36 +495,36 @@ fn hold_back(
 
 fn failure_reason(failed: &FailedRevision) -> Reason {
     let FailedRevision { revision, node, message, rolled_back_to } = failed;
-    let (word, what) = match rolled_back_to {
+    let (code, what) = match rolled_back_to {
         Some(good) => ("RolledBack", format!("rolling {node} back to revision {good}; no other node was updated")),
         None => ("RollStopped", "no further nodes are updated".to_owned()),
     };
     let message = format!(
         "{node} did not return to sync with revision {revision} ({message}); {what}; change the spec to continue"
     );
-    Reason::new(word, message)
+    Reason::new(code, message)
 }
 
 /// The Events to emit when the status changes from `old` to `new`.
-pub fn news(old: &NetworkStatus, new: &NetworkStatus) -> Vec<Reason> {
-    let mut news = Vec::new();
+pub fn events(old: &NetworkStatus, new: &NetworkStatus) -> Vec<Reason> {
+    let mut events = Vec::new();
     if let Some(permit) = new.permit.as_ref().filter(|permit| old.permit.as_ref() != Some(permit)) {
-        let message = format!("{} has a permit to restart for {}", permit.node, what_for(permit));
-        news.push(Reason::new("PermitGranted", message));
+        let message = format!("{} has a permit to restart for {}", permit.node, describe_purpose(permit));
+        events.push(Reason::new("PermitGranted", message));
     }
     if let Some(permit) = old.permit.as_ref().filter(|permit| new.permit.as_ref() != Some(permit)) {
         let failed = new.failed_revision.is_some() && old.failed_revision != new.failed_revision;
-        let (node, what) = (&permit.node, what_for(permit));
-        news.push(if failed {
+        let (node, what) = (&permit.node, describe_purpose(permit));
+        events.push(if failed {
             Reason::new("PermitFailed", format!("{node} did not return to sync with {what}"))
         } else {
             Reason::new("PermitReturned", format!("released the permit of {node} for {what}"))
         });
     }
-    news
+    events
 }
 
-fn what_for(permit: &Permit) -> String {
+fn describe_purpose(permit: &Permit) -> String {
     match permit.purpose {
         PermitPurpose::Change => format!("revision {}", permit.revision),
         PermitPurpose::Restart => "a repair".to_owned(),

@@ -43,14 +43,14 @@ impl World {
     fn settle(&mut self, ordinal: usize) {
         let revision = pod::annotation(&self.observed.pods[ordinal].metadata, labels::REVISION).unwrap().to_owned();
         self.report(ordinal, &revision);
-        let word = ReportedStatus::Status(Box::new(NodeStatus {
+        let reported = ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: SigningState::Allowed.into(),
             power: 1,
             total_power: 4,
             ..NodeStatus::default()
         }));
-        self.observed.words.insert(format!("demo-v{ordinal}"), word);
+        self.observed.statuses.insert(format!("demo-v{ordinal}"), reported);
     }
 
     fn report(&mut self, ordinal: usize, revision: &str) {
@@ -60,7 +60,7 @@ impl World {
     }
 
     fn silence(&mut self, ordinal: usize) {
-        self.observed.words.insert(format!("demo-v{ordinal}"), ReportedStatus::Unknown("no answer".to_owned()));
+        self.observed.statuses.insert(format!("demo-v{ordinal}"), ReportedStatus::Unknown("no response".to_owned()));
     }
 
     fn image(&mut self, tag: &str) {
@@ -74,13 +74,13 @@ impl World {
             bizra_proto::ceremony::Genesis::parse(data.values().next().unwrap().as_bytes()).unwrap()
         };
         let nodes: Vec<&BizraNode> = self.observed.nodes.iter().collect();
-        let words = &self.observed.words;
-        let census = Census::take(Some(&genesis), &nodes, &self.observed.pods, words, Freshness::Polled);
+        let statuses = &self.observed.statuses;
+        let census = Census::take(Some(&genesis), &nodes, &self.observed.pods, statuses, Freshness::Polled);
         let template = node_builder::template(&self.network, &default_image());
         let jailings = jailings::known(&self.network, &self.observed);
-        let standstill = jailings::standstill(&self.network, &jailings);
+        let suspension = jailings::suspension(&self.network, &jailings);
         let names = super::super::ceremony::wanted_names(&self.network);
-        let roll = decide(&self.network, &self.observed, Some(&census), &names, standstill.as_ref(), template).unwrap();
+        let roll = decide(&self.network, &self.observed, Some(&census), &names, suspension.as_ref(), template).unwrap();
         self.network.status.get_or_insert_default().jailings = jailings;
         for index in 0..self.observed.nodes.len() {
             let name = self.observed.nodes[index].name_any();
@@ -124,7 +124,7 @@ fn an_update_starts_once_its_permit_is_recorded_and_continues_when_the_node_is_b
     world.image("next");
     let roll = world.decide();
     assert_eq!(roll.permit.as_ref().map(|permit| permit.node.as_str()), Some("demo-v0"));
-    assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"], "granted is not yet acted on");
+    assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"], "a new permit is not acted on yet");
     world.decide();
     assert_eq!(world.tags(), ["next", "dev", "dev", "dev"]);
     world.restart(0, "pod-0b");
@@ -144,7 +144,7 @@ fn validators_get_an_image_only_after_the_canary_and_other_changes_proceed() {
     world.image("next");
     for _ in 0..3 {
         let roll = world.decide();
-        assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.word == "CanaryMissing"), "{roll:?}");
+        assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.code == "CanaryMissing"), "{roll:?}");
         assert_eq!((roll.permit, world.tags()), (None, vec!["dev".to_owned(); 4]));
     }
     // Other changes do not need the canary.
@@ -160,7 +160,7 @@ fn no_node_is_updated_while_another_is_out_of_sync() {
     world.silence(2);
     world.silence(3);
     let roll = world.decide();
-    assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.word == "WaitingForQuorum"), "{roll:?}");
+    assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.code == "WaitingForQuorum"), "{roll:?}");
     assert_eq!((roll.permit, world.tags()), (None, vec!["dev".to_owned(); 4]));
     // The out-of-sync node itself may be updated, because the others hold the quorum.
     world.settle(2);
@@ -182,7 +182,7 @@ fn a_revision_that_never_synced_is_rolled_back_and_reaches_no_second_node() {
     let roll = world.decide();
     let failed = roll.failed.clone().unwrap();
     assert_eq!((failed.node.as_str(), &failed.rolled_back_to), ("demo-v0", &good));
-    assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.word == "RolledBack"));
+    assert!(matches!(roll.progress, Progress::Stalled(ref reason) if reason.code == "RolledBack"));
     world.decide();
     assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
     world.restart(0, "pod-0c");
@@ -277,12 +277,12 @@ fn the_previous_pods_readiness_does_not_count_for_the_new_pod() {
 #[test]
 fn quorum_loss_is_allowed_only_for_the_named_revision() {
     let mut world = World::new();
-    // Without the first, no quorum ever remains; without another one it does.
+    // No quorum remains without the first node. A quorum remains without any other.
     for ordinal in 0..4 {
-        let Some(ReportedStatus::Status(said)) = world.observed.words.get_mut(&format!("demo-v{ordinal}")) else {
+        let Some(ReportedStatus::Status(polled)) = world.observed.statuses.get_mut(&format!("demo-v{ordinal}")) else {
             panic!()
         };
-        (said.power, said.total_power) = (if ordinal == 0 { 2 } else { 1 }, 5);
+        (polled.power, polled.total_power) = (if ordinal == 0 { 2 } else { 1 }, 5);
     }
     world.image("next");
     world.network.spec.allow_quorum_loss_for = Some("another".to_owned());
@@ -324,12 +324,12 @@ fn a_hibernated_network_keeps_its_templates_and_gives_no_permit() {
     let mut world = World::new();
     world.network.spec.activity = Activity::Hibernated;
     world.observed.pods.clear();
-    world.observed.words.clear();
+    world.observed.statuses.clear();
     world.image("next");
     for _ in 0..2 {
         let roll = world.decide();
         assert_eq!((roll.permit, roll.failed), (None, None));
-        assert!(matches!(roll.progress, Progress::Waiting(reason) if reason.word == "Hibernated"));
+        assert!(matches!(roll.progress, Progress::Waiting(reason) if reason.code == "Hibernated"));
         world.later(PERMIT_SECONDS + 1_000);
     }
     assert_eq!(world.tags(), ["dev", "dev", "dev", "dev"]);
@@ -338,9 +338,9 @@ fn a_hibernated_network_keeps_its_templates_and_gives_no_permit() {
 #[test]
 fn after_hibernation_the_rollout_waits_until_the_validators_vote() {
     let mut world = World::new();
-    let (pods, words) = (std::mem::take(&mut world.observed.pods), std::mem::take(&mut world.observed.words));
+    let (pods, statuses) = (std::mem::take(&mut world.observed.pods), std::mem::take(&mut world.observed.statuses));
     for node in &mut world.observed.nodes {
-        let told = Condition {
+        let hibernated = Condition {
             last_transition_time: Time(now()),
             message: String::new(),
             observed_generation: None,
@@ -348,11 +348,11 @@ fn after_hibernation_the_rollout_waits_until_the_validators_vote() {
             status: "False".to_owned(),
             type_: condition::READY.to_owned(),
         };
-        node.status.as_mut().unwrap().conditions = vec![told];
+        node.status.as_mut().unwrap().conditions = vec![hibernated];
     }
     world.image("next");
     let waits =
-        |roll: &Roll| matches!(&roll.progress, Progress::Waiting(reason) if reason.word == "ValidatorsStarting");
+        |roll: &Roll| matches!(&roll.progress, Progress::Waiting(reason) if reason.code == "ValidatorsStarting");
     let roll = world.decide();
     assert!(waits(&roll) && roll.permit.is_none(), "{roll:?}");
     // The pods are recreated one at a time, and none is running yet.
@@ -373,10 +373,10 @@ fn after_hibernation_the_rollout_waits_until_the_validators_vote() {
 
     let mut world = World::new();
     world.image("next");
-    world.observed.words.clear();
+    world.observed.statuses.clear();
     world.observed.pods = starting;
     world.decide();
-    (world.observed.pods, world.observed.words) = (pods, words);
+    (world.observed.pods, world.observed.statuses) = (pods, statuses);
     let roll = world.decide();
     assert_eq!(roll.permit.as_ref().map(|permit| permit.node.as_str()), Some("demo-v0"));
     world.decide();
@@ -399,9 +399,9 @@ fn await_repair(world: &mut World, ordinal: usize, action: &str) {
 }
 
 fn heights(world: &mut World, height: u64) {
-    for word in world.observed.words.values_mut() {
-        if let ReportedStatus::Status(said) = word {
-            said.finalized_height = height;
+    for reported in world.observed.statuses.values_mut() {
+        if let ReportedStatus::Status(polled) = reported {
+            polled.finalized_height = height;
         }
     }
 }
@@ -453,8 +453,8 @@ fn keys_are_replaced_one_node_at_a_time_and_only_while_the_others_have_a_quorum(
         world.settle(3);
         heights(&mut world, 7);
         let permit = world.decide().permit.unwrap();
-        let told = (permit.node.as_str(), permit.purpose, permit.pod_uid.as_str());
-        assert_eq!(told, ("demo-v1", PermitPurpose::NewKeys, "pod-1"), "{action}");
+        let actual = (permit.node.as_str(), permit.purpose, permit.pod_uid.as_str());
+        assert_eq!(actual, ("demo-v1", PermitPurpose::NewKeys, "pod-1"), "{action}");
     }
 }
 
@@ -496,8 +496,8 @@ fn a_fenced_node_that_is_changed_is_back_when_it_is_in_sync_and_fenced_again() {
     let mut world = World::new();
     world.observed.nodes[3].spec.signing = crate::api::Signing::Fenced;
     let fence = |world: &mut World, reason: &str| {
-        let Some(ReportedStatus::Status(said)) = world.observed.words.get_mut("demo-v3") else { panic!() };
-        said.set_signing_state(SigningState::Fenced);
+        let Some(ReportedStatus::Status(polled)) = world.observed.statuses.get_mut("demo-v3") else { panic!() };
+        polled.set_signing_state(SigningState::Fenced);
         let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "", "lastTransitionTime": now().to_string()});
         world.observed.nodes[3].status.as_mut().unwrap().conditions = vec![serde_json::from_value(ready).unwrap()];
     };
@@ -512,7 +512,7 @@ fn a_fenced_node_that_is_changed_is_back_when_it_is_in_sync_and_fenced_again() {
     fence(&mut world, "Fenced");
     let roll = world.decide();
     assert_eq!((roll.permit, roll.failed), (None, None), "no other node may be evicted while one of four is fenced");
-    assert!(matches!(roll.progress, Progress::Waiting(reason) if reason.word == "WaitingForQuorum"));
+    assert!(matches!(roll.progress, Progress::Waiting(reason) if reason.code == "WaitingForQuorum"));
 }
 
 #[test]
@@ -528,7 +528,7 @@ fn a_permit_for_a_node_without_a_pod_does_not_cover_a_pod_created_from_the_previ
     world.settle(1);
     world.report(1, "next");
     let next = world.decide().permit.unwrap();
-    assert_ne!(next.pod_uid, "", "each names the pod that may go, {next:?}");
+    assert_ne!(next.pod_uid, "", "the permit names the pod that may be evicted: {next:?}");
     assert_ne!(next, permit);
 }
 
@@ -565,8 +565,8 @@ fn after_a_jailing_no_node_is_updated_until_it_is_acknowledged() {
     assert!(world.decide().permit.is_some());
     let id = jail(&mut world, 3);
     let roll = world.decide();
-    assert_eq!(roll.permit, None, "a permit that was not used is taken back");
-    assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.word == "JailedValidator"), "{roll:?}");
+    assert_eq!(roll.permit, None, "an unused permit is revoked");
+    assert!(matches!(roll.progress, Progress::Waiting(ref reason) if reason.code == "JailedValidator"), "{roll:?}");
     world.later(3_600);
     world.observed.validators.clear();
     assert_eq!(world.decide().permit, None, "its Validator is gone, but the jailing is unacknowledged");
@@ -598,7 +598,12 @@ fn an_update_in_progress_completes_after_a_jailing_and_no_other_starts() {
 
 /// Adds a user-created fifth node with an outdated pod. Returns whether it is a bystander, and whether the decision is
 /// the same with and without its pod.
-fn with_and_without_its_pod(said: &ReportedStatus, power: Option<&str>, runs: bool, is_repaired: bool) -> (bool, bool) {
+fn with_and_without_its_pod(
+    polled: &ReportedStatus,
+    power: Option<&str>,
+    runs: bool,
+    is_repaired: bool,
+) -> (bool, bool) {
     let decided = |reads_pod: bool| {
         let mut world = World::new();
         let mut fifth = node(4);
@@ -617,12 +622,12 @@ fn with_and_without_its_pod(said: &ReportedStatus, power: Option<&str>, runs: bo
             pod.status.clone_from(&world.observed.pods[0].status);
         }
         let seen = quorum::PodSummary::of(&pod);
-        let is_bystander = quorum::is_bystander(&fifth, &seen, said);
+        let is_bystander = quorum::is_bystander(&fifth, &seen, polled);
         if reads_pod {
             world.observed.pods.push(pod);
         }
         world.observed.nodes.push(fifth);
-        world.observed.words.insert("demo-v4".to_owned(), said.clone());
+        world.observed.statuses.insert("demo-v4".to_owned(), polled.clone());
         world.image("v2");
         let roll = world.decide();
         (is_bystander, format!("{:?} {:?} {:?} {:?}", roll.permit, roll.failed, roll.good, roll.progress))
@@ -633,7 +638,7 @@ fn with_and_without_its_pod(said: &ReportedStatus, power: Option<&str>, runs: bo
 
 #[test]
 fn reading_a_bystanders_pod_does_not_affect_the_decision() {
-    let says = |signing_state: SigningState, power, total_power| {
+    let reporting = |signing_state: SigningState, power, total_power| {
         ReportedStatus::Status(Box::new(NodeStatus {
             sync_state: SyncState::InSync.into(),
             signing_state: signing_state.into(),
@@ -642,23 +647,23 @@ fn reading_a_bystanders_pod_does_not_affect_the_decision() {
             ..NodeStatus::default()
         }))
     };
-    let words = [
+    let statuses = [
         ReportedStatus::Unasked,
-        ReportedStatus::Unknown("no answer".to_owned()),
-        says(SigningState::NotAValidator, 0, 4),
-        says(SigningState::NotAValidator, 0, 0),
-        says(SigningState::Refused, 0, 4),
-        says(SigningState::Allowed, 1, 5),
+        ReportedStatus::Unknown("no response".to_owned()),
+        reporting(SigningState::NotAValidator, 0, 4),
+        reporting(SigningState::NotAValidator, 0, 0),
+        reporting(SigningState::Refused, 0, 4),
+        reporting(SigningState::Allowed, 1, 5),
     ];
     let (mut bystanders, mut others_that_count) = (0, 0);
-    for said in &words {
+    for polled in &statuses {
         for power in [None, Some("0"), Some("1")] {
             for runs in [false, true] {
                 for is_repaired in [false, true] {
-                    let (is_bystander, is_same) = with_and_without_its_pod(said, power, runs, is_repaired);
+                    let (is_bystander, is_same) = with_and_without_its_pod(polled, power, runs, is_repaired);
                     bystanders += usize::from(is_bystander);
                     others_that_count += usize::from(!is_bystander && !is_same);
-                    assert!(!is_bystander || is_same, "{said:?} {power:?}, runs: {runs}, repaired: {is_repaired}");
+                    assert!(!is_bystander || is_same, "{polled:?} {power:?}, runs: {runs}, repaired: {is_repaired}");
                 }
             }
         }

@@ -6,7 +6,7 @@ use super::plan::Step;
 use crate::{
     api::NodePool,
     controllers::Context,
-    runtime::{Announcement, WriteError, WriteOutcome},
+    runtime::{NewEvent, WriteError, WriteOutcome},
 };
 
 /// Executes the steps in order, and stops at the first write that loses a race.
@@ -15,7 +15,7 @@ pub(super) async fn act(context: &Context, pool: &NodePool, steps: &[Step]) -> R
         match context.write(&step.write).await? {
             WriteOutcome::Written => {
                 if let Some(event) = step.event.clone() {
-                    context.recorder.announce(pool.object_ref(&()), Announcement::from(event));
+                    context.recorder.emit(pool.object_ref(&()), NewEvent::from(event));
                 }
             }
             WriteOutcome::Superseded | WriteOutcome::Refused(_) => break,

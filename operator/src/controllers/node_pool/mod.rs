@@ -37,8 +37,8 @@ pub async fn reconcile(pool: Arc<NodePool>, context: Arc<Context>) -> Result<Act
         return Ok(Action::await_change());
     }
     if planted::is(Bug::StatusFirst) {
-        let told = pool.status.as_ref().map(|status| status.observed_generation);
-        if told == pool.metadata.generation {
+        let observed_generation = pool.status.as_ref().map(|status| status.observed_generation);
+        if observed_generation == pool.metadata.generation {
             plan.steps.clear();
         } else {
             report::report(&context, &pool, &observed, &plan, Ok(&())).await?;

@@ -32,7 +32,7 @@ pub struct Observed {
     /// Its disruption budget.
     pub budget: Option<PodDisruptionBudget>,
     /// The latest statuses of the nodes in these pods, by node name.
-    pub words: BTreeMap<String, ReportedStatus>,
+    pub statuses: BTreeMap<String, ReportedStatus>,
 }
 
 /// Rereads the pool. Returns `None` if it was deleted or recreated.
@@ -50,7 +50,7 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
     let nodes: Vec<BizraNode> = reading::of_network(context, source, &namespace, of, "the BizraNodes").await?;
     let mut pods: Vec<Pod> = reading::of_network(context, source, &namespace, of, "the pods").await?;
     pods.retain(|pod| pod::label(&pod.metadata, labels::POOL) == Some(&name));
-    let words = pods
+    let statuses = pods
         .iter()
         .map(|pod| {
             let key = (namespace.clone(), pod.name_any());
@@ -58,7 +58,7 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
         })
         .collect();
     let budget = reading::one(context, source, &namespace, &names::pool_budget(&name), "the disruption budget").await?;
-    let mut observed = Observed { now: Timestamp::now(), network, nodes, pods, budget, words };
+    let mut observed = Observed { now: Timestamp::now(), network, nodes, pods, budget, statuses };
     let wanted = roster::names(pool, &observed);
     let matters = |node: &BizraNode, network: Option<&Network>| {
         let is_of_network = || network.is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);

@@ -107,9 +107,9 @@ impl Member<'_> {
     }
 
     /// Why the node is not in sync, in a form that does not change on every reconcile.
-    fn trouble(&self) -> String {
-        let told = self.node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        match find(told, condition::READY) {
+    fn not_ready_reason(&self) -> String {
+        let conditions = self.node.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        match find(conditions, condition::READY) {
             Some(ready) if ready.status == "True" => "update in progress".to_owned(),
             Some(ready) => ready.reason.clone(),
             None => "no status reported yet".to_owned(),
@@ -119,14 +119,14 @@ impl Member<'_> {
     /// How long the node has been out of sync on its assigned revision. This counts from when its controller observed
     /// that revision, because conditions for an earlier template can be arbitrarily old.
     fn late_for(&self, now: Timestamp) -> SignedDuration {
-        let told = self.node.status.as_ref().filter(|status| !status.conditions.is_empty());
-        let since = match told {
-            None => self.node.metadata.creation_timestamp.as_ref().map(|made| made.0),
+        let reported = self.node.status.as_ref().filter(|status| !status.conditions.is_empty());
+        let since = match reported {
+            None => self.node.metadata.creation_timestamp.as_ref().map(|created| created.0),
             Some(status) if Some(status.observed_generation) != self.node.metadata.generation => None,
             Some(status) => {
                 let types = [condition::READY, condition::UP_TO_DATE];
-                let turned = types.into_iter().filter_map(|type_| find(&status.conditions, type_));
-                turned.map(|condition| condition.last_transition_time.0).max()
+                let transitions = types.into_iter().filter_map(|type_| find(&status.conditions, type_));
+                transitions.map(|condition| condition.last_transition_time.0).max()
             }
         };
         since.map_or(SignedDuration::ZERO, |since| now.duration_since(since))
@@ -143,12 +143,12 @@ struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     /// Only the first reason is reported.
-    fn stall(&mut self, word: &str, message: String) {
-        self.plan.stalled.get_or_insert_with(|| Reason::new(word, message));
+    fn stall(&mut self, code: &str, message: String) {
+        self.plan.stalled.get_or_insert_with(|| Reason::new(code, message));
     }
 
-    fn wait(&mut self, word: &str, message: String) {
-        self.plan.waiting.get_or_insert_with(|| Reason::new(word, message));
+    fn wait(&mut self, code: &str, message: String) {
+        self.plan.waiting.get_or_insert_with(|| Reason::new(code, message));
     }
 
     fn run(&mut self, default_image: &ImageSpec) -> Result<(), ReconcileError> {
@@ -177,11 +177,11 @@ impl<'a> Planner<'a> {
         let target = revision::of_template(&wanted)?;
         self.plan.revision = Some(target.clone());
         let members = self.members()?;
-        let turns = self.turns(network, &members, &target);
+        let to_update = self.nodes_to_update(network, &members, &target);
         let names = roster::names(self.pool, self.observed);
         for name in &names {
             let held_back = members.iter().find(|member| {
-                member.name == *name && member.assigned != target && !turns.contains(member.name.as_str())
+                member.name == *name && member.assigned != target && !to_update.contains(member.name.as_str())
             });
             let template = held_back.map_or_else(|| wanted.clone(), |member| held_back_template(member.node, &wanted));
             self.node(name, template, &default_image)?;
@@ -199,7 +199,7 @@ impl<'a> Planner<'a> {
         let full_nodes = names.iter().filter(|name| !votes(name)).count();
         let desired = budget::of_pool(self.pool, &self.name, &self.namespace, full_nodes);
         let live = self.observed.budget.as_ref();
-        if self.may_have(live.map(|live| &live.metadata), "PodDisruptionBudget", &desired.name_any())
+        if self.may_own(live.map(|live| &live.metadata), "PodDisruptionBudget", &desired.name_any())
             && let Some(write) = needs_apply(live, &desired)?
         {
             self.plan.steps.push(Step { write, event: None });
@@ -208,7 +208,7 @@ impl<'a> Planner<'a> {
     }
 
     /// True if the name is free or belongs to one of the pool's objects.
-    fn may_have(&mut self, metadata: Option<&ObjectMeta>, kind: &str, name: &str) -> bool {
+    fn may_own(&mut self, metadata: Option<&ObjectMeta>, kind: &str, name: &str) -> bool {
         match metadata.map(|metadata| ownership(metadata, self.pool)) {
             None | Some(Ownership::Ours) => true,
             Some(Ownership::Former) => {
@@ -265,8 +265,8 @@ impl<'a> Planner<'a> {
         let validators =
             self.observed.nodes.iter().filter(|node| ownership(&node.metadata, network) == Ownership::Ours);
         let images: Vec<&ImageSpec> = validators.map(|node| &node.spec.template.image).collect();
-        let is_there = images.iter().any(|image| image_reference(image) == image_reference(&wanted));
-        images.first().filter(|_| !is_there).map_or(wanted, |image| (*image).clone())
+        let is_deployed = images.iter().any(|image| image_reference(image) == image_reference(&wanted));
+        images.first().filter(|_| !is_deployed).map_or(wanted, |image| (*image).clone())
     }
 
     fn members(&self) -> Result<Vec<Member<'a>>, serde_json::Error> {
@@ -287,17 +287,17 @@ impl<'a> Planner<'a> {
     }
 
     /// Names of the nodes that get the new template now.
-    fn turns<'m>(&mut self, network: &Network, members: &'m [Member<'_>], target: &str) -> BTreeSet<&'m str> {
-        let mut turns = BTreeSet::new();
+    fn nodes_to_update<'m>(&mut self, network: &Network, members: &'m [Member<'_>], target: &str) -> BTreeSet<&'m str> {
+        let mut to_update = BTreeSet::new();
         let (current, mut outdated): (Vec<&Member<'_>>, Vec<&Member<'_>>) =
             members.iter().partition(|member| member.assigned == target);
         if outdated.is_empty() {
-            return turns;
+            return to_update;
         }
         if self.plan.hibernated.is_some() {
             // No node is running that could test the new template.
             self.wait("Hibernated", format!("revision {target} will be rolled out when the network resumes"));
-            return turns;
+            return to_update;
         }
         let late: Vec<&Member<'_>> = current.into_iter().filter(|member| !member.is_in_place()).collect();
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
@@ -305,13 +305,13 @@ impl<'a> Planner<'a> {
             let message = format!(
                 "{} did not sync with revision {target} ({}); no further nodes are updated; repair the node, or change the spec",
                 overdue.name,
-                overdue.trouble()
+                overdue.not_ready_reason()
             );
             self.stall("RollStopped", message);
-            return turns;
+            return to_update;
         }
         let bound = usize::try_from(self.pool.spec.max_unavailable).unwrap_or(1).max(1);
-        let mut away = members.iter().filter(|member| !member.is_in_place()).count();
+        let mut unavailable = members.iter().filter(|member| !member.is_in_place()).count();
         let mut on_trial = late.len();
         // Unhealthy nodes first, then the highest ordinal.
         outdated.sort_by_key(|member| (member.is_in_place(), Reverse(member.ordinal)));
@@ -319,28 +319,28 @@ impl<'a> Planner<'a> {
             match (member.is_in_place(), member.runs()) {
                 (false, false) => {}
                 (false, true) if on_trial < bound => on_trial += 1,
-                (true, _) if away < bound && on_trial < bound => {
-                    away += 1;
+                (true, _) if unavailable < bound && on_trial < bound => {
+                    unavailable += 1;
                     on_trial += 1;
                 }
                 _ => continue,
             }
-            turns.insert(member.name.as_str());
+            to_update.insert(member.name.as_str());
         }
         let message = if let Some(member) = late.first() {
-            format!("waiting for {} to be in sync with revision {target}: {}", member.name, member.trouble())
+            format!("waiting for {} to be in sync with revision {target}: {}", member.name, member.not_ready_reason())
         } else {
-            let names = turns.iter().copied().collect::<Vec<_>>().join(", ");
+            let names = to_update.iter().copied().collect::<Vec<_>>().join(", ");
             format!("updating to revision {target}: {names}")
         };
         self.wait("RollingUpdate", message);
-        turns
+        to_update
     }
 
     /// Creates or updates the node with this name.
     fn node(&mut self, name: &str, template: NodeTemplate, default_image: &ImageSpec) -> Result<(), ReconcileError> {
         let live = named(&self.observed.nodes, name);
-        if !self.may_have(live.map(|live| &live.metadata), "BizraNode", name) {
+        if !self.may_own(live.map(|live| &live.metadata), "BizraNode", name) {
             return Ok(());
         }
         if live.is_some_and(|live| live.metadata.deletion_timestamp.is_some()) {

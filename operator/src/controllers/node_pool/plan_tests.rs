@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     api::NetworkReference,
-    controllers::fixtures::{come_in_sync, default_image, deleting, node, pool, pool_observed, written},
+    controllers::fixtures::{default_image, deleting, mark_in_sync, node, pool, pool_observed, written},
     probe::ReportedStatus,
 };
 
@@ -21,7 +21,7 @@ fn targets(plan: &Plan) -> Vec<String> {
 }
 
 /// Applies the first `count` steps to the simulated API server state.
-fn carry_out(observed: &mut Observed, plan: &Plan, count: usize) {
+fn apply_steps(observed: &mut Observed, plan: &Plan, count: usize) {
     for step in plan.steps.iter().take(count) {
         match &step.write {
             Write::Apply(_) => {
@@ -63,13 +63,13 @@ fn stop(observed: &mut Observed, name: &str) {
     }
 }
 
-fn word(reason: Option<&Reason>) -> &str {
-    reason.map_or("", |reason| reason.word.as_str())
+fn code_of(reason: Option<&Reason>) -> &str {
+    reason.map_or("", |reason| reason.code.as_str())
 }
 
-fn said(power: u64) -> ReportedStatus {
-    let said = bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
-    ReportedStatus::Status(Box::new(said))
+fn reported_power(power: u64) -> ReportedStatus {
+    let status = bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
+    ReportedStatus::Status(Box::new(status))
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_new_pool_gets_its_nodes_and_after_a_crash_at_any_point_exactly_the_rest() {
     assert_eq!(targets(&first), all);
     for done in 0..=3 {
         let mut observed = pool_observed(&pool, 0..0);
-        carry_out(&mut observed, &first, done);
+        apply_steps(&mut observed, &first, done);
         assert_eq!(targets(&plan_of(&pool, &observed)), all[done..], "after {done} writes");
     }
     assert_eq!(plan_of(&pool, &pool_observed(&pool, 0..3)).waiting, None);
@@ -107,22 +107,26 @@ fn a_node_that_may_vote_is_not_removed() {
     };
     let mut validator = with_power(Some("1"));
     let plan = plan_of(&pool, &validator);
-    assert_eq!((targets(&plan), word(plan.stalled.as_ref())), (vec![], "NodeVotes"), "and none below it");
+    assert_eq!(
+        (targets(&plan), code_of(plan.stalled.as_ref())),
+        (vec![], "NodeVotes"),
+        "no lower ordinal is removed either"
+    );
     // A validator that is temporarily down is still a validator.
     stop(&mut validator, "readers-2");
-    assert_eq!(word(plan_of(&pool, &validator).stalled.as_ref()), "NodeVotes");
+    assert_eq!(code_of(plan_of(&pool, &validator).stalled.as_ref()), "NodeVotes");
     // It has left the set since.
     let mut former = with_power(Some("1"));
-    former.words.insert("readers-2".to_owned(), said(0));
+    former.statuses.insert("readers-2".to_owned(), reported_power(0));
     assert_eq!(plan_of(&pool, &former).steps.len(), 2);
-    // It has become one since.
+    // It has become a validator since.
     let mut newly = with_power(Some("0"));
-    newly.words.insert("readers-2".to_owned(), said(1));
-    assert_eq!(word(plan_of(&pool, &newly).stalled.as_ref()), "NodeVotes");
+    newly.statuses.insert("readers-2".to_owned(), reported_power(1));
+    assert_eq!(code_of(plan_of(&pool, &newly).stalled.as_ref()), "NodeVotes");
 
     let mut silent = with_power(None);
     let plan = plan_of(&pool, &silent);
-    assert_eq!((targets(&plan), word(plan.waiting.as_ref())), (vec![], "MayBeVoting"));
+    assert_eq!((targets(&plan), code_of(plan.waiting.as_ref())), (vec![], "MayBeVoting"));
     // A node that never ran has no voting power.
     stop(&mut silent, "readers-2");
     assert_eq!(plan_of(&pool, &silent).steps.len(), 2);
@@ -140,8 +144,8 @@ fn a_change_takes_no_more_nodes_out_of_sync_than_the_pool_allows() {
                 break;
             }
             taken += 1;
-            assert_eq!(word(plan.waiting.as_ref()), "RollingUpdate");
-            carry_out(&mut observed, &plan, usize::MAX);
+            assert_eq!(code_of(plan.waiting.as_ref()), "RollingUpdate");
+            apply_steps(&mut observed, &plan, usize::MAX);
             let out = out_of_sync(&observed);
             assert!(out.len() <= usize::try_from(bound).unwrap(), "{out:?}");
             if taken == 1 && bound == 1 {
@@ -149,7 +153,7 @@ fn a_change_takes_no_more_nodes_out_of_sync_than_the_pool_allows() {
             }
             assert_eq!(targets(&plan_of(&pool, &observed)), Vec::<String>::new(), "while {out:?} are out");
             for name in &out {
-                come_in_sync(&mut observed, name);
+                mark_in_sync(&mut observed, name);
             }
         }
         assert_eq!(taken, rounds, "at most {bound}");
@@ -173,19 +177,19 @@ fn a_revision_that_does_not_work_reaches_one_node_and_a_corrected_one_replaces_i
     let mut observed = pool_observed(&pool(&json!({"replicas": 3})), 0..3);
     let broken = pool(&json!({"replicas": 3, "image": {"tag": "broken"}}));
     let plan = plan_of(&broken, &observed);
-    carry_out(&mut observed, &plan, usize::MAX);
+    apply_steps(&mut observed, &plan, usize::MAX);
     observed.now = crate::controllers::fixtures::now() + SignedDuration::from_secs(100_000);
     let plan = plan_of(&broken, &observed);
     assert_eq!(
         (targets(&plan), plan.stalled),
         (vec![], None),
-        "its controller has not looked yet: it was fine for long"
+        "the deadline does not start until the node's controller observes the revision"
     );
     stop(&mut observed, "readers-2");
     for (seconds, stalled) in [(299, ""), (301, "RollStopped"), (100_000, "RollStopped")] {
         observed.now = crate::controllers::fixtures::now() + SignedDuration::from_secs(seconds);
         let plan = plan_of(&broken, &observed);
-        assert_eq!((targets(&plan), word(plan.stalled.as_ref())), (vec![], stalled), "after {seconds} s");
+        assert_eq!((targets(&plan), code_of(plan.stalled.as_ref())), (vec![], stalled), "after {seconds} s");
     }
     let stopped = plan_of(&broken, &observed).stalled.unwrap();
     assert!(stopped.message.contains("readers-2") && stopped.message.contains("ErrImagePull"), "{}", stopped.message);
@@ -217,7 +221,7 @@ fn a_volume_grows_without_waiting_for_a_turn() {
     let mut observed = pool_observed(&pool(&json!({"replicas": 3})), 0..3);
     let pool = pool(&json!({"replicas": 3, "image": {"tag": "next"}, "storage": {"size": "20Gi"}}));
     let plan = plan_of(&pool, &observed);
-    carry_out(&mut observed, &plan, usize::MAX);
+    apply_steps(&mut observed, &plan, usize::MAX);
     let given: Vec<(String, String)> = (0..3)
         .map(|ordinal| node_of(&mut observed, &format!("readers-{ordinal}")).spec.template.clone())
         .map(|template| (template.image.tag.unwrap(), template.storage.size))
@@ -227,7 +231,7 @@ fn a_volume_grows_without_waiting_for_a_turn() {
 }
 
 #[test]
-fn a_changed_image_comes_to_the_canary_at_once_and_to_other_pools_after_a_validator_has_it() {
+fn a_new_image_reaches_the_canary_first_and_other_pools_after_a_validator() {
     let readers = pool(&json!({"replicas": 1}));
     let mut observed = pool_observed(&readers, 0..0);
     observed.nodes.push(node(0));
@@ -235,8 +239,8 @@ fn a_changed_image_comes_to_the_canary_at_once_and_to_other_pools_after_a_valida
     network.spec.template.image = node_builder::parse_image("localhost/bizra:7");
     network.spec.canary = serde_json::from_value(json!({"pool": readers.name_any()})).unwrap();
     let tag = |observed: &Observed| {
-        let made: BizraNode = written(&plan_of(&readers, observed).steps[0].write);
-        made.spec.template.image.tag.unwrap()
+        let created: BizraNode = written(&plan_of(&readers, observed).steps[0].write);
+        created.spec.template.image.tag.unwrap()
     };
     assert_eq!(tag(&observed), "7");
     observed.network.as_mut().unwrap().spec.canary.as_mut().unwrap().pool = "others".to_owned();
@@ -250,8 +254,8 @@ fn an_unset_image_is_inherited_from_the_network_and_survives_an_operator_upgrade
     let pool = pool(&json!({"replicas": 1}));
     let mut observed = pool_observed(&pool, 0..0);
     observed.network.as_mut().unwrap().spec.template.image = node_builder::parse_image("localhost/bizra:7");
-    let made: BizraNode = written(&plan_of(&pool, &observed).steps[0].write);
-    assert_eq!(image_reference(&made.spec.template.image), "localhost/bizra:7");
+    let created: BizraNode = written(&plan_of(&pool, &observed).steps[0].write);
+    assert_eq!(image_reference(&created.spec.template.image), "localhost/bizra:7");
 
     let newer = node_builder::parse_image("localhost/bizra:newer");
     let observed = pool_observed(&pool, 0..1);
@@ -259,8 +263,8 @@ fn an_unset_image_is_inherited_from_the_network_and_survives_an_operator_upgrade
     // The Network's validators were made by an earlier operator, and the pool is new.
     let mut observed = pool_observed(&pool, 0..0);
     observed.nodes.push(node(0));
-    let made: BizraNode = written(&plan(&pool, &observed, &newer).unwrap().steps[0].write);
-    assert_eq!(image_reference(&made.spec.template.image), "localhost/bizra:dev");
+    let created: BizraNode = written(&plan(&pool, &observed, &newer).unwrap().steps[0].write);
+    assert_eq!(image_reference(&created.spec.template.image), "localhost/bizra:dev");
 }
 
 #[test]
@@ -273,7 +277,7 @@ fn a_name_conflict_stalls_the_pool_but_blocks_no_other_step() {
     taken.spec.network_ref = NetworkReference { name: "other".to_owned() };
     observed.nodes.push(taken);
     let plan = plan_of(&pool, &observed);
-    assert_eq!(word(plan.stalled.as_ref()), "NameTaken");
+    assert_eq!(code_of(plan.stalled.as_ref()), "NameTaken");
     assert_eq!(targets(&plan), ["apply readers-0", "apply readers-2"]);
 }
 
@@ -294,15 +298,15 @@ fn nothing_is_done_for_a_pool_that_is_deleted_paused_or_without_a_network() {
     assert_eq!(plan_of(&deleting(wanted(json!({"replicas": 3}))), &observed), Plan::default());
 
     let paused = plan_of(&wanted(json!({"replicas": 3, "reconciliation": "Paused"})), &observed);
-    assert_eq!((targets(&paused), word(paused.paused.as_ref())), (vec![], "Paused"));
+    assert_eq!((targets(&paused), code_of(paused.paused.as_ref())), (vec![], "Paused"));
     // Two nodes and the disruption budget.
     assert!(paused.paused.unwrap().message.ends_with("pending changes: 3"));
 
     let missing = plan_of(&wanted(json!({"replicas": 3})), &Observed { network: None, ..observed.clone() });
-    assert_eq!((targets(&missing), word(missing.stalled.as_ref())), (vec![], "NetworkMissing"));
-    let ending = Observed { network: observed.network.clone().map(deleting), ..observed };
-    let ending = plan_of(&wanted(json!({"replicas": 3})), &ending);
-    assert_eq!((targets(&ending), word(ending.waiting.as_ref())), (vec![], "NetworkTerminating"));
+    assert_eq!((targets(&missing), code_of(missing.stalled.as_ref())), (vec![], "NetworkMissing"));
+    let terminating = Observed { network: observed.network.clone().map(deleting), ..observed };
+    let terminating = plan_of(&wanted(json!({"replicas": 3})), &terminating);
+    assert_eq!((targets(&terminating), code_of(terminating.waiting.as_ref())), (vec![], "NetworkTerminating"));
 }
 
 #[test]
@@ -313,7 +317,7 @@ fn while_the_network_hibernates_no_other_template_is_given() {
         stop(&mut observed, &format!("readers-{ordinal}"));
     }
     let plan = plan_of(&pool(&json!({"replicas": 2, "image": {"tag": "next"}})), &observed);
-    assert_eq!((targets(&plan), word(plan.hibernated.as_ref())), (vec![], "Hibernated"));
+    assert_eq!((targets(&plan), code_of(plan.hibernated.as_ref())), (vec![], "Hibernated"));
     assert!(plan.waiting.unwrap().message.contains("when the network resumes"));
 }
 
@@ -322,12 +326,12 @@ fn a_node_without_a_status_is_overdue_from_its_creation() {
     let wanted = pool(&json!({"replicas": 2, "image": {"tag": "next"}}));
     let mut observed = pool_observed(&pool(&json!({"replicas": 2})), 0..2);
     let plan = plan_of(&wanted, &observed);
-    carry_out(&mut observed, &plan, usize::MAX);
+    apply_steps(&mut observed, &plan, usize::MAX);
     let node = node_of(&mut observed, "readers-1");
     node.status = None;
     node.metadata.creation_timestamp = Some(Time(crate::controllers::fixtures::now()));
     observed.now = crate::controllers::fixtures::now() + SignedDuration::from_secs(301);
-    assert_eq!(word(plan_of(&wanted, &observed).stalled.as_ref()), "RollStopped");
+    assert_eq!(code_of(plan_of(&wanted, &observed).stalled.as_ref()), "RollStopped");
 }
 
 #[test]
@@ -350,5 +354,5 @@ fn a_drain_evicts_no_more_full_nodes_than_an_update() {
     let mut foreign = pool_observed(&pool_, 0..5);
     foreign.budget.as_mut().unwrap().metadata.owner_references = None;
     let plan = plan(&pool_, &foreign, &default_image()).unwrap();
-    assert_eq!((word(plan.stalled.as_ref()), plan.steps), ("NameTaken", Vec::new()));
+    assert_eq!((code_of(plan.stalled.as_ref()), plan.steps), ("NameTaken", Vec::new()));
 }

@@ -8,7 +8,9 @@ use crate::{
     api::{BizraNode, NodePool, NodePoolStatus, condition},
     controllers::{Context, ReconcileError},
     domain::{
-        conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, find, is_true, refused},
+        conditions::{
+            ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
+        },
         ownership::{Ownership, ownership},
     },
     resources::{labels, pod},
@@ -30,16 +32,16 @@ pub async fn report(
         return Ok(ready);
     }
     let mut written = pool.clone();
-    let news = announcements(&old.conditions, &new.conditions);
+    let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
     match context.write_status(&written).await {
         Ok(()) => {
-            for announcement in news {
-                context.recorder.announce(pool.object_ref(&()), announcement);
+            for new_event in events {
+                context.recorder.emit(pool.object_ref(&()), new_event);
             }
             Ok(ready)
         }
-        Err(kube::Error::Api(answer)) if matches!(answer.code, 404 | 409) => Ok(false),
+        Err(kube::Error::Api(response)) if matches!(response.code, 404 | 409) => Ok(false),
         Err(error) => Err(ReconcileError::Report(error)),
     }
 }
@@ -48,39 +50,39 @@ pub async fn report(
 struct Tally<'a> {
     /// All nodes that the pool controls.
     nodes: Vec<&'a BizraNode>,
-    /// Names the spec asks for.
+    /// Names of the desired nodes.
     wanted: Vec<String>,
-    /// Revision the spec asks for.
+    /// The desired revision.
     revision: Option<&'a str>,
 }
 
 impl Tally<'_> {
-    fn says(node: &BizraNode, type_: &str) -> bool {
+    fn has_condition(node: &BizraNode, type_: &str) -> bool {
         node.status.as_ref().is_some_and(|status| {
             Some(status.observed_generation) == node.metadata.generation && is_true(&status.conditions, type_)
         })
     }
 
     fn ready(&self) -> usize {
-        self.nodes.iter().filter(|node| Self::says(node, condition::READY)).count()
+        self.nodes.iter().filter(|node| Self::has_condition(node, condition::READY)).count()
     }
 
     fn updated(&self) -> usize {
         let is_assigned = |node: &BizraNode| {
             self.revision.is_some() && pod::annotation(&node.metadata, labels::TEMPLATE_REVISION) == self.revision
         };
-        self.nodes.iter().filter(|node| is_assigned(node) && Self::says(node, condition::UP_TO_DATE)).count()
+        self.nodes.iter().filter(|node| is_assigned(node) && Self::has_condition(node, condition::UP_TO_DATE)).count()
     }
 
     /// The first desired node that is not in sync, and the reason.
     fn missing(&self) -> Option<(&str, String)> {
         self.wanted.iter().find_map(|name| {
             let node = self.nodes.iter().find(|node| node.name_any() == *name);
-            if node.is_some_and(|node| Self::says(node, condition::READY)) {
+            if node.is_some_and(|node| Self::has_condition(node, condition::READY)) {
                 return None;
             }
-            let told = node.and_then(|node| node.status.as_ref()).map(|status| status.conditions.as_slice());
-            let ready = find(told.unwrap_or_default(), condition::READY).filter(|ready| ready.status != "True");
+            let conditions = node.and_then(|node| node.status.as_ref()).map(|status| status.conditions.as_slice());
+            let ready = find(conditions.unwrap_or_default(), condition::READY).filter(|ready| ready.status != "True");
             Some((name.as_str(), ready.map_or_else(|| "Missing".to_owned(), |ready| ready.reason.clone())))
         })
     }
@@ -96,7 +98,7 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     let (is_ready, reason) = readiness(plan, &tally);
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
     conditions.set(condition::READY, ConditionStatus::from(is_ready), &reason);
-    let asleep = plan.hibernated.as_ref().filter(|reason| reason.word == "Hibernated" && plan.steps.is_empty());
+    let hibernated = plan.hibernated.as_ref().filter(|reason| reason.code == "Hibernated" && plan.steps.is_empty());
     let (up_to_date, why) = up_to_date(plan, &tally);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
     conditions.set_progress(&ReconcileProgress {
@@ -106,7 +108,7 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
         behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
         stalled: plan.stalled.as_ref().or(refused.as_ref()),
-        order: plan.paused.as_ref().or(asleep),
+        suspended_by: plan.paused.as_ref().or(hibernated),
     });
     if let Some(paused) = &plan.paused {
         conditions.set(condition::PAUSED, ConditionStatus::True, paused);
@@ -132,9 +134,9 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
     if let Some(reason) = plan.stalled.as_ref().or(plan.waiting.as_ref()).or(plan.hibernated.as_ref()) {
         return (false, reason.clone());
     }
-    let (there, wanted) = (tally.nodes.len(), tally.wanted.len());
-    if there > wanted {
-        return (false, Reason::new("Shrinking", format!("scaling down from {there} nodes to {wanted}")));
+    let (existing, wanted) = (tally.nodes.len(), tally.wanted.len());
+    if existing > wanted {
+        return (false, Reason::new("Shrinking", format!("scaling down from {existing} nodes to {wanted}")));
     }
     match tally.missing() {
         None => (true, Reason::new("AllNodesReady", format!("all {wanted} nodes are in sync"))),
@@ -146,13 +148,13 @@ fn readiness(plan: &Plan, tally: &Tally<'_>) -> (bool, Reason) {
 }
 
 fn up_to_date(plan: &Plan, tally: &Tally<'_>) -> (ConditionStatus, Reason) {
-    let (there, updated) = (tally.nodes.len(), tally.updated());
+    let (existing, updated) = (tally.nodes.len(), tally.updated());
     if plan.revision.is_none() {
         (ConditionStatus::Unknown, Reason::new("NotDecided", "see the Ready condition"))
-    } else if updated == there {
+    } else if updated == existing {
         (ConditionStatus::True, Reason::new("RevisionCurrent", "all nodes match the current spec"))
     } else {
-        let message = format!("{updated} of {there} nodes match the current spec");
+        let message = format!("{updated} of {existing} nodes match the current spec");
         (ConditionStatus::False, Reason::new("RevisionPending", message))
     }
 }

@@ -18,7 +18,7 @@ fn condition(status: &NodePoolStatus, type_: &str) -> String {
 }
 
 #[test]
-fn a_pool_is_ready_when_all_its_nodes_say_so() {
+fn a_pool_is_ready_when_all_its_nodes_are() {
     let pool = pool(&json!({"replicas": 2}));
     let mut observed = pool_observed(&pool, 0..2);
     let status = status_of(&pool, &observed);
@@ -27,12 +27,12 @@ fn a_pool_is_ready_when_all_its_nodes_say_so() {
     assert_eq!(condition(&status, condition::STALLED), "False/NotStalled");
     assert_eq!(condition(&status, condition::UP_TO_DATE), "True/RevisionCurrent");
     assert_eq!((status.replicas, status.ready_replicas, status.updated_replicas), (2, 2, 2));
-    assert_eq!(status.selector.as_deref(), Some("bizra.io/pool=readers"), "what autoscalers select pods by");
+    assert_eq!(status.selector.as_deref(), Some("bizra.io/pool=readers"), "the pod selector for autoscalers");
     assert_eq!(status.observed_generation, 1);
 
     // Unknown counts as not ready, and a status for an earlier spec is ignored.
-    let told = &mut observed.nodes[1].status.as_mut().unwrap().conditions[0];
-    (told.status, told.reason) = ("Unknown".to_owned(), "Unreachable".to_owned());
+    let ready = &mut observed.nodes[1].status.as_mut().unwrap().conditions[0];
+    (ready.status, ready.reason) = ("Unknown".to_owned(), "Unreachable".to_owned());
     let status = status_of(&pool, &observed);
     assert_eq!(condition(&status, condition::READY), "False/NodesNotReady");
     let message = &find(&status.conditions, condition::READY).unwrap().message;
@@ -71,10 +71,10 @@ fn blockers_and_overrides_are_reported() {
     assert_eq!(condition(&status, condition::READY), "True/AllNodesReady");
     assert_eq!(condition(&status, condition::RECONCILING), "False/Paused");
 
-    let mut asleep = pool_observed(&wanted, 0..1);
-    asleep.network.as_mut().unwrap().spec.activity = crate::api::Activity::Hibernated;
-    asleep.pods.clear();
-    let status = status_of(&wanted, &asleep);
+    let mut hibernated = pool_observed(&wanted, 0..1);
+    hibernated.network.as_mut().unwrap().spec.activity = crate::api::Activity::Hibernated;
+    hibernated.pods.clear();
+    let status = status_of(&wanted, &hibernated);
     assert_eq!(condition(&status, condition::HIBERNATED), "True/Hibernated");
     assert_eq!(condition(&status, condition::READY), "False/Hibernated");
     assert_eq!(condition(&status, condition::RECONCILING), "False/Hibernated");

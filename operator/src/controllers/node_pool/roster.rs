@@ -36,10 +36,10 @@ pub enum Leaving {
 
 /// Uses the latest poll, or else the recorded status: a validator that is temporarily down is still a validator.
 pub fn leaving(node: &BizraNode, observed: &Observed) -> Leaving {
-    let kept = || node.status.as_ref().and_then(|status| status.power.clone());
-    let power = match observed.words.get(&node.name_any()) {
-        Some(ReportedStatus::Status(said)) if said.total_power > 0 => Some(said.power.to_string()),
-        _ => kept(),
+    let recorded = || node.status.as_ref().and_then(|status| status.power.clone());
+    let power = match observed.statuses.get(&node.name_any()) {
+        Some(ReportedStatus::Status(polled)) if polled.total_power > 0 => Some(polled.power.to_string()),
+        _ => recorded(),
     };
     match power.as_deref() {
         Some("0") => Leaving::Free,
@@ -59,16 +59,17 @@ pub fn pod_of<'a>(observed: &'a Observed, name: &str) -> Option<&'a Pod> {
 pub fn lost(pool: &NodePool, node: &BizraNode, observed: &Observed) -> Option<Loss> {
     let grace = SignedDuration::from_secs(i64::from(pool.spec.host_grace_seconds));
     let loss = hosts::loss(pod_of(observed, &node.name_any())?)?;
-    let is_silent = loss.is_certain || matches!(observed.words.get(&node.name_any()), Some(ReportedStatus::Unknown(_)));
+    let is_unresponsive =
+        loss.is_certain || matches!(observed.statuses.get(&node.name_any()), Some(ReportedStatus::Unknown(_)));
     let is_lost =
-        is_silent && observed.now.duration_since(loss.since) >= grace && leaving(node, observed) == Leaving::Free;
+        is_unresponsive && observed.now.duration_since(loss.since) >= grace && leaving(node, observed) == Leaving::Free;
     is_lost.then_some(loss)
 }
 
-/// Names of the nodes the pool is to have, by ordinal.
+/// Names of the desired nodes, by ordinal.
 pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
     let name = pool.name_any();
-    let mut there: Vec<(bool, i32, &BizraNode)> = observed
+    let mut existing: Vec<(bool, i32, &BizraNode)> = observed
         .nodes
         .iter()
         .filter(|node| ownership(&node.metadata, pool) == Ownership::Ours && node.metadata.deletion_timestamp.is_none())
@@ -77,21 +78,21 @@ pub fn names(pool: &NodePool, observed: &Observed) -> Vec<String> {
             Some((lost(pool, node, observed).is_some(), ordinal, node))
         })
         .collect();
-    there.sort_by_key(|(is_lost, ordinal, _)| (*is_lost, *ordinal));
-    there.truncate(usize::try_from(pool.spec.replicas).unwrap_or(0));
+    existing.sort_by_key(|(is_lost, ordinal, _)| (*is_lost, *ordinal));
+    existing.truncate(usize::try_from(pool.spec.replicas).unwrap_or(0));
 
     // New nodes that have not reported yet count against the limit, so that failing startups or successive host losses
     // do not create ever more nodes.
     let is_new = |node: &BizraNode| node.status.as_ref().is_none_or(|status| status.power.is_none());
-    let coming = there.iter().filter(|(is_lost, _, node)| !is_lost && is_new(node)).count();
-    let mut may_replace = usize::try_from(pool.spec.max_unavailable).unwrap_or(1).saturating_sub(coming);
-    there.retain(|(is_lost, ..)| {
-        let goes = *is_lost && may_replace > 0;
-        may_replace -= usize::from(goes);
-        !goes
+    let starting = existing.iter().filter(|(is_lost, _, node)| !is_lost && is_new(node)).count();
+    let mut may_replace = usize::try_from(pool.spec.max_unavailable).unwrap_or(1).saturating_sub(starting);
+    existing.retain(|(is_lost, ..)| {
+        let is_replaced = *is_lost && may_replace > 0;
+        may_replace -= usize::from(is_replaced);
+        !is_replaced
     });
 
-    let mut ordinals: BTreeSet<i32> = there.iter().map(|(_, ordinal, _)| *ordinal).collect();
+    let mut ordinals: BTreeSet<i32> = existing.iter().map(|(_, ordinal, _)| *ordinal).collect();
     // A name can be reused once its pod is gone from the lost host.
     let is_free = |ordinal: &i32| {
         let pod = pod_of(observed, &names::pool_node(&name, *ordinal));

@@ -14,7 +14,7 @@ fn lose_host(observed: &mut Observed, name: &str) {
     let status = pod.status.as_mut().unwrap();
     let conditions = json!([condition("ContainersReady", "True"), condition("Ready", "False")]);
     status.conditions = Some(serde_json::from_value(conditions).unwrap());
-    observed.words.insert(name.to_owned(), ReportedStatus::Unknown("timed out".to_owned()));
+    observed.statuses.insert(name.to_owned(), ReportedStatus::Unknown("timed out".to_owned()));
 }
 
 fn after(observed: &Observed, seconds: i64) -> Observed {
@@ -35,24 +35,25 @@ fn a_node_on_a_lost_host_is_replaced_when_both_sources_agree_after_the_grace_per
     assert_eq!(steps(&pool, &after(&observed, 299)), Vec::<String>::new());
     assert_eq!(steps(&pool, &after(&observed, 300)), ["apply readers-2", "delete readers-0"]);
 
-    let with_word = |word: ReportedStatus| {
+    let with_status = |reported: ReportedStatus| {
         let mut observed = after(&observed, 300);
-        observed.words.insert("readers-0".to_owned(), word);
+        observed.statuses.insert("readers-0".to_owned(), reported);
         steps(&pool, &observed)
     };
-    let said = |power| bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
+    let polled =
+        |power| bizra_proto::v1::NodeStatus { power, total_power: 4, ..bizra_proto::v1::NodeStatus::default() };
     assert_eq!(
-        with_word(ReportedStatus::Status(Box::new(said(0)))),
+        with_status(ReportedStatus::Status(Box::new(polled(0)))),
         Vec::<String>::new(),
-        "it answers: only its kubelet is away"
+        "the node responds, so only its kubelet is unreachable"
     );
-    assert_eq!(with_word(ReportedStatus::Unasked), Vec::<String>::new(), "the operator has not asked yet");
+    assert_eq!(with_status(ReportedStatus::Unasked), Vec::<String>::new(), "the node has not been polled yet");
     let mut unready = after(&observed, 300);
     unready.pods[0].status.as_mut().unwrap().conditions.as_mut().unwrap()[0].status = "False".to_owned();
     assert_eq!(steps(&pool, &unready), Vec::<String>::new(), "the kubelet itself reports the pod as not ready");
     let mut validator = after(&observed, 300);
     validator.nodes[0].status.as_mut().unwrap().power = Some("1".to_owned());
-    assert_eq!(steps(&pool, &validator), Vec::<String>::new(), "no other node takes over a vote");
+    assert_eq!(steps(&pool, &validator), Vec::<String>::new(), "a replacement would not inherit voting power");
 }
 
 #[test]
@@ -61,16 +62,16 @@ fn a_replacement_stays_and_the_name_is_free_when_the_pod_is_gone_from_its_host()
     let mut observed = pool_observed(&two, 0..3);
     lose_host(&mut observed, "readers-0");
     let observed = after(&observed, 300);
-    // Whichever of the two writes came last.
+    // The operator crashed after creating the replacement and before deleting the lost node.
     assert_eq!(steps(&two, &observed), ["delete readers-0"]);
     let mut replaced = observed.clone();
     replaced.nodes.retain(|node| node.name_any() != "readers-0");
-    replaced.words.remove("readers-0");
+    replaced.statuses.remove("readers-0");
     let three = pool(&json!({"replicas": 3}));
     assert_eq!(names(&two, &replaced), ["readers-1", "readers-2"]);
     assert_eq!(names(&three, &replaced), ["readers-1", "readers-2", "readers-3"], "the process may still run");
 
-    // The host is back, and the pod has ended.
+    // The host is back, and the pod has terminated.
     replaced.pods.retain(|pod| pod.name_any() != "readers-0");
     assert_eq!(steps(&two, &replaced), Vec::<String>::new());
     assert_eq!(names(&three, &replaced), ["readers-0", "readers-1", "readers-2"]);

@@ -14,7 +14,7 @@ use crate::{
     controllers::{Context, ReconcileError, signed},
     domain::conditions::Reason,
     ledger::{self, OwnerKey, OwnerView},
-    runtime::{Announcement, Write, WriteOutcome},
+    runtime::{NewEvent, Write, WriteOutcome},
 };
 
 /// Number of blocks after which a transaction expires.
@@ -39,14 +39,14 @@ pub(super) async fn act(
 ) -> Result<Outcome, ReconcileError> {
     match step {
         None => Ok(Outcome::Done),
-        Some(Step::Hold) => finalizers(context, validator, true).await,
+        Some(Step::AddFinalizer) => finalizers(context, validator, true).await,
         Some(Step::RemoveFinalizer) => finalizers(context, validator, false).await,
         Some(Step::Prepare(operation)) => prepare(validator, observed, operation).await,
         Some(Step::Write(write, event)) => {
             if context.write(write).await? == WriteOutcome::Written
                 && let Some(event) = event.clone()
             {
-                context.recorder.announce(validator.object_ref(&()), Announcement::from(event));
+                context.recorder.emit(validator.object_ref(&()), NewEvent::from(event));
             }
             Ok(Outcome::Done)
         }
@@ -129,7 +129,7 @@ async fn prove(
     observed: &Observed,
     owner: Address,
 ) -> Result<bizra_transaction::KeyProof, Reason> {
-    let node = replacement::meant(validator);
+    let node = replacement::target_node(validator);
     let not_ready = |why: String| Reason::new("NodeNotReady", why);
     let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} is unreachable")))?;
     ledger::prove_key(node, channel, owner).await.map_err(|error| not_ready(error.to_string()))

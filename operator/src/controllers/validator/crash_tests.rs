@@ -31,7 +31,7 @@ use super::{
     act::{self, EXPIRY_BLOCKS, Outcome},
     observe::Observed,
     plan::{FINALIZER, Step, plan},
-    replacement::Nodes,
+    replacement::RelatedResources,
     report::status,
     saga,
     small_ledger::{KEY, OWNER_SEED, SmallLedger, operation},
@@ -61,14 +61,14 @@ fn hash_of(text: &str) -> u64 {
 
 /// A value with its hash, which is used to compare states.
 #[derive(Debug)]
-struct Kept<T> {
+struct Hashed<T> {
     value: T,
     hash: u64,
 }
 
-fn kept_validator(value: Validator) -> Arc<Kept<Validator>> {
+fn hashed_validator(value: Validator) -> Arc<Hashed<Validator>> {
     let hash = hash_of(&serde_json::to_string(&value).unwrap());
-    Arc::new(Kept { value, hash })
+    Arc::new(Hashed { value, hash })
 }
 
 /// The ledger and its transaction receipts.
@@ -78,9 +78,9 @@ struct Chain {
     receipts: BTreeMap<String, v1::Receipt>,
 }
 
-fn kept_chain(value: Chain) -> Arc<Kept<Chain>> {
+fn hashed_chain(value: Chain) -> Arc<Hashed<Chain>> {
     let hash = hash_of(&format!("{value:?}"));
-    Arc::new(Kept { value, hash })
+    Arc::new(Hashed { value, hash })
 }
 
 /// A safeguard for the funds. Each can be disabled to verify that the check detects its absence.
@@ -89,11 +89,11 @@ enum Guard {
     /// A status write requires the resource version that it was computed from.
     CompareAndSwap,
     /// A transaction is recorded before it is submitted.
-    NotedFirst,
+    RecordedFirst,
     /// The finalizer is set before the first transaction.
-    Hold,
+    AddFinalizer,
     /// A ledger response older than the last recorded step is ignored.
-    NewerAnswers,
+    FreshResponses,
     /// A pending transaction is awaited.
     Pending,
 }
@@ -117,39 +117,39 @@ enum OwnerSecret {
 
 /// An operator in the middle of a reconciliation.
 #[derive(Clone, Debug)]
-struct Doing {
-    seen: Arc<Kept<Validator>>,
-    look: Arc<Look>,
+struct InProgress {
+    seen: Arc<Hashed<Validator>>,
+    reconcile: Arc<Reconcile>,
     has_acted: bool,
 }
 
 /// The result of a reconcile.
 #[derive(Debug)]
-struct Look {
+struct Reconcile {
     step: Option<Step>,
     prepared: Option<PendingTransaction>,
-    written: Option<Arc<Kept<Validator>>>,
+    written: Option<Arc<Hashed<Validator>>>,
     id: u64,
 }
 
 #[derive(Clone, Debug)]
 struct State {
-    chain: Arc<Kept<Chain>>,
-    earlier: Arc<Kept<Chain>>,
+    chain: Arc<Hashed<Chain>>,
+    earlier: Arc<Hashed<Chain>>,
     /// Transactions in flight, by ID.
     pool: BTreeMap<String, PendingTransaction>,
-    object: Option<Arc<Kept<Validator>>>,
-    former: Option<Arc<Kept<Validator>>>,
-    operators: [Option<Doing>; 2],
+    object: Option<Arc<Hashed<Validator>>>,
+    previous: Option<Arc<Hashed<Validator>>>,
+    operators: [Option<InProgress>; 2],
     secret: OwnerSecret,
-    whims: Vec<OwnerAction>,
+    owner_actions: Vec<OwnerAction>,
     expiries: u8,
     epochs: u8,
     /// Maximum number of concurrent operators: two, except when the owner changes the spec during a long saga. That
     /// would visit too many states, and each path is already checked separately with two operators.
     leaders: usize,
     /// The highest stake ever requested.
-    most: u64,
+    max_stake: u64,
 }
 
 impl State {
@@ -157,12 +157,15 @@ impl State {
         let mut hasher = DefaultHasher::new();
         (self.chain.hash, self.earlier.hash).hash(&mut hasher);
         self.pool.keys().for_each(|id| id.hash(&mut hasher));
-        let version = |object: &Option<Arc<Kept<Validator>>>| object.as_ref().map(|object| object.hash);
-        (version(&self.object), version(&self.former)).hash(&mut hasher);
-        for doing in &self.operators {
-            doing.as_ref().map(|doing| (doing.seen.hash, doing.look.id, doing.has_acted)).hash(&mut hasher);
+        let version = |object: &Option<Arc<Hashed<Validator>>>| object.as_ref().map(|object| object.hash);
+        (version(&self.object), version(&self.previous)).hash(&mut hasher);
+        for in_progress in &self.operators {
+            in_progress
+                .as_ref()
+                .map(|in_progress| (in_progress.seen.hash, in_progress.reconcile.id, in_progress.has_acted))
+                .hash(&mut hasher);
         }
-        (self.secret, self.whims.len(), self.expiries, self.epochs, self.most).hash(&mut hasher);
+        (self.secret, self.owner_actions.len(), self.expiries, self.epochs, self.max_stake).hash(&mut hasher);
         hasher.finish()
     }
 
@@ -170,8 +173,8 @@ impl State {
         &self.chain.value.ledger
     }
 
-    fn write(&mut self, object: Option<Arc<Kept<Validator>>>) {
-        self.former = std::mem::replace(&mut self.object, object);
+    fn write(&mut self, object: Option<Arc<Hashed<Validator>>>) {
+        self.previous = std::mem::replace(&mut self.object, object);
     }
 
     fn block(&mut self, change: impl FnOnce(&mut Chain)) {
@@ -185,22 +188,22 @@ impl State {
                 && !chain.receipts.contains_key(&pending.id)
         };
         self.pool.retain(|_, pending| may_still(pending));
-        self.earlier = std::mem::replace(&mut self.chain, kept_chain(chain));
+        self.earlier = std::mem::replace(&mut self.chain, hashed_chain(chain));
     }
 
-    /// The owner's next request among these.
-    fn give_in(&mut self, whim: OwnerAction) {
-        match (whim, &self.object) {
+    /// Applies an action of the owner.
+    fn apply_owner_action(&mut self, owner_action: OwnerAction) {
+        match (owner_action, &self.object) {
             (OwnerAction::Delete, Some(object)) => {
                 let mut deleted = object.value.clone();
                 deleted.metadata.deletion_timestamp = Some(Time(now()));
                 let is_held = deleted.metadata.finalizers.is_some();
-                self.write(is_held.then(|| kept_validator(deleted)));
+                self.write(is_held.then(|| hashed_validator(deleted)));
             }
             (OwnerAction::Edit(what), Some(object)) => {
                 let edited = edit(&object.value, what);
-                self.most = self.most.max(stake_of(&edited));
-                self.write(Some(kept_validator(edited)));
+                self.max_stake = self.max_stake.max(stake_of(&edited));
+                self.write(Some(hashed_validator(edited)));
             }
             (OwnerAction::Take(secret), _) => self.secret = secret,
             (OwnerAction::Delete | OwnerAction::Edit(_), None) => {}
@@ -220,7 +223,7 @@ impl State {
 /// The model check of one scenario.
 struct Check {
     without: Vec<Guard>,
-    looks: HashMap<(u64, u64, OwnerSecret), Arc<Look>>,
+    reconciles: HashMap<(u64, u64, OwnerSecret), Arc<Reconcile>>,
     known_good: HashSet<u64>,
     goal: fn(&State) -> Result<(), String>,
 }
@@ -267,17 +270,22 @@ impl Check {
     }
 
     /// Runs the production reconcile up to its first effect, and computes the status that it would write.
-    fn look(&mut self, seen: &Arc<Kept<Validator>>, chain: &Arc<Kept<Chain>>, secret: OwnerSecret) -> Arc<Look> {
-        let question = (seen.hash, chain.hash, secret);
-        if let Some(known) = self.looks.get(&question) {
+    fn reconcile(
+        &mut self,
+        seen: &Arc<Hashed<Validator>>,
+        chain: &Arc<Hashed<Chain>>,
+        secret: OwnerSecret,
+    ) -> Arc<Reconcile> {
+        let input = (seen.hash, chain.hash, secret);
+        if let Some(known) = self.reconciles.get(&input) {
             return Arc::clone(known);
         }
         let mut validator = seen.value.clone();
-        if !self.has(Guard::Hold) {
+        if !self.has(Guard::AddFinalizer) {
             validator.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
         }
         if let Some(status) = &mut validator.status {
-            if !self.has(Guard::NewerAnswers) {
+            if !self.has(Guard::FreshResponses) {
                 status.history.iter_mut().for_each(|record| record.height = None);
             }
             if !self.has(Guard::Pending) {
@@ -285,7 +293,7 @@ impl Check {
             }
         }
         let node = &validator.spec.node_ref.name;
-        let said = v1::NodeStatus { public_key: hex::encode(key_of(node)), ..Default::default() };
+        let polled = v1::NodeStatus { public_key: hex::encode(key_of(node)), ..Default::default() };
         let mut view = chain.value.ledger.view.clone();
         let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
         view.receipt = pending.and_then(|pending| chain.value.receipts.get(&pending.id)).cloned();
@@ -297,13 +305,13 @@ impl Check {
         let mut observed = Observed {
             now: now(),
             network: Some(network("demo-1")),
-            word: ReportedStatus::Status(Box::new(said)),
+            reported: ReportedStatus::Status(Box::new(polled)),
             channel: None,
             owner: Some(key),
-            elder: None,
+            older_duplicate: None,
             view: None,
             ledger: Ledger::new(Vec::new()),
-            around: Nodes::default(),
+            related: RelatedResources::default(),
             is_early: false,
         };
         observed.view = observed.address(&validator).map(|address| {
@@ -331,12 +339,12 @@ impl Check {
         let outcome = prepared.clone().map_or(Outcome::Done, |prepared| Outcome::Prepared(Box::new(prepared)));
         let mut written = seen.value.clone();
         written.status = Some(status(&seen.value, &observed, &plan, Ok(&outcome)));
-        let written = (written.status != seen.value.status).then(|| kept_validator(written));
+        let written = (written.status != seen.value.status).then(|| hashed_validator(written));
         let version = written.as_ref().map(|written| written.hash);
         let id = hash_of(&format!("{:?} {:?} {version:?}", plan.step, prepared));
-        let look = Arc::new(Look { step: plan.step, prepared, written, id });
-        self.looks.insert(question, Arc::clone(&look));
-        look
+        let reconcile = Arc::new(Reconcile { step: plan.step, prepared, written, id });
+        self.reconciles.insert(input, Arc::clone(&reconcile));
+        reconcile
     }
 
     fn submit(state: &mut State, pending: &PendingTransaction) -> Result<(), String> {
@@ -360,46 +368,46 @@ impl Check {
 
     /// The effect of a reconciliation's step, before its report.
     fn act(&self, state: &mut State, operator: usize) -> Result<(), String> {
-        let Some(doing) = &mut state.operators[operator] else { return Ok(()) };
-        if doing.has_acted {
+        let Some(in_progress) = &mut state.operators[operator] else { return Ok(()) };
+        if in_progress.has_acted {
             return Ok(());
         }
-        doing.has_acted = true;
-        let (seen, look) = (Arc::clone(&doing.seen), Arc::clone(&doing.look));
+        in_progress.has_acted = true;
+        let (seen, reconcile) = (Arc::clone(&in_progress.seen), Arc::clone(&in_progress.reconcile));
         let is_unchanged = state.object.as_ref().is_some_and(|object| object.hash == seen.hash);
-        match &look.step {
-            Some(Step::Hold) if is_unchanged => {
+        match &reconcile.step {
+            Some(Step::AddFinalizer) if is_unchanged => {
                 let mut held = seen.value.clone();
                 held.metadata.finalizers = Some(vec![FINALIZER.to_owned()]);
-                state.write(Some(kept_validator(held)));
+                state.write(Some(hashed_validator(held)));
             }
             Some(Step::RemoveFinalizer) if is_unchanged => {
                 let mut free = seen.value.clone();
                 free.metadata.finalizers = None;
                 let is_gone = free.metadata.deletion_timestamp.is_some();
-                state.write((!is_gone).then(|| kept_validator(free)));
+                state.write((!is_gone).then(|| hashed_validator(free)));
             }
-            Some(Step::Hold | Step::RemoveFinalizer) => state.operators[operator] = None,
+            Some(Step::AddFinalizer | Step::RemoveFinalizer) => state.operators[operator] = None,
             Some(Step::Submit(pending)) => Self::submit(state, pending)?,
-            Some(Step::Prepare(_)) if !self.has(Guard::NotedFirst) => {
-                if let Some(prepared) = &look.prepared {
+            Some(Step::Prepare(_)) if !self.has(Guard::RecordedFirst) => {
+                if let Some(prepared) = &reconcile.prepared {
                     Self::submit(state, prepared)?;
                 }
             }
             // There is no node to be replaced here.
             Some(Step::Prepare(_) | Step::Write(..)) | None => {}
         }
-        if look.step == Some(Step::RemoveFinalizer) || look.written.is_none() {
+        if reconcile.step == Some(Step::RemoveFinalizer) || reconcile.written.is_none() {
             state.operators[operator] = None;
         }
         Ok(())
     }
 
     fn report(&self, state: &mut State, operator: usize) {
-        let Some(doing) = state.operators[operator].take() else { return };
-        let Some(written) = &doing.look.written else { return };
+        let Some(in_progress) = state.operators[operator].take() else { return };
+        let Some(written) = &in_progress.reconcile.written else { return };
         let version = state.object.as_ref().map(|object| object.hash);
-        if version == Some(doing.seen.hash) || (version.is_some() && !self.has(Guard::CompareAndSwap)) {
+        if version == Some(in_progress.seen.hash) || (version.is_some() && !self.has(Guard::CompareAndSwap)) {
             state.write(Some(Arc::clone(written)));
         }
     }
@@ -408,18 +416,18 @@ impl Check {
         &mut self,
         state: &State,
         operator: usize,
-        seen: &Arc<Kept<Validator>>,
-        chain: &Arc<Kept<Chain>>,
+        seen: &Arc<Hashed<Validator>>,
+        chain: &Arc<Hashed<Chain>>,
     ) -> State {
-        let look = self.look(seen, chain, state.secret);
+        let reconcile = self.reconcile(seen, chain, state.secret);
         let mut next = state.clone();
-        let has_acted = match &look.step {
-            Some(Step::Hold | Step::RemoveFinalizer | Step::Submit(_)) => false,
-            Some(Step::Prepare(_)) => self.has(Guard::NotedFirst),
+        let has_acted = match &reconcile.step {
+            Some(Step::AddFinalizer | Step::RemoveFinalizer | Step::Submit(_)) => false,
+            Some(Step::Prepare(_)) => self.has(Guard::RecordedFirst),
             Some(Step::Write(..)) | None => true,
         };
-        let is_idle = has_acted && look.written.is_none();
-        next.operators[operator] = (!is_idle).then(|| Doing { seen: Arc::clone(seen), look, has_acted });
+        let is_idle = has_acted && reconcile.written.is_none();
+        next.operators[operator] = (!is_idle).then(|| InProgress { seen: Arc::clone(seen), reconcile, has_acted });
         next
     }
 
@@ -427,12 +435,12 @@ impl Check {
     fn waits(&mut self, state: &State) -> bool {
         let is_quiet = state.operators.iter().all(Option::is_none) && state.pool.is_empty();
         // While the owner may still change the spec, an active validator is not waiting for anything.
-        let goal = if state.whims.is_empty() { self.goal } else { validates };
+        let goal = if state.owner_actions.is_empty() { self.goal } else { validates };
         let Some(object) = state.object.as_ref().filter(|_| is_quiet && goal(state).is_err()) else {
             return false;
         };
-        let look = self.look(object, &state.chain, state.secret);
-        look.step.is_none() && look.written.is_none() && state.secret == OwnerSecret::Good
+        let reconcile = self.reconcile(object, &state.chain, state.secret);
+        reconcile.step.is_none() && reconcile.written.is_none() && state.secret == OwnerSecret::Good
     }
 
     /// Every state that may come next.
@@ -440,12 +448,12 @@ impl Check {
         let mut next = Vec::new();
         let mut add = |what: String, state: State| next.push((what, state));
         for operator in 0..state.leaders {
-            let Some(doing) = &state.operators[operator] else {
+            let Some(in_progress) = &state.operators[operator] else {
                 // Both operators can read the same state, so it suffices to pair one active operator with an idle one.
                 if operator == 1 && state.operators[0].is_none() {
                     continue;
                 }
-                for (age, seen) in [("", &state.object), ("former ", &state.former)] {
+                for (age, seen) in [("", &state.object), ("former ", &state.previous)] {
                     let Some(seen) = seen else { continue };
                     for (old, chain) in [("", &state.chain), ("earlier ", &state.earlier)] {
                         if !old.is_empty() && state.earlier.hash == state.chain.hash {
@@ -458,7 +466,7 @@ impl Check {
                 }
                 continue;
             };
-            if doing.has_acted {
+            if in_progress.has_acted {
                 // A crash before the first effect is unobservable.
                 let mut crashed = state.clone();
                 crashed.operators[operator] = None;
@@ -469,7 +477,7 @@ impl Check {
             } else {
                 let mut acted = state.clone();
                 self.act(&mut acted, operator)?;
-                add(format!("{operator} does {:?}", doing.look.step), acted);
+                add(format!("{operator} does {:?}", in_progress.reconcile.step), acted);
             }
         }
         for id in state.pool.keys() {
@@ -492,30 +500,30 @@ impl Check {
             let mut later = state.clone();
             later.expiries -= 1;
             later.block(|chain| chain.ledger.view.height += EXPIRY_BLOCKS);
-            add("what is on its way expires".to_owned(), later);
+            add("the transactions in flight expire".to_owned(), later);
         }
         if state.secret != OwnerSecret::Good {
             let mut back = state.clone();
             back.secret = OwnerSecret::Good;
             add("the Secret is back".to_owned(), back);
         }
-        if let [whim, rest @ ..] = &state.whims[..] {
-            let mut after = State { whims: rest.to_vec(), ..state.clone() };
-            after.give_in(*whim);
-            add(format!("the owner: {whim:?}"), after);
+        if let [owner_action, rest @ ..] = &state.owner_actions[..] {
+            let mut after = State { owner_actions: rest.to_vec(), ..state.clone() };
+            after.apply_owner_action(*owner_action);
+            add(format!("the owner: {owner_action:?}"), after);
         }
         Ok(next)
     }
 
     /// Checks the invariants.
-    fn promise(state: &State) -> Result<(), String> {
+    fn check_invariants(state: &State) -> Result<(), String> {
         let ledger = state.ledger();
-        if ledger.money() != BALANCE {
-            return Err(format!("{} of {BALANCE} are left", ledger.money()));
+        if ledger.total_funds() != BALANCE {
+            return Err(format!("{} of {BALANCE} are left", ledger.total_funds()));
         }
         let validator = &ledger.view.validator;
-        if validator.reserved_stake > state.most {
-            return Err(format!("{} are staked, {} were asked for", validator.reserved_stake, state.most));
+        if validator.reserved_stake > state.max_stake {
+            return Err(format!("{} are staked, but {} were requested", validator.reserved_stake, state.max_stake));
         }
         let is_left = validator.reserved_stake > 0 || !validator.unbonding.is_empty() || validator.registered;
         if state.object.is_none() && (is_left || !state.pool.is_empty()) {
@@ -529,8 +537,8 @@ impl Check {
     fn settle(&mut self, state: &State) -> Result<State, String> {
         let mut state = state.clone();
         let mut passed = Vec::new();
-        for whim in std::mem::take(&mut state.whims) {
-            state.give_in(whim);
+        for owner_action in std::mem::take(&mut state.owner_actions) {
+            state.apply_owner_action(owner_action);
         }
         state.secret = OwnerSecret::Good;
         state.operators = [None, None];
@@ -553,7 +561,7 @@ impl Check {
             }
             // The progress of an idle chain is not a distinct state here.
             state.earlier = Arc::clone(&state.chain);
-            state.former.clone_from(&state.object);
+            state.previous.clone_from(&state.object);
             if state.key() == before {
                 if (self.goal)(&state).is_ok() {
                     break;
@@ -574,20 +582,20 @@ impl Check {
         let mut came_from: HashMap<u64, (u64, String)> = HashMap::new();
         came_from.insert(start.key(), (0, "begin".to_owned()));
         let mut waiting = VecDeque::from([start]);
-        let way_to = |came_from: &HashMap<u64, (u64, String)>, mut key: u64| {
-            let mut way = Vec::new();
+        let trace_to = |came_from: &HashMap<u64, (u64, String)>, mut key: u64| {
+            let mut trace = Vec::new();
             while let Some((from, what)) = came_from.get(&key) {
-                way.push(what.clone());
+                trace.push(what.clone());
                 key = *from;
             }
-            way.reverse();
-            way.join("\n  ")
+            trace.reverse();
+            trace.join("\n  ")
         };
         while let Some(state) = waiting.pop_front() {
             let key = state.key();
-            let checked = Self::promise(&state).and_then(|()| self.settle(&state).map(|_| ()));
+            let checked = Self::check_invariants(&state).and_then(|()| self.settle(&state).map(|_| ()));
             let successors = checked.and_then(|()| self.successors(&state));
-            let successors = successors.map_err(|broken| format!("{broken}\n  {}", way_to(&came_from, key)))?;
+            let successors = successors.map_err(|violation| format!("{violation}\n  {}", trace_to(&came_from, key)))?;
             for (what, next) in successors {
                 let next_key = next.key();
                 if let Entry::Vacant(entry) = came_from.entry(next_key) {
@@ -602,42 +610,42 @@ impl Check {
 }
 
 fn check(without: &[Guard], goal: fn(&State) -> Result<(), String>) -> Check {
-    Check { without: without.to_vec(), looks: HashMap::new(), known_good: HashSet::new(), goal }
+    Check { without: without.to_vec(), reconciles: HashMap::new(), known_good: HashSet::new(), goal }
 }
 
-fn start(whims: &[OwnerAction]) -> State {
+fn start(owner_actions: &[OwnerAction]) -> State {
     let ledger = SmallLedger::new(owner(OWNER_SEED).address().0, BALANCE);
-    let chain = kept_chain(Chain { ledger, receipts: BTreeMap::new() });
+    let chain = hashed_chain(Chain { ledger, receipts: BTreeMap::new() });
     State {
         earlier: Arc::clone(&chain),
         chain,
         pool: BTreeMap::new(),
-        object: Some(kept_validator(fresh())),
-        former: None,
+        object: Some(hashed_validator(fresh())),
+        previous: None,
         operators: [None, None],
         secret: OwnerSecret::Good,
-        whims: whims.to_vec(),
+        owner_actions: owner_actions.to_vec(),
         expiries: 1,
         epochs: epochs(),
-        leaders: if whims.is_empty() { 2 } else { 1 },
-        most: 600,
+        leaders: if owner_actions.is_empty() { 2 } else { 1 },
+        max_stake: 600,
     }
 }
 
 /// A state in which the validator is active, with the owner's next requests.
-fn joined(asks: &[&'static str], whims: &[OwnerAction]) -> State {
+fn joined(edits: &[&'static str], owner_actions: &[OwnerAction]) -> State {
     let mut state = check(&[], validates).settle(&start(&[])).unwrap();
     // Another test covers the path to this state.
     let mut object = state.object.clone().unwrap().value.clone();
     object.status.as_mut().unwrap().history.drain(..2);
-    for what in asks {
+    for what in edits {
         object = edit(&object, what);
-        state.most = state.most.max(stake_of(&object));
+        state.max_stake = state.max_stake.max(stake_of(&object));
     }
-    state.object = Some(kept_validator(object));
-    state.former = None;
-    state.whims = whims.to_vec();
-    state.leaders = if whims.is_empty() { 2 } else { 1 };
+    state.object = Some(hashed_validator(object));
+    state.previous = None;
+    state.owner_actions = owner_actions.to_vec();
+    state.leaders = if owner_actions.is_empty() { 2 } else { 1 };
     (state.expiries, state.epochs) = (1, epochs());
     state
 }
@@ -666,54 +674,54 @@ fn is_gone(state: &State) -> Result<(), String> {
 }
 
 /// The chain rejected a step, everything is rolled back, and the status reports that.
-fn is_undone(state: &State) -> Result<(), String> {
+fn is_rolled_back(state: &State) -> Result<(), String> {
     let ledger = state.ledger();
     let Some(status) = state.object.as_ref().and_then(|object| object.value.status.as_ref()) else {
         return expect(false, state);
     };
     let stalled = find(&status.conditions, condition::STALLED);
-    let is_told = stalled.is_some_and(|told| told.reason == "KeyInUse" || told.reason == "NameTaken");
+    let is_reported = stalled.is_some_and(|stalled| stalled.reason == "KeyInUse" || stalled.reason == "NameTaken");
     let is_back = ledger.view.balance + ledger.fees == BALANCE && !ledger.view.validator.registered;
-    expect(is_told && is_back && status.transaction.is_none(), state)
+    expect(is_reported && is_back && status.transaction.is_none(), state)
 }
 
-fn assert_kept(what: &str, start: State, goal: fn(&State) -> Result<(), String>) {
+fn assert_holds(what: &str, start: State, goal: fn(&State) -> Result<(), String>) {
     let mut check = check(&[], goal);
     match check.run(start) {
         Ok(states) => {
-            println!("{what}: {states} states, {} reconciliations of the shipped code", check.looks.len());
+            println!("{what}: {states} states, {} reconciles by production code", check.reconciles.len());
             assert!(states > 100, "{what}: {states}");
         }
-        Err(broken) => panic!("{what}: {broken}"),
+        Err(violation) => panic!("{what}: {violation}"),
     }
 }
 
 /// Asserts that disabling this safeguard causes a violation.
-fn assert_missed(guard: Guard, start: State, goal: fn(&State) -> Result<(), String>, broken: &str) {
+fn assert_violated(guard: Guard, start: State, goal: fn(&State) -> Result<(), String>, violation: &str) {
     let found = check(&[guard], goal).run(State { epochs: 1, leaders: 2, ..start });
-    assert!(found.as_ref().is_err_and(|found| found.contains(broken)), "{found:?}");
+    assert!(found.as_ref().is_err_and(|found| found.contains(violation)), "{found:?}");
 }
 
 #[test]
 fn a_validator_joins_exactly_once_despite_operator_crashes() {
-    assert_kept("join", start(&[]), validates);
+    assert_holds("join", start(&[]), validates);
 }
 
 #[test]
 fn a_stake_change_completes_despite_operator_crashes() {
-    assert_kept("more", joined(&["700"], &[]), validates);
-    assert_kept("less", joined(&["200"], &[]), validates);
+    assert_holds("more", joined(&["700"], &[]), validates);
+    assert_holds("less", joined(&["200"], &[]), validates);
 }
 
 #[test]
 fn a_validator_moves_with_its_stake_despite_operator_crashes() {
-    assert_kept("move", joined(&["reader-1"], &[]), validates);
+    assert_holds("move", joined(&["reader-1"], &[]), validates);
 }
 
 #[test]
 fn deletion_at_any_point_returns_the_stake() {
-    assert_kept("leave", joined(&[], &[OwnerAction::Delete]), is_gone);
-    assert_kept("deleted on its way", start(&[OwnerAction::Delete]), is_gone);
+    assert_holds("leave", joined(&[], &[OwnerAction::Delete]), is_gone);
+    assert_holds("deleted while joining", start(&[OwnerAction::Delete]), is_gone);
 }
 
 #[test]
@@ -723,30 +731,30 @@ fn a_rejection_is_rolled_back_despite_operator_crashes() {
         let mut refused = start(&[]);
         let mut chain = refused.chain.value.clone();
         chain.ledger.refuses = Some((operation(&wanted, KEY).kind(), refusal));
-        refused.chain = kept_chain(chain);
+        refused.chain = hashed_chain(chain);
         refused.earlier = Arc::clone(&refused.chain);
-        assert_kept(refusal, refused, is_undone);
+        assert_holds(refusal, refused, is_rolled_back);
     }
 }
 
 #[test]
 fn the_saga_resumes_after_a_spec_change_or_a_missing_secret() {
-    assert_kept("another stake", start(&[OwnerAction::Edit("300")]), validates);
-    assert_kept("another node", start(&[OwnerAction::Edit("reader-1")]), validates);
+    assert_holds("another stake", start(&[OwnerAction::Edit("300")]), validates);
+    assert_holds("another node", start(&[OwnerAction::Edit("reader-1")]), validates);
     for secret in [OwnerSecret::Missing, OwnerSecret::Another] {
-        assert_kept("no Secret", start(&[OwnerAction::Take(secret)]), validates);
+        assert_holds("no Secret", start(&[OwnerAction::Take(secret)]), validates);
     }
     let both = [OwnerAction::Take(OwnerSecret::Missing), OwnerAction::Delete];
-    assert_kept("no Secret, and deleted", start(&both), is_gone);
+    assert_holds("no Secret, and deleted", start(&both), is_gone);
 }
 
 #[test]
 fn disabling_any_safeguard_causes_a_violation() {
     let rivals = "two transactions of nonce";
-    assert_missed(Guard::CompareAndSwap, start(&[]), validates, rivals);
-    assert_missed(Guard::NotedFirst, start(&[]), validates, rivals);
-    assert_missed(Guard::Pending, start(&[]), validates, "it ends with");
-    assert_missed(Guard::Hold, start(&[OwnerAction::Delete]), is_gone, "it ends with");
+    assert_violated(Guard::CompareAndSwap, start(&[]), validates, rivals);
+    assert_violated(Guard::RecordedFirst, start(&[]), validates, rivals);
+    assert_violated(Guard::Pending, start(&[]), validates, "it ends with");
+    assert_violated(Guard::AddFinalizer, start(&[OwnerAction::Delete]), is_gone, "it ends with");
     let stalled = [OwnerAction::Take(OwnerSecret::Missing), OwnerAction::Delete];
-    assert_missed(Guard::NewerAnswers, start(&stalled), is_gone, "the object is gone and left");
+    assert_violated(Guard::FreshResponses, start(&stalled), is_gone, "the object is gone and left");
 }

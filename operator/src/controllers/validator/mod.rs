@@ -42,15 +42,15 @@ const BACKOFF_DIVISOR: u32 = 8;
 const REQUEUE_READY: Duration = Duration::from_secs(30);
 
 /// True if there is a status that can be left unchanged for a moment.
-fn was_seen(validator: &Validator) -> bool {
+fn has_status(validator: &Validator) -> bool {
     let status = validator.status.as_ref();
     validator.metadata.deletion_timestamp.is_none() && status.is_some_and(|status| status.observed_generation >= 0)
 }
 
 /// How long the validator has not been ready.
 fn waited(validator: &Validator, now: Timestamp) -> Duration {
-    let told = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    let since = find(told, condition::READY).filter(|ready| ready.status != "True");
+    let conditions = validator.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let since = find(conditions, condition::READY).filter(|ready| ready.status != "True");
     let waited = since.map(|since| now.duration_since(since.last_transition_time.0));
     waited.and_then(|waited| waited.try_into().ok()).unwrap_or_default()
 }
@@ -69,7 +69,7 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
         return Ok(Action::await_change());
     }
     let is_served = observed.network.as_ref().is_some_and(|network| network.metadata.deletion_timestamp.is_none());
-    if observed.is_early && matches!(observed.view, Some(Err(_))) && is_served && was_seen(&validator) {
+    if observed.is_early && matches!(observed.view, Some(Err(_))) && is_served && has_status(&validator) {
         // The chain is unreadable only because this operator has just started, so do not report it.
         return Ok(Action::requeue(super::context::jittered(REQUEUE_IN_PROGRESS, &uid)));
     }

@@ -10,7 +10,7 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt as _};
 use tonic::transport::Channel;
 
-use super::replacement::{self, Nodes};
+use super::replacement::{self, RelatedResources};
 use crate::{
     api::{BizraNode, Network, Validator, ValidatorStatus},
     controllers::{Context, ReconcileError, Source, network::owners, reading},
@@ -32,13 +32,13 @@ pub struct Observed {
     /// The validator's Network, if it exists.
     pub network: Option<Network>,
     /// The status reported by the node whose key is to vote.
-    pub word: ReportedStatus,
+    pub reported: ReportedStatus,
     /// A connection to that node.
     pub channel: Option<Channel>,
     /// The owner's key, or why it is unavailable. Not read if only the address is needed and already known.
     pub owner: Option<Result<OwnerKey, Reason>>,
     /// An older Validator with the same account.
-    pub elder: Option<String>,
+    pub older_duplicate: Option<String>,
     /// The account's state on the chain. `None` while the account is unknown.
     pub view: Option<Result<OwnerView, LedgerError>>,
     /// True if this operator has just started and has not polled every node yet.
@@ -46,7 +46,7 @@ pub struct Observed {
     /// The client for ledger queries and submissions.
     pub ledger: Ledger,
     /// The validator's nodes, and the resources with their names.
-    pub around: Nodes,
+    pub related: RelatedResources,
 }
 
 impl Observed {
@@ -65,8 +65,8 @@ fn is_bound(validator: &Validator) -> bool {
 
 fn address_of(validator: &Validator, owner: Option<&Result<OwnerKey, Reason>>) -> Option<Address> {
     let known = known_address(validator);
-    let told = || Some(owner?.as_ref().ok()?.address());
-    if is_bound(validator) { known.or_else(told) } else { told().or(known) }
+    let of_key = || Some(owner?.as_ref().ok()?.address());
+    if is_bound(validator) { known.or_else(of_key) } else { of_key().or(known) }
 }
 
 fn known_address(validator: &Validator) -> Option<Address> {
@@ -95,17 +95,17 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let validators = context.caches.validators.of_network(&namespace, of);
     let named_by_one: BTreeSet<&str> =
         validators.iter().flat_map(|validator| replacement::nodes(validator.as_ref())).collect();
-    let is_asked = |node: &Arc<BizraNode>| {
+    let is_queried = |node: &Arc<BizraNode>| {
         named_by_one.contains(node.metadata.name.as_deref().unwrap_or_default())
             || quorum::has_power(node)
             || ownership(&node.metadata, validator) == Ownership::Ours
     };
     let all = context.caches.nodes.of_network(&namespace, of);
-    let asked: BTreeSet<String> = all.iter().filter(|node| is_asked(node)).map(|node| node.name_any()).collect();
-    let is_meant = |name: &str| asked.contains(name) || replacement::matters(validator, name);
+    let queried: BTreeSet<String> = all.iter().filter(|node| is_queried(node)).map(|node| node.name_any()).collect();
+    let is_selected = |name: &str| queried.contains(name) || replacement::matters(validator, name);
     let place = (namespace.as_str(), of.as_str());
-    let nodes: Vec<BizraNode> = reading::some_of_network(context, source, place, "the BizraNodes", is_meant).await?;
-    let pods: Vec<Pod> = reading::some_of_network(context, source, place, "the pods", is_meant).await?;
+    let nodes: Vec<BizraNode> = reading::some_of_network(context, source, place, "the BizraNodes", is_selected).await?;
+    let pods: Vec<Pod> = reading::some_of_network(context, source, place, "the pods", is_selected).await?;
     let owner = match known_address(validator).filter(|_| is_bound(validator)) {
         Some(_) => None,
         None => Some(owner(context, validator, network.as_ref()).await?),
@@ -117,24 +117,24 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         Some((context.probes.latest(&key, &uid), context.probes.channel(&key, &uid)))
     };
     let voters = nodes.iter().filter_map(|node| {
-        let (ReportedStatus::Status(said), Some(channel)) = reach(node)? else { return None };
+        let (ReportedStatus::Status(polled), Some(channel)) = reach(node)? else { return None };
         Some(LedgerNode {
             name: node.name_any(),
-            power: said.power,
-            total_power: said.total_power,
-            height: said.finalized_height,
+            power: polled.power,
+            total_power: polled.total_power,
+            height: polled.finalized_height,
             channel,
         })
     });
     let ledger = Ledger::new(voters.collect());
-    let is_early = nodes.iter().filter_map(reach).any(|(word, _)| matches!(word, ReportedStatus::Unasked));
-    let node = named(&nodes, replacement::meant(validator));
-    let (word, channel) = node
+    let is_early = nodes.iter().filter_map(reach).any(|(reported, _)| matches!(reported, ReportedStatus::Unasked));
+    let node = named(&nodes, replacement::target_node(validator));
+    let (reported, channel) = node
         .and_then(reach)
         .unwrap_or_else(|| (ReportedStatus::Unknown("its container is not running".to_owned()), None));
 
     let address = address_of(validator, owner.as_ref());
-    let elder = address.and_then(|address| elder(context, &namespace, validator, address));
+    let older_duplicate = address.and_then(|address| older_duplicate(context, &namespace, validator, address));
     let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
     let pending = pending.and_then(|pending| bizra_proto::ceremony::decode_hex(&pending.id)).map(TransactionId);
     let view = match address {
@@ -144,12 +144,23 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let of_node = |claim: &str| names::node_of_claim(claim).is_some_and(|node| replacement::matters(validator, node));
     let claims: Vec<PersistentVolumeClaim> =
         reading::some_of_network(context, source, place, "the PVCs", of_node).await?;
-    let around = Nodes::of(validator, nodes, pods, claims);
-    Ok(Observed { now: Timestamp::now(), network, word, channel, owner, elder, view, ledger, around, is_early })
+    let related = RelatedResources::of(validator, nodes, pods, claims);
+    Ok(Observed {
+        now: Timestamp::now(),
+        network,
+        reported,
+        channel,
+        owner,
+        older_duplicate,
+        view,
+        ledger,
+        related,
+        is_early,
+    })
 }
 
 /// The name of an older Validator with the same account and network.
-fn elder(context: &Context, namespace: &str, validator: &Validator, address: Address) -> Option<String> {
+fn older_duplicate(context: &Context, namespace: &str, validator: &Validator, address: Address) -> Option<String> {
     let age = |validator: &Validator| (validator.creation_timestamp(), validator.uid());
     let others = context.caches.validators.of_network(namespace, &validator.spec.network_ref.name);
     let same = |other: &Validator| known_address(other) == Some(address) && other.uid() != validator.uid();
@@ -217,9 +228,9 @@ mod tests {
     fn a_forbidden_secret_read_suggests_the_rolebinding_command() {
         let refusal =
             r#"secrets "owner" is forbidden: User "system:serviceaccount:bizra-system:bizra" cannot get resource"#;
-        let told = how_to_allow(refusal, "ledger");
+        let message = how_to_allow(refusal, "ledger");
         let command = "kubectl create rolebinding bizra-owners --clusterrole=bizra-owners --serviceaccount=bizra-system:bizra --namespace ledger";
-        assert!(told.ends_with(command), "{told}");
+        assert!(message.ends_with(command), "{message}");
         assert!(how_to_allow("no", "ledger").ends_with("no"));
     }
 }

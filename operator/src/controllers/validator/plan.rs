@@ -30,7 +30,7 @@ const HISTORY_MAX: usize = 16;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Add the finalizer, before a stake is reserved.
-    Hold,
+    AddFinalizer,
     /// Remove the finalizer, which lets the object be deleted.
     RemoveFinalizer,
     /// Sign a transaction and record it in the status before it is sent anywhere.
@@ -57,37 +57,38 @@ pub struct Plan {
     /// The rejection that still applies.
     pub refusal: Option<Refusal>,
     /// The current node and its replacement.
-    pub places: NodeAssignment,
+    pub assignment: NodeAssignment,
 }
 
 impl Plan {
     /// True if executing or evaluating the plan requires the owner's key.
     pub fn needs_key(&self, validator: &Validator, observed: &Observed) -> bool {
-        matches!(self.step, Some(Step::Hold | Step::Prepare(_))) || replacement::is_key_in_doubt(validator, observed)
+        matches!(self.step, Some(Step::AddFinalizer | Step::Prepare(_)))
+            || replacement::is_key_in_doubt(validator, observed)
     }
 }
 
 /// Computes the plan.
 pub fn plan(validator: &Validator, observed: &Observed) -> Plan {
-    let mut plan = Plan { places: replacement::decide(validator, observed), ..Plan::default() };
+    let mut plan = Plan { assignment: replacement::decide(validator, observed), ..Plan::default() };
     decide(validator, observed, &mut plan);
     if validator.metadata.deletion_timestamp.is_none() {
-        place(validator, observed, &mut plan);
+        plan_replacement(validator, observed, &mut plan);
     }
     plan
 }
 
 /// Creating a replacement node precedes any transaction, because it takes longest. An obsolete node is deleted after
 /// everything else is done.
-fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
-    if let Some(told) = plan.places.told.clone().filter(|_| plan.stalled.is_none()) {
+fn plan_replacement(validator: &Validator, observed: &Observed, plan: &mut Plan) {
+    if let Some(reason) = plan.assignment.reason.clone().filter(|_| plan.stalled.is_none()) {
         let next = plan.waiting.take().map(|waiting| format!("; {}", waiting.message)).unwrap_or_default();
-        plan.waiting = Some(Reason { word: told.word, message: told.message + &next });
+        plan.waiting = Some(Reason { code: reason.code, message: reason.message + &next });
         plan.is_done = false;
     }
-    if let Some(wanted) = &plan.places.wanted {
+    if let Some(wanted) = &plan.assignment.wanted {
         let name = wanted.name_any();
-        let live = named(&observed.around.nodes, &name);
+        let live = named(&observed.related.nodes, &name);
         if live.is_some_and(|live| ownership(&live.metadata, validator) != Ownership::Ours) {
             let message = format!("BizraNode {name} is not owned by this Validator; delete or rename it");
             plan.stalled = Some(Reason::new("NameTaken", message));
@@ -106,15 +107,15 @@ fn place(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             }
         }
     }
-    if let Some(superfluous) = plan.places.superfluous.as_ref().filter(|_| plan.is_done && plan.step.is_none()) {
-        let name = superfluous.name_any();
+    if let Some(obsolete) = plan.assignment.obsolete.as_ref().filter(|_| plan.is_done && plan.step.is_none()) {
+        let name = obsolete.name_any();
         let message = format!("deleted BizraNode {name}, which is no longer a validator; its PVC is kept");
-        let write = Box::new(Write::delete(&**superfluous));
+        let write = Box::new(Write::delete(&**obsolete));
         plan.step = Some(Step::Write(write, Some(Reason::new("NodeRemoved", message))));
     }
 }
 
-fn is_held(validator: &Validator) -> bool {
+fn has_finalizer(validator: &Validator) -> bool {
     validator.finalizers().iter().any(|finalizer| finalizer == FINALIZER)
 }
 
@@ -124,12 +125,12 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     let status = validator.status.clone().unwrap_or_default();
     plan.refusal = status.refusal.filter(|refusal| Some(refusal.generation) == validator.metadata.generation);
     if is_leaving {
-        if !is_held(validator) {
+        if !has_finalizer(validator) {
             return;
         }
         // The chain is gone, the policy is `Abandon`, or another Validator manages the account.
         let is_abandoned = validator.spec.deletion_policy == ValidatorDeletionPolicy::Abandon;
-        if network.is_none() || is_abandoned || observed.elder.is_some() {
+        if network.is_none() || is_abandoned || observed.older_duplicate.is_some() {
             plan.step = Some(Step::RemoveFinalizer);
             return;
         }
@@ -140,9 +141,9 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         plan.stalled = Some(Reason::new("NetworkMissing", message));
         return;
     }
-    if let Some(elder) = &observed.elder {
+    if let Some(older_duplicate) = &observed.older_duplicate {
         let message = format!(
-            "Validator {elder} uses the same owner account; delete one of the two, or give this one a different owner"
+            "Validator {older_duplicate} uses the same owner account; delete one of the two, or give this one a different owner"
         );
         plan.stalled = Some(Reason::new("OwnerInUse", message));
         return;
@@ -178,19 +179,19 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             return;
         }
     }
-    let wish = wish(validator, observed, is_leaving, plan.refusal.as_ref());
+    let desired = desired(validator, observed, is_leaving, plan.refusal.as_ref());
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
-    match saga::next(view, &address.0, &wish, fee) {
+    match saga::next(view, &address.0, &desired, fee) {
         Next::Step(operation) => {
             // A jailed validator may leave. All others stay unchanged until the jailing is acknowledged.
             let is_jailed = status.jailed_at.is_some() || view.validator.status == saga::JAILED;
-            let standstill = network.filter(|_| !is_jailed).and_then(jailings::standstill_of);
-            if let Some(reason) = key_trouble(observed, address) {
+            let suspension = network.filter(|_| !is_jailed).and_then(jailings::suspension_of);
+            if let Some(reason) = key_problem(observed, address) {
                 plan.stalled = Some(reason);
-            } else if let Some(reason) = standstill {
+            } else if let Some(reason) = suspension {
                 plan.waiting = Some(reason);
-            } else if !is_held(validator) && !is_leaving {
-                plan.step = Some(Step::Hold);
+            } else if !has_finalizer(validator) && !is_leaving {
+                plan.step = Some(Step::AddFinalizer);
                 plan.waiting = Some(Reason::new("Starting", "the stake is about to be reserved"));
             } else {
                 let step = operation.step();
@@ -202,14 +203,14 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         Next::Stop(reason) => plan.stalled = Some(reason),
         Next::Done if is_leaving => plan.step = Some(Step::RemoveFinalizer),
         // A stake that predates this object also needs the finalizer, so that deletion releases it.
-        Next::Done if !is_held(validator) && view.validator.reserved_stake > 0 => {
-            plan.step = Some(Step::Hold);
+        Next::Done if !has_finalizer(validator) && view.validator.reserved_stake > 0 => {
+            plan.step = Some(Step::AddFinalizer);
             plan.waiting = Some(Reason::new("Starting", "adding the finalizer for the existing stake"));
         }
         Next::Done => plan.is_done = plan.refusal.is_none(),
     }
     if let Some(refusal) = plan.refusal.as_ref().filter(|_| !is_leaving) {
-        let undone = if is_compensated(refusal.step) {
+        let rollback = if is_compensated(refusal.step) {
             if plan.step.is_none() && plan.waiting.is_none() {
                 "; the earlier steps have been rolled back"
             } else {
@@ -219,7 +220,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             ""
         };
         let message =
-            format!("the chain rejected {:?}: {}{undone}. Change the spec to retry", refusal.step, refusal.reason);
+            format!("the chain rejected {:?}: {}{rollback}. Change the spec to retry", refusal.step, refusal.reason);
         plan.stalled = Some(Reason::new(&refusal.reason, message));
     }
 }
@@ -230,7 +231,7 @@ fn is_compensated(step: SagaStep) -> bool {
     matches!(step, SagaStep::RegisterValidator | SagaStep::ActivateValidator)
 }
 
-fn wish<'a>(
+fn desired<'a>(
     validator: &'a Validator,
     observed: &Observed,
     is_leaving: bool,
@@ -239,15 +240,15 @@ fn wish<'a>(
     if is_leaving || refusal.is_some_and(|refusal| is_compensated(refusal.step)) {
         return DesiredState::Out;
     }
-    let key = match &observed.word {
-        ReportedStatus::Status(said) => bizra_proto::ceremony::decode_hex(&said.public_key),
+    let key = match &observed.reported {
+        ReportedStatus::Status(polled) => bizra_proto::ceremony::decode_hex(&polled.public_key),
         ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
     };
     DesiredState::Member { node: &validator.spec.node_ref.name, key, stake: validator.spec.stake.parse().unwrap_or(0) }
 }
 
 /// Why the owner's key cannot sign.
-pub(super) fn key_trouble(observed: &Observed, address: bizra_transaction::Address) -> Option<Reason> {
+pub(super) fn key_problem(observed: &Observed, address: bizra_transaction::Address) -> Option<Reason> {
     match observed.owner.as_ref()? {
         Err(reason) => Some(reason.clone()),
         Ok(key) if key.address() != address => {
@@ -274,7 +275,7 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
         let failure = Some(receipt.failure.as_str()).filter(|failure| !failure.is_empty());
         plan.settled = Some(record(Some(receipt.height), failure));
         if let Some(failure) = failure
-            && saga::meaning(pending.step, failure) == FailureKind::Definite
+            && saga::classify_failure(pending.step, failure) == FailureKind::Definite
             && Some(pending.generation) == validator.metadata.generation
         {
             let (step, generation) = (pending.step, pending.generation);
@@ -288,7 +289,7 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
 }
 
 /// Appends an entry to the history and drops the oldest beyond the limit.
-pub fn remember(mut history: Vec<SagaRecord>, settled: Option<SagaRecord>) -> Vec<SagaRecord> {
+pub fn append_history(mut history: Vec<SagaRecord>, settled: Option<SagaRecord>) -> Vec<SagaRecord> {
     history.extend(settled);
     let surplus = history.len().saturating_sub(HISTORY_MAX);
     history.drain(..surplus);

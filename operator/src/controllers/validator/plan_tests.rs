@@ -8,7 +8,7 @@ use crate::{
     api::{ValidatorStatus, condition},
     controllers::{
         fixtures::{deleting, network, now},
-        validator::{act::Outcome, replacement::Nodes, report::status},
+        validator::{act::Outcome, replacement::RelatedResources, report::status},
     },
     domain::conditions::find,
     ledger::{Ledger, LedgerError, OwnerKey},
@@ -41,18 +41,18 @@ pub(in crate::controllers::validator) fn held(mut validator: Validator) -> Valid
 }
 
 pub(in crate::controllers::validator) fn observed(balance: u64) -> Observed {
-    let said = v1::NodeStatus { public_key: hex::encode(KEY), ..Default::default() };
+    let polled = v1::NodeStatus { public_key: hex::encode(KEY), ..Default::default() };
     let set = v1::GetValidatorSetResponse { epoch: 1, ..Default::default() };
     Observed {
         now: now(),
         network: Some(network("demo-1")),
-        word: ReportedStatus::Status(Box::new(said)),
+        reported: ReportedStatus::Status(Box::new(polled)),
         channel: None,
         owner: Some(Ok(owner(7))),
-        elder: None,
+        older_duplicate: None,
         view: Some(Ok(OwnerView { height: 100, balance, nonce: 3, set, ..OwnerView::default() })),
         ledger: Ledger::new(Vec::new()),
-        around: Nodes::default(),
+        related: RelatedResources::default(),
         is_early: false,
     }
 }
@@ -61,8 +61,8 @@ pub(in crate::controllers::validator) fn view(observed: &mut Observed) -> &mut O
     observed.view.as_mut().unwrap().as_mut().unwrap()
 }
 
-fn word(reason: Option<&Reason>) -> &str {
-    reason.map_or("", |reason| reason.word.as_str())
+fn code_of(reason: Option<&Reason>) -> &str {
+    reason.map_or("", |reason| reason.code.as_str())
 }
 
 /// The validator with a pending transaction.
@@ -84,9 +84,9 @@ fn with_pending(mut validator: Validator, step: SagaStep) -> (Validator, Pending
 #[test]
 fn the_finalizer_comes_before_the_first_transaction_and_not_before_there_is_one() {
     let fresh = validator(&json!({}));
-    assert_eq!(plan(&fresh, &observed(1_000)).step, Some(Step::Hold));
-    let poor = plan(&fresh, &observed(599));
-    assert_eq!((poor.step, word(poor.waiting.as_ref())), (None, "InsufficientBalance"));
+    assert_eq!(plan(&fresh, &observed(1_000)).step, Some(Step::AddFinalizer));
+    let underfunded = plan(&fresh, &observed(599));
+    assert_eq!((underfunded.step, code_of(underfunded.waiting.as_ref())), (None, "InsufficientBalance"));
     let held = held(fresh);
     assert_eq!(plan(&held, &observed(1_000)).step, Some(Step::Prepare(Operation::Reserve(600))));
 }
@@ -95,8 +95,8 @@ fn the_finalizer_comes_before_the_first_transaction_and_not_before_there_is_one(
 fn a_pending_transaction_is_resubmitted_until_the_chain_reports_its_result() {
     let (validator, pending) = with_pending(held(validator(&json!({}))), SagaStep::ReserveStake);
     let mut world = observed(1_000);
-    let under_way = plan(&validator, &world);
-    assert_eq!((under_way.step, under_way.settled), (Some(Step::Submit(pending)), None));
+    let in_progress = plan(&validator, &world);
+    assert_eq!((in_progress.step, in_progress.settled), (Some(Step::Submit(pending)), None));
 
     view(&mut world).receipt = Some(v1::Receipt { height: 90, ..Default::default() });
     view(&mut world).validator.reserved_stake = 600;
@@ -123,14 +123,14 @@ fn a_rejection_returns_the_stake_and_is_reported_until_the_spec_changes() {
     (chain.node_name, chain.status) = ("reader-0".to_owned(), "Inactive".to_owned());
     let refused = plan(&validator, &world);
     assert_eq!(refused.step, Some(Step::Prepare(Operation::Deregister)));
-    assert_eq!((word(refused.stalled.as_ref()), refused.is_done), ("KeyInUse", false));
+    assert_eq!((code_of(refused.stalled.as_ref()), refused.is_done), ("KeyInUse", false));
 
     // The next reconcile reads the rejection from the status.
     let mut later = validator.clone();
     later.status = Some(status(&validator, &world, &refused, Ok(&Outcome::Done)));
-    let kept = later.status.as_ref().unwrap();
-    assert_eq!((kept.history.len(), kept.transaction.as_ref()), (1, None));
-    assert_eq!(find(&kept.conditions, condition::STALLED).unwrap().status, "True");
+    let recorded = later.status.as_ref().unwrap();
+    assert_eq!((recorded.history.len(), recorded.transaction.as_ref()), (1, None));
+    assert_eq!(find(&recorded.conditions, condition::STALLED).unwrap().status, "True");
     view(&mut world).receipt = None;
     view(&mut world).validator.registered = false;
     assert_eq!(plan(&later, &world).step, Some(Step::Prepare(Operation::Release(600))));
@@ -141,7 +141,7 @@ fn a_rejection_returns_the_stake_and_is_reported_until_the_spec_changes() {
 
     later.metadata.generation = Some(2);
     view(&mut world).balance = 1_000;
-    assert_eq!(plan(&later, &world).step, Some(Step::Prepare(Operation::Reserve(600))), "another try");
+    assert_eq!(plan(&later, &world).step, Some(Step::Prepare(Operation::Reserve(600))), "the saga is retried");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_rejected_release_leaves_the_validator_unchanged() {
     (chain.registered, chain.reserved_stake, chain.consensus_key) = (true, 600, KEY.to_vec());
     (chain.node_name, chain.status) = ("reader-0".to_owned(), "Active".to_owned());
     let plan = plan(&validator, &world);
-    assert_eq!((plan.step, word(plan.stalled.as_ref())), (None, "StakeInUse"));
+    assert_eq!((plan.step, code_of(plan.stalled.as_ref())), (None, "StakeInUse"));
 }
 
 #[test]
@@ -170,9 +170,9 @@ fn the_finalizer_is_removed_once_the_stake_is_returned_or_there_is_nothing_to_wa
     assert_eq!(plan(&leaving, &without_network).step, Some(Step::RemoveFinalizer));
     let ending = Observed { network: Some(deleting(network("demo-1"))), ..observed(0) };
     assert_eq!(plan(&leaving, &ending).step, Some(Step::RemoveFinalizer));
-    let younger = Observed { elder: Some("fourth".to_owned()), ..observed(0) };
+    let younger = Observed { older_duplicate: Some("fourth".to_owned()), ..observed(0) };
     assert_eq!(plan(&leaving, &younger).step, Some(Step::RemoveFinalizer));
-    assert_eq!(plan(&deleting(validator(&json!({}))), &world), Plan::default(), "it was never held");
+    assert_eq!(plan(&deleting(validator(&json!({}))), &world), Plan::default(), "it never had the finalizer");
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn nothing_is_signed_without_the_owners_key_and_the_chain_state() {
     let stalled = |validator: &Validator, observed: Observed| {
         let plan = plan(validator, &observed);
         assert_eq!(plan.step, None);
-        word(plan.stalled.as_ref().or(plan.waiting.as_ref())).to_owned()
+        code_of(plan.stalled.as_ref().or(plan.waiting.as_ref())).to_owned()
     };
     let missing = || Err(Reason::new("SecretMissing", ""));
     assert_eq!(stalled(&held, Observed { owner: Some(missing()), view: None, ..observed(0) }), "SecretMissing");
@@ -196,10 +196,13 @@ fn nothing_is_signed_without_the_owners_key_and_the_chain_state() {
     assert_eq!(
         replaced.step,
         Some(Step::Prepare(Operation::Reserve(600))),
-        "it has done nothing yet with the first one"
+        "the first account has sent no transaction yet"
     );
     assert_eq!(stalled(&held, Observed { view: Some(Err(LedgerError::TooFew)), ..observed(0) }), "ChainSilent");
-    assert_eq!(stalled(&held, Observed { elder: Some("fourth".to_owned()), ..observed(1_000) }), "OwnerInUse");
+    assert_eq!(
+        stalled(&held, Observed { older_duplicate: Some("fourth".to_owned()), ..observed(1_000) }),
+        "OwnerInUse"
+    );
     assert_eq!(stalled(&held, Observed { network: None, ..observed(1_000) }), "NetworkMissing");
 }
 
@@ -220,8 +223,8 @@ fn the_status_is_complete_and_is_kept_while_the_chain_is_unreachable() {
     view(&mut world).set.members = vec![member];
     let done = plan(&validator, &world);
     assert!(done.is_done);
-    let told = status(&validator, &world, &done, Ok(&Outcome::Done));
-    let truth = |status: &ValidatorStatus, type_: &str| {
+    let reported = status(&validator, &world, &done, Ok(&Outcome::Done));
+    let condition_status = |status: &ValidatorStatus, type_: &str| {
         let found = find(&status.conditions, type_).unwrap();
         format!("{}/{}", found.status, found.reason)
     };
@@ -234,17 +237,17 @@ fn the_status_is_complete_and_is_kept_while_the_chain_is_unreachable() {
         (condition::JAILED, "False/NotJailed"),
         (condition::STALLED, "False/NotStalled"),
     ] {
-        assert_eq!(truth(&told, type_), expected);
+        assert_eq!(condition_status(&reported, type_), expected);
     }
-    assert_eq!((told.power.as_deref(), told.balance.as_deref()), (Some("1"), Some("400")));
+    assert_eq!((reported.power.as_deref(), reported.balance.as_deref()), (Some("1"), Some("400")));
 
-    validator.status = Some(told.clone());
+    validator.status = Some(reported.clone());
     world.view = Some(Err(LedgerError::NoAgreement));
     let silent = plan(&validator, &world);
-    let kept = status(&validator, &world, &silent, Ok(&Outcome::Done));
-    assert_eq!(truth(&kept, condition::ACTIVE), "Unknown/ChainSilent");
+    let recorded = status(&validator, &world, &silent, Ok(&Outcome::Done));
+    assert_eq!(condition_status(&recorded, condition::ACTIVE), "Unknown/ChainSilent");
     let facts = |status: ValidatorStatus| (status.power, status.stake, status.public_key, status.address);
-    assert_eq!(facts(kept), facts(told));
+    assert_eq!(facts(recorded), facts(reported));
 }
 
 fn record(height: i64) -> SagaRecord {
@@ -263,7 +266,11 @@ fn a_response_older_than_the_last_recorded_step_is_ignored() {
     let status = leaving.status.as_mut().unwrap();
     (status.transaction, status.history) = (None, vec![record(101)]);
     let plan = plan(&leaving, &observed(1_000));
-    assert_eq!((plan.step, word(plan.waiting.as_ref())), (None, "ChainSilent"), "the stake is not known of yet");
+    assert_eq!(
+        (plan.step, code_of(plan.waiting.as_ref())),
+        (None, "ChainSilent"),
+        "the response does not show the stake yet"
+    );
 }
 
 #[test]
@@ -275,9 +282,9 @@ fn only_the_jailed_validator_proceeds_until_the_jailing_is_acknowledged() {
     network.status.get_or_insert_default().jailings = vec![serde_json::from_value(jailing).unwrap()];
     let fresh = held(validator(&json!({})));
     let waits = plan(&fresh, &world);
-    assert_eq!((waits.step, word(waits.waiting.as_ref())), (None, "JailedValidator"));
-    let (under_way, pending) = with_pending(fresh.clone(), SagaStep::ReserveStake);
-    assert_eq!(plan(&under_way, &world).step, Some(Step::Submit(pending)), "it is signed and may be known already");
+    assert_eq!((waits.step, code_of(waits.waiting.as_ref())), (None, "JailedValidator"));
+    let (in_progress, pending) = with_pending(fresh.clone(), SagaStep::ReserveStake);
+    assert_eq!(plan(&in_progress, &world).step, Some(Step::Submit(pending)), "it is signed and may be known already");
 
     let mut jailed = deleting(fresh.clone());
     let chain = &mut view(&mut world).validator;
@@ -285,12 +292,16 @@ fn only_the_jailed_validator_proceeds_until_the_jailing_is_acknowledged() {
     (chain.status, chain.consensus_key) = ("Jailed".to_owned(), KEY.to_vec());
     let leaves = plan(&jailed, &world);
     assert_eq!(leaves.step, Some(Step::Prepare(Operation::Deregister)));
-    let told = status(&jailed, &world, &leaves, Ok(&Outcome::Done));
-    assert_eq!(told.jailed_at, Some(77));
-    assert_eq!(find(&told.conditions, condition::JAILED).unwrap().status, "True");
-    jailed.status = Some(told);
+    let reported = status(&jailed, &world, &leaves, Ok(&Outcome::Done));
+    assert_eq!(reported.jailed_at, Some(77));
+    assert_eq!(find(&reported.conditions, condition::JAILED).unwrap().status, "True");
+    jailed.status = Some(reported);
     view(&mut world).validator = v1::GetValidatorResponse { reserved_stake: 570, ..Default::default() };
-    assert_eq!(plan(&jailed, &world).step, Some(Step::Prepare(Operation::Release(570))), "the registry forgot it");
+    assert_eq!(
+        plan(&jailed, &world).step,
+        Some(Step::Prepare(Operation::Release(570))),
+        "it is no longer in the registry"
+    );
 
     world.network.as_mut().unwrap().spec.acknowledged_jailings.push(format!("{key}@7"));
     view(&mut world).validator.reserved_stake = 0;
@@ -299,6 +310,6 @@ fn only_the_jailed_validator_proceeds_until_the_jailing_is_acknowledged() {
 
 #[test]
 fn a_history_is_bounded() {
-    let history = (0..20).fold(Vec::new(), |history, height| remember(history, Some(record(height))));
+    let history = (0..20).fold(Vec::new(), |history, height| append_history(history, Some(record(height))));
     assert_eq!((history.len(), history[0].height), (HISTORY_MAX, Some(20 - 16)));
 }

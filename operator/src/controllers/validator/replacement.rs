@@ -15,7 +15,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::{observe::Observed, plan::key_trouble, saga};
+use super::{observe::Observed, plan::key_problem, saga};
 use crate::{
     api::{Activity, BizraNode, BizraNodeSpec, Reconciliation, Signing, Validator, ValidatorStatus, condition},
     domain::{
@@ -34,7 +34,7 @@ const REPLACEMENTS_MAX: u32 = 1_000;
 
 /// The nodes, pods and PVCs that are relevant to a validator.
 #[derive(Clone, Debug, Default)]
-pub struct Nodes {
+pub struct RelatedResources {
     /// The node in the spec, and any node that has a replacement's name or is controlled by the Validator.
     pub nodes: Vec<BizraNode>,
     /// Pods of these nodes.
@@ -49,7 +49,7 @@ pub fn matters(validator: &Validator, node: &str) -> bool {
     node == of_spec || names::is_replacement(of_spec, node)
 }
 
-impl Nodes {
+impl RelatedResources {
     /// Keeps the resources that are relevant to this validator.
     pub fn of(
         validator: &Validator,
@@ -76,13 +76,13 @@ pub struct NodeAssignment {
     /// The desired replacement node.
     pub wanted: Option<Box<BizraNode>>,
     /// A node that is no longer needed.
-    pub superfluous: Option<Box<BizraNode>>,
+    pub obsolete: Option<Box<BizraNode>>,
     /// Why a replacement is in progress.
-    pub told: Option<Reason>,
+    pub reason: Option<Reason>,
 }
 
 /// A name from the status, if it is still a replacement of the node in the spec.
-fn kept<'a>(validator: &Validator, name: Option<&'a String>) -> Option<&'a str> {
+fn recorded<'a>(validator: &Validator, name: Option<&'a String>) -> Option<&'a str> {
     let of_spec = &validator.spec.node_ref.name;
     name.map(String::as_str).filter(|name| names::is_replacement(of_spec, name))
 }
@@ -93,19 +93,19 @@ fn status_of(validator: &Validator) -> Option<&ValidatorStatus> {
 
 /// The node that validates.
 pub fn present(validator: &Validator) -> &str {
-    let kept = status_of(validator).and_then(|status| kept(validator, status.node.as_ref()));
-    kept.unwrap_or(&validator.spec.node_ref.name)
+    let recorded = status_of(validator).and_then(|status| recorded(validator, status.node.as_ref()));
+    recorded.unwrap_or(&validator.spec.node_ref.name)
 }
 
-/// The node whose key is to be the validator's.
-pub fn meant(validator: &Validator) -> &str {
-    let replacement = status_of(validator).and_then(|status| kept(validator, status.replacement.as_ref()));
+/// The node whose key the validator should use: the replacement if there is one, otherwise the current node.
+pub fn target_node(validator: &Validator) -> &str {
+    let replacement = status_of(validator).and_then(|status| recorded(validator, status.replacement.as_ref()));
     replacement.unwrap_or_else(|| present(validator))
 }
 
-/// Every node that votes for the validator, or is to.
+/// Every node that votes or will vote for the validator.
 pub fn nodes(validator: &Validator) -> impl Iterator<Item = &str> {
-    [validator.spec.node_ref.name.as_str(), present(validator), meant(validator)].into_iter()
+    [validator.spec.node_ref.name.as_str(), present(validator), target_node(validator)].into_iter()
 }
 
 /// True if the owner's key could sign a rotation at the last check.
@@ -116,8 +116,9 @@ pub fn is_replaceable(validator: &Validator) -> bool {
 /// True if the owner's key must be read again. False if it was available at the last check, and either could sign a
 /// rotation or could not be checked against a chain that is still unreachable.
 pub fn is_key_in_doubt(validator: &Validator, observed: &Observed) -> bool {
-    let told = status_of(validator).and_then(|status| find(&status.conditions, condition::KEY_REPLACEABLE));
-    let stays_silent = told.is_some_and(|told| told.reason == "ChainSilent") && matches!(observed.view, Some(Err(_)));
+    let replaceable = status_of(validator).and_then(|status| find(&status.conditions, condition::KEY_REPLACEABLE));
+    let stays_silent = replaceable.is_some_and(|replaceable| replaceable.reason == "ChainSilent")
+        && matches!(observed.view, Some(Err(_)));
     !is_replaceable(validator) && !stays_silent
 }
 
@@ -125,14 +126,14 @@ pub fn is_key_in_doubt(validator: &Validator, observed: &Observed) -> bool {
 pub fn may_rotate(validator: &Validator, node: &str) -> bool {
     is_replaceable(validator)
         && validator.metadata.deletion_timestamp.is_none()
-        && (meant(validator) == node || present(validator) == node)
+        && (target_node(validator) == node || present(validator) == node)
 }
 
 /// The node that has replaced this one, if this one belonged to the validator.
 pub fn successor(validator: &Validator, node: &BizraNode) -> Option<String> {
     let name = node.name_any();
     let was = validator.spec.node_ref.name == name || ownership(&node.metadata, validator) == Ownership::Ours;
-    let is = present(validator) == name || meant(validator) == name;
+    let is = present(validator) == name || target_node(validator) == name;
     let validates = present(validator);
     (was && !is && validates != validator.spec.node_ref.name).then(|| validates.to_owned())
 }
@@ -146,7 +147,7 @@ fn is_effective(view: &OwnerView, owner: &[u8; 32], key: &[u8; 32]) -> bool {
 }
 
 /// Why a lost key could not be rotated. `None` if it could.
-pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
+pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
     match &observed.owner {
         Some(Err(reason)) => return Some(reason.clone()),
         // The key was available at the last read.
@@ -157,12 +158,12 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     let (Some(address), Some(Ok(view))) = (observed.address(validator), &observed.view) else {
         return Some(Reason::new("ChainSilent", "cannot read the owner's account from the chain"));
     };
-    if let Some(reason) = key_trouble(observed, address) {
+    if let Some(reason) = key_problem(observed, address) {
         return Some(reason);
     }
     let chain = &view.validator;
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
-    let (word, message) = if observed.elder.is_some() {
+    let (code, message) = if observed.older_duplicate.is_some() {
         ("OwnerInUse", "another Validator manages the account".to_owned())
     } else if chain.status == saga::JAILED {
         ("Jailed", "the validator is jailed".to_owned())
@@ -173,66 +174,66 @@ pub fn obstacle(validator: &Validator, observed: &Observed) -> Option<Reason> {
     } else {
         return None;
     };
-    Some(Reason::new(word, message))
+    Some(Reason::new(code, message))
 }
 
 /// Decides which node validates and whether it needs a replacement.
 pub fn decide(validator: &Validator, observed: &Observed) -> NodeAssignment {
     let owner = observed.address(validator).map(|address| address.0);
     let status = validator.status.clone().unwrap_or_default();
-    let mut places = NodeAssignment {
-        node: kept(validator, status.node.as_ref()).map(str::to_owned),
-        replacement: kept(validator, status.replacement.as_ref()).map(str::to_owned),
+    let mut assignment = NodeAssignment {
+        node: recorded(validator, status.node.as_ref()).map(str::to_owned),
+        replacement: recorded(validator, status.replacement.as_ref()).map(str::to_owned),
         ..NodeAssignment::default()
     };
     let view = observed.view.as_ref().and_then(|view| view.as_ref().ok());
-    if let (Some(replacement), Some(owner), Some(view), ReportedStatus::Status(said)) =
-        (&places.replacement, &owner, view, &observed.word)
-        && decode_hex(&said.public_key).is_some_and(|key: [u8; 32]| is_effective(view, owner, &key))
+    if let (Some(replacement), Some(owner), Some(view), ReportedStatus::Status(polled)) =
+        (&assignment.replacement, &owner, view, &observed.reported)
+        && decode_hex(&polled.public_key).is_some_and(|key: [u8; 32]| is_effective(view, owner, &key))
     {
-        places.node = Some(replacement.clone());
-        places.replacement = None;
+        assignment.node = Some(replacement.clone());
+        assignment.replacement = None;
     }
-    let source = meant(validator);
+    let source = target_node(validator);
     if let Some(lost) = lost(validator, observed, source)
         && validator.metadata.deletion_timestamp.is_none()
-        && obstacle(validator, observed).is_none()
+        && blocker(validator, observed).is_none()
         && can_finalize_rotation(observed)
         && let Some(name) = free_name(validator, observed)
     {
-        places.replacement = Some(name);
-        places.told = Some(lost);
+        assignment.replacement = Some(name);
+        assignment.reason = Some(lost);
     }
-    if let Some(replacement) = &places.replacement {
+    if let Some(replacement) = &assignment.replacement {
         let message = format!("BizraNode {replacement} is replacing {}, whose host is lost", present(validator));
-        places.told.get_or_insert_with(|| Reason::new("ReplacingNode", message));
+        assignment.reason.get_or_insert_with(|| Reason::new("ReplacingNode", message));
     }
-    let needed = places.replacement.as_ref().or(places.node.as_ref());
-    places.wanted = needed.and_then(|name| build(validator, observed, name)).map(Box::new);
+    let needed = assignment.replacement.as_ref().or(assignment.node.as_ref());
+    assignment.wanted = needed.and_then(|name| build(validator, observed, name)).map(Box::new);
     let is_needed = |node: &&BizraNode| {
         let name = node.name_any();
-        [&places.node, &places.replacement].into_iter().flatten().any(|needed| *needed == name)
+        [&assignment.node, &assignment.replacement].into_iter().flatten().any(|needed| *needed == name)
     };
-    let mut ours = observed.around.nodes.iter().filter(|node| {
+    let mut ours = observed.related.nodes.iter().filter(|node| {
         ownership(&node.metadata, validator) == Ownership::Ours && node.metadata.deletion_timestamp.is_none()
     });
-    places.superfluous = ours.find(|node| !is_needed(node)).cloned().map(Box::new);
-    places
+    assignment.obsolete = ours.find(|node| !is_needed(node)).cloned().map(Box::new);
+    assignment
 }
 
 /// True if the network has a quorum without the node, which a rotation needs, and is neither paused nor hibernated.
 fn can_finalize_rotation(observed: &Observed) -> bool {
     let Some(network) = &observed.network else { return false };
-    let told = network.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    let at_work = network.spec.reconciliation == Reconciliation::Active && network.spec.activity == Activity::Running;
-    at_work && is_true(told, condition::QUORUM_SAFE)
+    let conditions = network.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let is_active = network.spec.reconciliation == Reconciliation::Active && network.spec.activity == Activity::Running;
+    is_active && is_true(conditions, condition::QUORUM_SAFE)
 }
 
 /// Why a node counts as lost: its host has been lost for the grace period, and the node does not respond.
 fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason> {
-    let pod = named(&observed.around.pods, node)?;
+    let pod = named(&observed.related.pods, node)?;
     let loss =
-        hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.word, ReportedStatus::Unknown(_)))?;
+        hosts::loss(pod).filter(|loss| loss.is_certain || matches!(observed.reported, ReportedStatus::Unknown(_)))?;
     let grace = SignedDuration::from_secs(i64::from(validator.spec.host_grace_seconds));
     if observed.now.duration_since(loss.since) < grace {
         return None;
@@ -244,20 +245,20 @@ fn lost(validator: &Validator, observed: &Observed, node: &str) -> Option<Reason
 /// The first unused name, or the name of a replacement that was created but not recorded. A name with a leftover PVC is
 /// skipped: it would hold a previous key, which the chain does not accept again.
 fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
-    let around = &observed.around;
-    let lost = meant(validator);
+    let related = &observed.related;
+    let lost = target_node(validator);
     (1..=REPLACEMENTS_MAX).map(|number| names::replacement(&validator.spec.node_ref.name, number)).find(|name| {
         if name == lost || name == present(validator) {
             return false;
         }
-        if let Some(node) = named(&around.nodes, name) {
+        if let Some(node) = named(&related.nodes, name) {
             let is_ours = ownership(&node.metadata, validator) == Ownership::Ours;
-            let is_reachable = around.pods.iter().all(|pod| pod.name_any() != *name || hosts::loss(pod).is_none());
+            let is_reachable = related.pods.iter().all(|pod| pod.name_any() != *name || hosts::loss(pod).is_none());
             is_ours && is_reachable && node.metadata.deletion_timestamp.is_none()
         } else {
             let claim = names::claim(name);
-            around.pods.iter().all(|pod| pod.name_any() != *name)
-                && around.claims.iter().all(|one| one.name_any() != claim)
+            related.pods.iter().all(|pod| pod.name_any() != *name)
+                && related.claims.iter().all(|one| one.name_any() != claim)
         }
     })
 }
@@ -265,7 +266,7 @@ fn free_name(validator: &Validator, observed: &Observed) -> Option<String> {
 /// Builds a copy of the node in the spec under another name. Later changes to that node are copied too.
 fn build(validator: &Validator, observed: &Observed, name: &str) -> Option<BizraNode> {
     let of_spec = &validator.spec.node_ref.name;
-    let source = named(&observed.around.nodes, of_spec)?;
+    let source = named(&observed.related.nodes, of_spec)?;
     let network = &validator.spec.network_ref;
     let mut all_labels = labels::of_node(&network.name, name);
     all_labels.insert(labels::COMPONENT.to_owned(), labels::Component::Validator.label().to_owned());

@@ -6,15 +6,15 @@ use kube::{Resource as _, ResourceExt as _};
 use super::{
     act::Outcome,
     observe::Observed,
-    plan::{Plan, remember},
+    plan::{Plan, append_history},
     replacement, saga,
 };
 use crate::{
     api::{UnbondingStake, Validator, ValidatorStatus, condition},
     controllers::{Context, ReconcileError, signed},
-    domain::conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, announcements, is_true},
+    domain::conditions::{ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, is_true},
     ledger::OwnerView,
-    runtime::Announcement,
+    runtime::NewEvent,
 };
 
 /// The state that the status reports.
@@ -45,12 +45,12 @@ pub async fn report(
         (_, true) => Reported::Ready,
         (_, false) => Reported::NotReady,
     };
-    let changed = without_numbers(&old) != without_numbers(&new);
-    if !changed && (old == new || !context.numbers_are_due(&uid)) {
+    let changed = without_counters(&old) != without_counters(&new);
+    if !changed && (old == new || !context.counters_are_due(&uid)) {
         return Ok(reported);
     }
     let mut written = validator.clone();
-    let news = announcements(&old.conditions, &new.conditions);
+    let events = condition_events(&old.conditions, &new.conditions);
     written.status = Some(new);
     // The write carries the resource version, so only one of two operators records its transaction and submits it.
     match context.write_status(&written).await {
@@ -58,24 +58,24 @@ pub async fn report(
             context.reported(&uid);
             let settled = plan.settled.as_ref().map(|settled| {
                 let id = &settled.transaction_id;
-                let (word, note) = match (&settled.failure, settled.height) {
+                let (code, note) = match (&settled.failure, settled.height) {
                     (None, height) => ("Applied", format!("transaction {id} at height {}", height.unwrap_or(0))),
                     (Some(failure), _) => ("Failed", format!("transaction {id}: {failure}")),
                 };
-                Announcement::from(Reason::new(&format!("{:?}{word}", settled.step), note))
+                NewEvent::from(Reason::new(&format!("{:?}{code}", settled.step), note))
             });
-            for announcement in settled.into_iter().chain(news) {
-                context.recorder.announce(validator.object_ref(&()), announcement);
+            for new_event in settled.into_iter().chain(events) {
+                context.recorder.emit(validator.object_ref(&()), new_event);
             }
             Ok(reported)
         }
-        Err(kube::Error::Api(answer)) if matches!(answer.code, 404 | 409) => Ok(Reported::NotReady),
+        Err(kube::Error::Api(response)) if matches!(response.code, 404 | 409) => Ok(Reported::NotReady),
         Err(error) => Err(ReconcileError::Report(error)),
     }
 }
 
 /// The part of a status whose changes are written immediately.
-fn without_numbers(status: &ValidatorStatus) -> ValidatorStatus {
+fn without_counters(status: &ValidatorStatus) -> ValidatorStatus {
     ValidatorStatus { balance: None, turns_missed: None, effective_epoch: None, ..status.clone() }
 }
 
@@ -94,12 +94,12 @@ pub fn status(
         Ok(Outcome::NotYet(reason)) => Some(reason),
         _ => None,
     };
-    let in_the_way = plan.stalled.as_ref().or(not_yet).or(plan.waiting.as_ref());
+    let blocked_by = plan.stalled.as_ref().or(not_yet).or(plan.waiting.as_ref());
     let done = Reason::new("Active", "the validator is active with the node's key and the requested stake");
-    let reason = in_the_way.unwrap_or(&done);
+    let reason = blocked_by.unwrap_or(&done);
 
     let mut conditions = Conditions::new(&old.conditions, generation, observed.now);
-    let is_ready = plan.is_done && in_the_way.is_none();
+    let is_ready = plan.is_done && blocked_by.is_none();
     conditions.set(condition::READY, ConditionStatus::from(is_ready), reason);
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
@@ -108,20 +108,21 @@ pub fn status(
         behind: None,
         failure: outcome.err().map(ToString::to_string),
         stalled: plan.stalled.as_ref(),
-        order: None,
+        suspended_by: None,
     });
-    let said = observed.word.status();
-    match replacement::obstacle(validator, observed) {
+    let polled = observed.reported.status();
+    match replacement::blocker(validator, observed) {
         None => {
             let message = "a lost key can be replaced by key rotation";
             conditions.set(condition::KEY_REPLACEABLE, ConditionStatus::True, &Reason::new("OwnerCanRotate", message));
         }
         Some(reason) => {
-            let truth = if reason.word == "ChainSilent" { ConditionStatus::Unknown } else { ConditionStatus::False };
-            conditions.set(condition::KEY_REPLACEABLE, truth, &reason);
+            let condition_status =
+                if reason.code == "ChainSilent" { ConditionStatus::Unknown } else { ConditionStatus::False };
+            conditions.set(condition::KEY_REPLACEABLE, condition_status, &reason);
         }
     }
-    set_of_chain(&mut conditions, validator, view, address.map(|address| address.0), said);
+    set_of_chain(&mut conditions, validator, view, address.map(|address| address.0), polled);
 
     let transaction = match (outcome, &plan.settled) {
         (Ok(Outcome::Prepared(prepared)), _) => Some(prepared.as_ref().clone()),
@@ -135,8 +136,8 @@ pub fn status(
         conditions: conditions.finish(),
         step: transaction.as_ref().map(|transaction| transaction.step),
         address: address.map(|address| address.to_string()),
-        node: plan.places.node.clone(),
-        replacement: plan.places.replacement.clone(),
+        node: plan.assignment.node.clone(),
+        replacement: plan.assignment.replacement.clone(),
         public_key: view
             .map(|view| hex::encode(&view.validator.consensus_key))
             .filter(|key| !key.is_empty())
@@ -157,7 +158,7 @@ pub fn status(
         turns_missed: view.map(|view| signed(view.validator.turns_missed)).or(old.turns_missed),
         transaction,
         refusal: plan.refusal.clone(),
-        history: remember(old.history, plan.settled.clone()),
+        history: append_history(old.history, plan.settled.clone()),
     }
 }
 
@@ -167,7 +168,7 @@ fn set_of_chain(
     validator: &Validator,
     view: Option<&OwnerView>,
     owner: Option<[u8; 32]>,
-    said: Option<&NodeStatus>,
+    polled: Option<&NodeStatus>,
 ) {
     let Some((view, owner)) = view.zip(owner) else {
         let unknown = Reason::new("ChainSilent", "cannot read the owner's account from the chain");
@@ -183,11 +184,11 @@ fn set_of_chain(
         return;
     };
     let chain = &view.validator;
-    let mut set = |type_: &str, holds: bool, word: &str, otherwise: &str, message: String| {
+    let mut set = |type_: &str, holds: bool, code: &str, otherwise: &str, message: String| {
         conditions.set(
             type_,
             ConditionStatus::from(holds),
-            &Reason::new(if holds { word } else { otherwise }, message),
+            &Reason::new(if holds { code } else { otherwise }, message),
         );
     };
     let wanted = validator.spec.stake.parse().unwrap_or(u64::MAX);
@@ -208,18 +209,18 @@ fn set_of_chain(
     let is_jailed = chain.status == saga::JAILED;
     let jailed = if is_jailed { "it signed two conflicting votes" } else { "no equivocation is recorded" };
     set(condition::JAILED, is_jailed, "Equivocated", "NotJailed", jailed.to_owned());
-    let node = replacement::meant(validator);
-    let (truth, reason) = match said {
+    let node = replacement::target_node(validator);
+    let (condition_status, reason) = match polled {
         None => {
             (ConditionStatus::Unknown, Reason::new("NodeSilent", format!("BizraNode {node} has not reported its key")))
         }
-        Some(said) if said.signing_state() == SigningState::Refused => {
+        Some(polled) if polled.signing_state() == SigningState::Refused => {
             let message = format!(
                 "peers have seen a signature by this key that is newer than the signing record of BizraNode {node}; the node has stopped signing"
             );
             (ConditionStatus::False, Reason::new("SignedElsewhere", message))
         }
-        Some(said) if said.public_key == hex::encode(&chain.consensus_key) => (
+        Some(polled) if polled.public_key == hex::encode(&chain.consensus_key) => (
             ConditionStatus::True,
             Reason::new("KeyOfNode", format!("the registered key matches the key of BizraNode {node}")),
         ),
@@ -231,5 +232,5 @@ fn set_of_chain(
             Reason::new("AnotherKey", format!("the registered key differs from the key of BizraNode {node}")),
         ),
     };
-    conditions.set(condition::KEY_HEALTHY, truth, &reason);
+    conditions.set(condition::KEY_HEALTHY, condition_status, &reason);
 }

@@ -42,7 +42,7 @@ pub enum Next {
 /// A transaction without its terms and, if it needs one, without its key proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Reserves this much more.
+    /// Reserves this additional amount.
     Reserve(u64),
     /// Registers under the name of this node.
     Register(String),
@@ -54,9 +54,9 @@ pub enum Operation {
     Deactivate,
     /// Leaves the registry.
     Deregister,
-    /// Starts the unbonding of this much.
+    /// Starts unbonding this amount.
     Release(u64),
-    /// Collects what has unbonded.
+    /// Collects the unbonded stake.
     Collect,
 }
 
@@ -86,7 +86,7 @@ pub enum FailureKind {
 }
 
 /// Classifies a receipt's failure.
-pub fn meaning(step: SagaStep, failure: &str) -> FailureKind {
+pub fn classify_failure(step: SagaStep, failure: &str) -> FailureKind {
     match failure {
         // The nonce was used elsewhere, the transaction or proof came too late, the block was busy, or the step was
         // already done.
@@ -116,10 +116,10 @@ const ACTIVE: &str = "Active";
 pub const JAILED: &str = "Jailed";
 
 /// The next action for this owner. `fee` is paid with each transaction.
-pub fn next(view: &OwnerView, owner: &[u8; 32], wish: &DesiredState<'_>, fee: u64) -> Next {
-    let next = match wish {
-        DesiredState::Member { node, key, stake } => towards_membership(view, owner, node, *key, *stake),
-        DesiredState::Out => outwards(view, owner),
+pub fn next(view: &OwnerView, owner: &[u8; 32], desired: &DesiredState<'_>, fee: u64) -> Next {
+    let next = match desired {
+        DesiredState::Member { node, key, stake } => toward_membership(view, owner, node, *key, *stake),
+        DesiredState::Out => toward_exit(view, owner),
     };
     match next {
         Next::Step(operation) => affordable(view, operation, fee),
@@ -132,11 +132,11 @@ fn affordable(view: &OwnerView, operation: Operation, fee: u64) -> Next {
     // Unbonded stake can also fund a reservation.
     let (amount, mature) = if let Operation::Reserve(amount) = operation { (amount, mature(view)) } else { (0, 0) };
     let needed = u128::from(amount) + u128::from(fee);
-    let there = u128::from(view.balance) + u128::from(mature);
-    if needed <= there && fee <= view.balance {
+    let available = u128::from(view.balance) + u128::from(mature);
+    if needed <= available && fee <= view.balance {
         return Next::Step(operation);
     }
-    let missing = needed.saturating_sub(there).max(u128::from(fee.saturating_sub(view.balance)));
+    let missing = needed.saturating_sub(available).max(u128::from(fee.saturating_sub(view.balance)));
     let message = format!(
         "the owner's account has {} and needs {needed} for {:?}; add at least {missing}",
         view.balance,
@@ -151,7 +151,7 @@ fn mature(view: &OwnerView) -> u64 {
     parts.map(|part| part.amount).fold(0, u64::saturating_add)
 }
 
-fn towards_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option<[u8; 32]>, stake: u64) -> Next {
+fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option<[u8; 32]>, stake: u64) -> Next {
     let validator = &view.validator;
     if validator.status == JAILED {
         let message = "the validator is jailed for signing two conflicting votes, and its key can never vote again. Find the cause, acknowledge the jailing in the Network's spec.acknowledgedJailings, and delete this Validator";
@@ -234,7 +234,7 @@ fn release(view: &OwnerView, amount: u64) -> Next {
     Next::Wait(Reason::new("Unbonding", message))
 }
 
-fn outwards(view: &OwnerView, owner: &[u8; 32]) -> Next {
+fn toward_exit(view: &OwnerView, owner: &[u8; 32]) -> Next {
     let validator = &view.validator;
     if validator.registered {
         return leave(view, owner);

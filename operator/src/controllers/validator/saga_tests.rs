@@ -34,23 +34,23 @@ impl World {
     }
 
     /// Runs the saga to completion and returns its steps.
-    fn run(&mut self, wish: &DesiredState<'_>) -> Vec<SagaStep> {
+    fn run(&mut self, desired: &DesiredState<'_>) -> Vec<SagaStep> {
         let mut steps = Vec::new();
-        let key = if let DesiredState::Member { key: Some(key), .. } = wish { *key } else { KEY };
+        let key = if let DesiredState::Member { key: Some(key), .. } = desired { *key } else { KEY };
         for _ in 0..64 {
-            match next(&self.view, &OWNER, wish, 0) {
+            match next(&self.view, &OWNER, desired, 0) {
                 Next::Step(operation) => {
                     steps.push(operation.step());
                     self.execute(&operation, key);
                 }
-                Next::Wait(reason) if ["Queued", "Leaving", "Unbonding"].contains(&reason.word.as_str()) => {
+                Next::Wait(reason) if ["Queued", "Leaving", "Unbonding"].contains(&reason.code.as_str()) => {
                     self.cut_off();
                 }
                 Next::Done => return steps,
                 other => panic!("{other:?}"),
             }
         }
-        panic!("it does not end: {:?}", self.view);
+        panic!("the saga does not complete: {:?}", self.view);
     }
 }
 
@@ -103,24 +103,24 @@ fn moving_to_another_node_leaves_and_rejoins_with_the_same_stake() {
 
 #[test]
 fn a_shortfall_is_reported_and_nothing_is_sent() {
-    let told = |world: &World, wish: &DesiredState<'_>, fee| match next(&world.view, &OWNER, wish, fee) {
-        Next::Wait(reason) | Next::Stop(reason) => (reason.word, reason.message),
+    let blocked = |world: &World, desired: &DesiredState<'_>, fee| match next(&world.view, &OWNER, desired, fee) {
+        Next::Wait(reason) | Next::Stop(reason) => (reason.code, reason.message),
         other => panic!("{other:?}"),
     };
-    let poor = World::new(599);
-    let (reason, message) = told(&poor, &member(600), 0);
+    let underfunded = World::new(599);
+    let (reason, message) = blocked(&underfunded, &member(600), 0);
     assert_eq!(reason, "InsufficientBalance");
     assert!(message.contains("has 599 and needs 600") && message.ends_with("add at least 1"), "{message}");
-    assert_eq!(told(&World::new(600), &member(600), 1).0, "InsufficientBalance", "the fee comes on top");
+    assert_eq!(blocked(&World::new(600), &member(600), 1).0, "InsufficientBalance", "the fee comes on top");
 
     let mut world = World::new(1_000);
     world.execute(&Operation::Reserve(600), KEY);
     world.execute(&Operation::Register("reader-0".to_owned()), KEY);
     let silent = DesiredState::Member { node: "reader-0", key: None, stake: 600 };
-    assert_eq!(told(&world, &silent, 0).0, "NodeNotReady");
+    assert_eq!(blocked(&world, &silent, 0).0, "NodeNotReady");
     world.view.validator.status = JAILED.to_owned();
-    assert_eq!(told(&world, &member(600), 0).0, "Jailed");
-    // A jailed one can leave: it is in no set any more.
+    assert_eq!(blocked(&world, &member(600), 0).0, "Jailed");
+    // A jailed validator can leave, because it is no longer in any set.
     assert!(!world.run(&DesiredState::Out).is_empty());
 }
 
@@ -130,7 +130,7 @@ fn a_release_waits_while_the_unbonding_limit_is_reached() {
     world.run(&member(600));
     let epoch = world.view.set.epoch + 1;
     world.view.validator.unbonding = vec![v1::Unbonding { epoch, amount: 1 }; UNBONDING_MAX];
-    assert!(matches!(next(&world.view, &OWNER, &member(500), 0), Next::Wait(reason) if reason.word == "Unbonding"));
+    assert!(matches!(next(&world.view, &OWNER, &member(500), 0), Next::Wait(reason) if reason.code == "Unbonding"));
     world.cut_off();
     assert_eq!(next(&world.view, &OWNER, &member(500), 0), Next::Step(Operation::Release(100)));
 }
@@ -147,13 +147,13 @@ fn the_saga_completes_when_the_set_has_the_staked_power_and_reports_a_share_of_a
         other => panic!("{other:?}"),
     };
     world.execute(&Operation::Reserve(300), KEY);
-    assert_eq!(waits(&world, 900).word, "Queued");
+    assert_eq!(waits(&world, 900).code, "Queued");
     world.cut_off();
     assert_eq!(next(&world.view, &OWNER, &member(900), 0), Next::Done);
     world.execute(&Operation::Reserve(100), KEY);
-    let told = waits(&world, 1_000);
-    assert_eq!(told.word, "ShareTooLarge");
-    assert!(told.message.contains("1000 of 3000") && told.message.contains("power 900"), "{}", told.message);
+    let reason = waits(&world, 1_000);
+    assert_eq!(reason.code, "ShareTooLarge");
+    assert!(reason.message.contains("1000 of 3000") && reason.message.contains("power 900"), "{}", reason.message);
     // Earlier node versions do not report the power that the stake gives.
     world.view.validator.power = 0;
     assert_eq!(next(&world.view, &OWNER, &member(1_000), 0), Next::Done);
@@ -161,33 +161,33 @@ fn the_saga_completes_when_the_set_has_the_staked_power_and_reports_a_share_of_a
 
 #[test]
 fn only_permanent_rejections_are_definite() {
-    assert_eq!(meaning(SagaStep::ActivateValidator, "KeyInUse"), FailureKind::Definite);
-    assert_eq!(meaning(SagaStep::RegisterValidator, "InsufficientStake"), FailureKind::Definite);
-    for passing in ["BadNonce", "Expired", "StaleKeyProof", "BlockBusy"] {
-        assert_eq!(meaning(SagaStep::ActivateValidator, passing), FailureKind::Retry);
+    assert_eq!(classify_failure(SagaStep::ActivateValidator, "KeyInUse"), FailureKind::Definite);
+    assert_eq!(classify_failure(SagaStep::RegisterValidator, "InsufficientStake"), FailureKind::Definite);
+    for transient in ["BadNonce", "Expired", "StaleKeyProof", "BlockBusy"] {
+        assert_eq!(classify_failure(SagaStep::ActivateValidator, transient), FailureKind::Retry);
     }
 }
 
 proptest! {
     #[test]
     fn any_sequence_of_desired_states_conserves_funds_and_reaches_the_last(
-        wishes in prop::collection::vec((0..4_u8, 1..500_u64, 0..6_usize), 1..8), stake in 1..500_u64,
+        requests in prop::collection::vec((0..4_u8, 1..500_u64, 0..6_usize), 1..8), stake in 1..500_u64,
     ) {
         let mut world = World::new(1_000);
-        let wish = |kind: u8, stake: u64| match kind {
+        let desired = |kind: u8, stake: u64| match kind {
             0 => DesiredState::Out,
             1 => DesiredState::Member { node: "reader-1", key: Some([6; 32]), stake },
             _ => member(stake),
         };
-        for (kind, stake, steps) in wishes {
-            let wish = wish(kind, stake);
-            let key = if let DesiredState::Member { key: Some(key), .. } = wish { key } else { KEY };
+        for (kind, stake, steps) in requests {
+            let desired = desired(kind, stake);
+            let key = if let DesiredState::Member { key: Some(key), .. } = desired { key } else { KEY };
             for _ in 0..steps {
-                match next(&world.view, &OWNER, &wish, 0) {
+                match next(&world.view, &OWNER, &desired, 0) {
                     Next::Step(operation) => world.execute(&operation, key),
                     _ => world.cut_off(),
                 }
-                prop_assert_eq!(world.money(), 1_000);
+                prop_assert_eq!(world.total_funds(), 1_000);
             }
         }
         // The balance suffices again only after the released stake has unbonded.

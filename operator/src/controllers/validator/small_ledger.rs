@@ -46,7 +46,7 @@ impl SmallLedger {
     }
 
     /// The owner's total funds, including fees paid.
-    pub(super) fn money(&self) -> u64 {
+    pub(super) fn total_funds(&self) -> u64 {
         let validator = &self.view.validator;
         let unbonding: u64 = validator.unbonding.iter().map(|part| part.amount).sum();
         self.view.balance + self.fees + validator.reserved_stake + unbonding
@@ -204,28 +204,28 @@ mod tests {
     const OTHERS: std::ops::Range<u8> = 20..25;
     const BALANCE: u64 = 100;
 
-    type Book = BTreeMap<EntryKey, Vec<u8>>;
+    type Entries = BTreeMap<EntryKey, Vec<u8>>;
 
     /// The node's registry, with the owner's balance.
     struct Real {
         registry: Registry,
-        book: Book,
+        entries: Entries,
         balance: u64,
-        money: StakeTotals,
+        totals: StakeTotals,
         height: u64,
     }
 
     impl Real {
         fn new() -> Self {
-            let mut book = Book::default();
+            let mut entries = Entries::default();
             let other = |seed: u8| {
                 let (owner, name, conduct) = (Address([seed; 32]), format!("other{seed}"), LeaderRecord::default());
                 (Member { owner, name, consensus_key: [seed; 32], power: 1_000_000, conduct }, 0)
             };
             let unbonding_epochs = UNBONDING as u32;
             let parameters = Parameters { stake_per_power: 1, unbonding_epochs, ..Parameters::default() };
-            let registry = Registry::genesis(OTHERS.map(other).collect(), parameters, &mut book).unwrap();
-            let mut real = Self { registry, book, balance: BALANCE, money: StakeTotals::default(), height: 0 };
+            let registry = Registry::genesis(OTHERS.map(other).collect(), parameters, &mut entries).unwrap();
+            let mut real = Self { registry, entries, balance: BALANCE, totals: StakeTotals::default(), height: 0 };
             real.cut_off();
             real
         }
@@ -234,13 +234,13 @@ mod tests {
             self.height += 1;
             let epoch = Epoch(self.registry.latest().unwrap().epoch);
             let rules = (epoch, Protocol::LATEST.rules());
-            self.registry.cut_off(self.height, rules, &mut self.book).unwrap();
+            self.registry.cut_off(self.height, rules, &mut self.entries).unwrap();
         }
 
         fn execute(&mut self, operation: &Operation) -> Result<(), &'static str> {
             let mut turn = OperationContext {
                 rules: Protocol::LATEST.rules(),
-                entries: &mut self.book,
+                entries: &mut self.entries,
                 height: self.height,
                 recent_block: &|_| Some(Digest([1; 32])),
                 domain: &|_| Digest::default(),
@@ -248,7 +248,7 @@ mod tests {
                 signature_checks: &mut 0,
                 notes: &mut SideEffects::default(),
             };
-            match self.registry.execute(operation, OWNER, &mut self.balance, &mut self.money, &mut turn) {
+            match self.registry.execute(operation, OWNER, &mut self.balance, &mut self.totals, &mut turn) {
                 Ok(()) => Ok(()),
                 Err(OperationError::Failed(failure)) => Err(failure.reason()),
                 Err(OperationError::Storage(error)) => panic!("{error}"),
@@ -256,8 +256,8 @@ mod tests {
         }
 
         /// Balance, reserved, unbonding by epoch, then name, status and key of the validator.
-        fn seen(&self) -> Seen {
-            let entry = |domain| self.book.get(&EntryKey::of(domain, OWNER));
+        fn snapshot(&self) -> Snapshot {
+            let entry = |domain| self.entries.get(&EntryKey::of(domain, OWNER));
             let stake = entry(Domain::Stake).map(|bytes| Stake::decode(bytes).unwrap()).unwrap_or_default();
             let unbonding = stake.unbonding.iter().map(|part| (part.epoch, part.amount)).collect();
             let validator = entry(Domain::Validator).map(|bytes| {
@@ -268,9 +268,9 @@ mod tests {
         }
     }
 
-    type Seen = (u64, u64, BTreeMap<u64, u64>, Option<(String, String, Vec<u8>)>);
+    type Snapshot = (u64, u64, BTreeMap<u64, u64>, Option<(String, String, Vec<u8>)>);
 
-    fn seen(small: &SmallLedger) -> Seen {
+    fn snapshot(small: &SmallLedger) -> Snapshot {
         let validator = &small.view.validator;
         let mut unbonding = BTreeMap::new();
         for part in &validator.unbonding {
@@ -315,7 +315,7 @@ mod tests {
                     small = before;
                 }
                 prop_assert_eq!(real.execute(&operation), result, "{:?}", wanted);
-                prop_assert_eq!(real.seen(), seen(&small), "{:?}", wanted);
+                prop_assert_eq!(real.snapshot(), snapshot(&small), "{:?}", wanted);
             }
         }
     }

@@ -43,18 +43,18 @@ fn envoy_accepts_every_configuration() {
     let programs =
         programs.expect("BIZRA_EDGE_BIN must name the directory that tests/edge/build.sh prints; run `make test`");
     let envoy = std::path::Path::new(&programs).join("envoy");
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (kind, spec) in kinds() {
-        let file = folder.path().join(format!("{kind}.json"));
+        let file = directory.path().join(format!("{kind}.json"));
         // Envoy opens the certificate file while it loads the configuration.
-        let text = configured(&spec).to_string().replace(CONFIG_DIR, &folder.path().display().to_string());
+        let text = configured(&spec).to_string().replace(CONFIG_DIR, &directory.path().display().to_string());
         std::fs::write(&file, text).unwrap();
-        std::fs::write(folder.path().join(TLS_FILE), certificate().to_string()).unwrap();
+        std::fs::write(directory.path().join(TLS_FILE), certificate().to_string()).unwrap();
         let run = Command::new(&envoy).args(["--mode", "validate", "--log-level", "warning", "-c"]).arg(&file).output();
         let run = run.unwrap();
-        let said = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
-        assert!(run.status.success(), "{kind}: {said}");
-        assert!(!said.contains("eprecated"), "{kind}: {said}");
+        let output = format!("{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
+        assert!(run.status.success(), "{kind}: {output}");
+        assert!(!output.contains("eprecated"), "{kind}: {output}");
     }
 }
 

@@ -21,28 +21,28 @@ fn replicas(parts: &Parts) -> Vec<(String, i32)> {
 }
 
 #[test]
-fn a_network_without_a_gateway_needs_none_of_it() {
+fn a_network_without_a_gateway_has_no_gateway_objects() {
     assert_eq!(parts_of(&json!({"chainId": "demo-1"}), None), Parts::default());
 }
 
 #[test]
-fn an_autoscaler_keeps_what_it_has_chosen_and_a_hibernated_network_has_no_gateways() {
+fn the_autoscalers_replica_count_is_kept_and_hibernation_scales_to_zero() {
     let of = |gateway: Value, running| replicas(&parts_of(&json!({"chainId": "demo-1", "gateway": gateway}), running));
     let named = |gateways| {
         [("demo-gateway", gateways), ("demo-ratelimit", 2), ("demo-redis", 1)]
             .map(|(name, count)| (name.to_owned(), count))
     };
-    assert_eq!(of(json!({}), Some(7)), named(2), "a fixed number is fixed");
+    assert_eq!(of(json!({}), Some(7)), named(2), "without an autoscaler, the spec sets the count");
     assert_eq!(of(json!({"maxReplicas": 5}), None), named(2));
     assert_eq!(of(json!({"maxReplicas": 5}), Some(4)), named(4));
     assert_eq!(of(json!({"maxReplicas": 5}), Some(9)), named(5));
     assert_eq!(of(json!({"rateLimit": {"redisAddress": "redis.example:6379"}}), None), named(2)[..2]);
-    let asleep = parts_of(&json!({"chainId": "demo-1", "gateway": {}, "activity": "Hibernated"}), Some(2));
-    assert!(replicas(&asleep).iter().all(|(_, count)| *count == 0));
+    let hibernated = parts_of(&json!({"chainId": "demo-1", "gateway": {}, "activity": "Hibernated"}), Some(2));
+    assert!(replicas(&hibernated).iter().all(|(_, count)| *count == 0));
 }
 
 #[test]
-fn a_gateway_listens_where_its_cluster_has_addresses() {
+fn a_gateway_listens_on_the_clusters_ip_family() {
     let listeners = |is_ipv6| {
         let network = network(&json!({"chainId": "demo-1", "gateway": {}}));
         let platform = Platform { is_ipv6, ..Platform::default() };
@@ -85,7 +85,7 @@ fn each_component_admits_only_its_own_clients() {
         let spec = serde_json::to_value(&parts.policies[index]).unwrap()["spec"][direction].clone();
         let rule = |rule: &Value| {
             let peer = rule["from"].as_array().or(rule["to"].as_array()).map_or_else(
-                || "anybody".to_owned(),
+                || "any".to_owned(),
                 |peers| {
                     peers[0]["podSelector"]["matchLabels"]["app.kubernetes.io/name"]
                         .as_str()
@@ -101,7 +101,7 @@ fn each_component_admits_only_its_own_clients() {
     assert_eq!(rules(0, "ingress"), ["pods 7200 7300", "prometheus 7500"]);
     assert_eq!(
         rules(0, "egress"),
-        ["bizra-node 7200 7300", "bizra-rate-limit 8081", "anybody 8443", "anybody 53 53 5353 5353"]
+        ["bizra-node 7200 7300", "bizra-rate-limit 8081", "any 8443", "any 53 53 5353 5353"]
     );
     assert_eq!(
         (rules(1, "ingress"), rules(1, "egress")[0].clone()),

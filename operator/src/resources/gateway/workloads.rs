@@ -143,7 +143,7 @@ fn container(name: &str, image: &ImageSpec, default: &str, command: &[&str]) -> 
         name: name.to_owned(),
         image: Some(image_reference(&image)),
         image_pull_policy: Some(pull_policy(&image)),
-        command: Some(command.iter().map(|&word| word.to_owned()).collect()),
+        command: Some(command.iter().map(|&argument| argument.to_owned()).collect()),
         security_context: Some(container_security()),
         ..Container::default()
     }

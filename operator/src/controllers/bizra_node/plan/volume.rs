@@ -4,10 +4,10 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::{Authorization, Obstacle, Planner, heal};
+use super::{Authorization, Blocker, Planner, heal};
 use crate::{
     api::{RepairAction, RepairCause},
-    controllers::{ReconcileError, network::of_another_chain},
+    controllers::{ReconcileError, network::chain_mismatch},
     domain::{
         conditions::Reason,
         key_report::KeyReading,
@@ -18,7 +18,7 @@ use crate::{
     probe::ReportedStatus,
     resources::{
         claim, controlled_by,
-        growth::{self, Fill, Growth},
+        growth::{self, Growth, VolumeUsage},
         labels, names, pod,
     },
     runtime::{Manifest, Write},
@@ -69,7 +69,7 @@ impl Planner<'_> {
             return Ok(None);
         }
         if let Some(reason) = self.foreign_data(existing, chain_id) {
-            self.plan.obstacle = Some(Obstacle::Stalled(reason));
+            self.plan.blocker = Some(Blocker::Stalled(reason));
             return Ok(None);
         }
         if existing.metadata.deletion_timestamp.is_some() || claim::is_lost(existing) {
@@ -86,13 +86,14 @@ impl Planner<'_> {
     /// its pod runs.
     fn replace_volume(&mut self, existing: &PersistentVolumeClaim) {
         let name = names::claim(&self.name);
-        let is_going = existing.metadata.deletion_timestamp.is_some();
-        if let Some(keeper) = self.observed.keeper.as_ref().filter(|_| !self.observed.is_full_node(self.node)) {
-            self.replace_validators_volume(existing, keeper);
+        let is_terminating = existing.metadata.deletion_timestamp.is_some();
+        if let Some(key_rotator) = self.observed.key_rotator.as_ref().filter(|_| !self.observed.is_full_node(self.node))
+        {
+            self.replace_validators_volume(existing, key_rotator);
             return;
         }
         if !self.observed.is_full_node(self.node) {
-            if is_going {
+            if is_terminating {
                 self.wait(
                     "VolumeTerminating",
                     format!("PVC {name} was deleted; it and the validator's key will be lost when the pod terminates; rotate the key before then"),
@@ -110,7 +111,7 @@ impl Planner<'_> {
             let event = Reason::new("VolumeReplaced", format!("deleting pod {}: its volume is lost", self.name));
             self.step(Write::delete(pod), Some(event));
         }
-        if !is_going {
+        if !is_terminating {
             let event = Reason::new("VolumeReplaced", format!("deleting PVC {name}, which has lost its volume"));
             self.step(Write::delete(existing), Some(event));
         }
@@ -120,26 +121,26 @@ impl Planner<'_> {
     /// Replaces a validator's volume. Its pod is evicted only with a permit, even when it is not running, because its
     /// finalized blocks may be needed. The PVC is released once the kubelet confirms that the pod has terminated. A PVC
     /// in phase `Lost` may still recover its volume, so it is deleted only while the other validators have a quorum.
-    fn replace_validators_volume(&mut self, existing: &PersistentVolumeClaim, keeper: &str) {
+    fn replace_validators_volume(&mut self, existing: &PersistentVolumeClaim, key_rotator: &str) {
         let name = names::claim(&self.name);
-        let is_going = existing.metadata.deletion_timestamp.is_some();
-        let word = if is_going { "VolumeTerminating" } else { "VolumeLost" };
-        let what = if is_going { "was deleted" } else { "has lost its volume" };
-        let next = format!("the node gets a new volume and a new key, and Validator {keeper} rotates to that key");
+        let is_terminating = existing.metadata.deletion_timestamp.is_some();
+        let code = if is_terminating { "VolumeTerminating" } else { "VolumeLost" };
+        let what = if is_terminating { "was deleted" } else { "has lost its volume" };
+        let next = format!("the node gets a new volume and a new key, and Validator {key_rotator} rotates to that key");
         let Some(pod) = &self.observed.pod else {
-            if is_going {
-                self.wait(word, format!("PVC {name} {what} and is terminating; {next}"));
+            if is_terminating {
+                self.wait(code, format!("PVC {name} {what} and is terminating; {next}"));
             } else if self.quorum_is_safe() {
                 let event = Reason::new("VolumeReplaced", format!("deleting PVC {name}, which {what}"));
                 self.step(Write::delete(existing), Some(event));
-                self.wait(word, format!("PVC {name} {what}; {next}"));
+                self.wait(code, format!("PVC {name} {what}; {next}"));
             } else {
                 self.stall_without_quorum(&format!("PVC {name} {what}"));
             }
             return;
         };
         if pod.metadata.deletion_timestamp.is_some() || ownership(&pod.metadata, self.node) != Ownership::Ours {
-            self.wait(word, format!("PVC {name} {what}; once the pod has terminated, {next}"));
+            self.wait(code, format!("PVC {name} {what}; once the pod has terminated, {next}"));
             return;
         }
         let uid = pod.uid().unwrap_or_default();
@@ -147,8 +148,8 @@ impl Planner<'_> {
         let known = known.filter(|known| known.cause == RepairCause::VolumeLost && known.pod_uid == uid);
         let Some(repair) = known else {
             let kind = (RepairCause::VolumeLost, RepairAction::NewVolume);
-            self.plan.healing.repair = Some(heal::order(self.observed.now, kind, uid, 1));
-            self.wait(word, format!("PVC {name} {what}; {next}"));
+            self.plan.healing.repair = Some(heal::new_repair(self.observed.now, kind, uid, 1));
+            self.wait(code, format!("PVC {name} {what}; {next}"));
             return;
         };
         let authorization = self.repair_authorization(&repair);
@@ -158,14 +159,14 @@ impl Planner<'_> {
             let message = format!(
                 "PVC {name} {what}, and the key is lost when the pod terminates; once the Network grants a permit, {next}"
             );
-            self.wait(word, message);
+            self.wait(code, message);
         }
         self.plan.eviction = Some((Write::evict(pod), authorization));
         self.plan.repairs = Some(repair);
     }
 
     fn foreign_data(&self, existing: &PersistentVolumeClaim, chain_id: &str) -> Option<Reason> {
-        if let Some(reason) = of_another_chain(existing, chain_id) {
+        if let Some(reason) = chain_mismatch(existing, chain_id) {
             return Some(reason);
         }
         let name = names::claim(&self.name);
@@ -199,9 +200,9 @@ impl Planner<'_> {
     /// Expands the PVC. It never shrinks, so a manual expansion is preserved. This is the last step, because a storage
     /// class that forbids expansion must not block the creation of the pod.
     pub(super) fn grow(&mut self) {
-        let Some(existing) = self.observed.claim.as_ref().filter(|_| self.plan.obstacle.is_none()) else { return };
-        let fill = self.fill();
-        let next = match growth::judge(existing, &self.node.spec.template.storage, fill, self.observed.now) {
+        let Some(existing) = self.observed.claim.as_ref().filter(|_| self.plan.blocker.is_none()) else { return };
+        let usage = self.usage();
+        let next = match growth::decide(existing, &self.node.spec.template.storage, usage, self.observed.now) {
             Growth::Enough => return,
             Growth::To(size) => {
                 let event = Reason::new("VolumeGrows", format!("expanding the volume to {size}"));
@@ -223,31 +224,33 @@ impl Planner<'_> {
                 self.step(Write::merge(existing, patch), Some(Reason::new("VolumeSizeCorrected", message)));
                 return;
             }
-            Growth::UnderWay => "an expansion is in progress".to_owned(),
+            Growth::InProgress => "an expansion is in progress".to_owned(),
             Growth::NotBefore(at) => format!("it was expanded recently; the next expansion is at {at}"),
             Growth::NotAllowed => "increase storage.size, or set storage.autoGrow with a higher limit".to_owned(),
         };
-        let trouble = match fill {
-            Fill::Full => Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}")),
-            Fill::Percent(_) if growth::is_trouble(fill) => {
+        let fault = match usage {
+            VolumeUsage::Full => {
+                Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}"))
+            }
+            VolumeUsage::Percent(_) if growth::is_nearly_full(usage) => {
                 Reason::new("VolumeFilling", format!("the volume is filling up (see status.volume); {next}"))
             }
-            Fill::Percent(_) | Fill::Unknown => return,
+            VolumeUsage::Percent(_) | VolumeUsage::Unknown => return,
         };
         // Other faults take precedence, except a crash loop, which the full volume explains.
-        if self.plan.healing.trouble.as_ref().is_none_or(|known| known.word == "CrashLoop") {
-            self.plan.healing.trouble = Some(trouble);
+        if self.plan.healing.fault.as_ref().is_none_or(|known| known.code == "CrashLoop") {
+            self.plan.healing.fault = Some(fault);
         }
     }
 
     /// The volume usage that the node reports. A termination message about a full volume takes precedence.
-    fn fill(&self) -> Fill {
+    fn usage(&self) -> VolumeUsage {
         if self.observed.pod.as_ref().is_some_and(heal::is_stopped_by_full_volume) {
-            return Fill::Full;
+            return VolumeUsage::Full;
         }
-        match &self.observed.word {
-            ReportedStatus::Status(said) => Fill::of(said.volume_total_bytes, said.volume_free_bytes),
-            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => Fill::Unknown,
+        match &self.observed.reported {
+            ReportedStatus::Status(polled) => VolumeUsage::of(polled.volume_total_bytes, polled.volume_free_bytes),
+            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => VolumeUsage::Unknown,
         }
     }
 }
