@@ -1,4 +1,4 @@
-//! The validators under test, as `bizra-node devnet` runs them, and what `/metrics` says of them.
+//! Runs the validators under test with `bizra-node devnet` and reads their `/metrics`.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use bizra_test_support::{Metrics, http::is_ok};
 use crate::usage::{Syncs, Watch, children};
 use crate::{BenchError, Mode};
 
-/// Validators of a bench.
+/// Number of validators in a benchmark.
 pub(crate) const VALIDATORS: usize = 4;
 
 /// Ports each validator takes, as documented by `bizra-node devnet`.
@@ -17,8 +17,8 @@ const PORTS_PER_NODE: u16 = 10;
 const GRPC: u16 = 1;
 const MONITORING: u16 = 4;
 
-/// How long the validators may take to come up.
-const START: Duration = Duration::from_mins(1);
+/// Timeout for the validators to become ready.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running devnet; stopped when dropped.
 pub(crate) struct Devnet {
@@ -32,7 +32,7 @@ impl Devnet {
         accounts: u32,
         base_port: u16,
         mode: Mode,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Self, BenchError> {
         let mut command = Command::new(node);
         command.args(["devnet", "--validators", &VALIDATORS.to_string(), "--accounts", &accounts.to_string()]);
@@ -41,18 +41,18 @@ impl Devnet {
         }
         let child = command
             .args(["--stop-on-stdin-close", "--base-port", &base_port.to_string(), "--dir"])
-            .arg(folder)
-            // Closes with this process, however it ends.
+            .arg(directory)
+            // The pipe closes when this process exits for any reason, which stops the devnet.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .map_err(|error| BenchError::Io(node.display().to_string(), error))?;
         let mut network = Self { child, base_port };
-        let deadline = Instant::now() + START;
+        let deadline = Instant::now() + START_TIMEOUT;
         while !network.is_ready() {
             if Instant::now() > deadline || network.child.try_wait().is_ok_and(|status| status.is_some()) {
-                let log = std::fs::read_to_string(folder.join("v0").join("node.log")).unwrap_or_default();
+                let log = std::fs::read_to_string(directory.join("v0").join("node.log")).unwrap_or_default();
                 return Err(BenchError::Network(format!("the validators did not become ready\n{log}")));
             }
             std::thread::sleep(Duration::from_millis(200));
@@ -79,7 +79,7 @@ impl Devnet {
         Watch::start(children(self.child.id())?, Some(syncs))
     }
 
-    /// Stops the validators: waiting closes their parent's standard input, which stops it.
+    /// Stops the validators. `wait` closes the standard input of the devnet process, which then exits.
     pub(crate) fn stop(&mut self) -> Result<(), BenchError> {
         self.child.wait().map_err(|error| BenchError::Io("the validators".to_owned(), error))?;
         Ok(())

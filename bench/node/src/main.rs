@@ -1,9 +1,10 @@
-//! Four validators as processes on loopback, 256-byte transfers at a fixed rate, and where the network saturates; once
-//! with every signature checked by every validator (`signed`), once with none checked (`opaque`).
+//! Measures four validator processes on loopback with 256-byte transfers, first at a fixed rate and then up to
+//! saturation. In `signed` mode every validator verifies every signature. In `opaque` mode none is verified.
 //!
-//! Everything is measured from outside with what the product ships: `bizra-node devnet` runs the validators, `bizra-node
-//! load` submits and times; CPU, memory, syncs and disk are the validators' own, from `/metrics` and `/proc`. The load generator
-//! shares the machine with the validators; its CPU is not counted as theirs.
+//! All measurements are external and use the shipped commands: `bizra-node devnet` runs the validators, and
+//! `bizra-node load` submits and times transactions. The validators' CPU, memory, syncs and disk writes come from
+//! `/metrics` and `/proc`. The load generator shares the machine with the validators, but its CPU time is counted
+//! separately.
 
 mod against;
 mod devnet;
@@ -23,19 +24,19 @@ use devnet::Devnet;
 use load::Run;
 use report::{print_cost_near_saturation, print_header, print_run, print_verdicts, spread};
 
-/// Each step on the way to saturation offers so many times what the last one did, in percent.
+/// The rate of each saturation step, as a percentage of the previous rate.
 const STEP_PERCENT: u32 = 120;
 
-/// Why a bench could not be finished.
+/// An error that ends a benchmark.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BenchError {
     /// A file or process could not be used.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
-    /// The validators did not come up, or stopped.
+    /// The validators did not start, or exited.
     #[error("{0}")]
     Network(String),
-    /// The load gave no figures.
+    /// The load generator produced no results.
     #[error("the load failed: {0}")]
     Load(String),
     /// The bare signature check could not be measured.
@@ -48,7 +49,7 @@ pub(crate) enum BenchError {
 pub(crate) enum Mode {
     /// Every validator checks every signature.
     Signed,
-    /// Nobody checks any; on a chain that exists for this only.
+    /// No signatures are verified. Uses a chain type that exists only for benchmarks.
     Opaque,
 }
 
@@ -63,46 +64,49 @@ impl Mode {
 
 /// Measure throughput and latency of four local validators.
 #[derive(Parser, Clone, Debug)]
+#[command(after_help = "Examples:
+  bizra-bench --node target/dist/bizra-node --mode signed --rate 5000
+  bizra-bench --node target/dist/bizra-node --rate 5000 against /path/to/other/bizra-node")]
 struct Arguments {
-    /// Something else than measuring ours alone.
+    /// An optional comparison to run instead of the standard benchmark.
     #[command(subcommand)]
     action: Option<Action>,
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// With signature checks, without, or (by default) one after the other.
+    /// Run only this mode. By default, run both modes.
     #[arg(long, value_enum)]
     mode: Option<Mode>,
-    /// Transactions a second of the fixed-rate runs.
+    /// Transactions per second in the fixed-rate runs.
     #[arg(long, default_value_t = 10_000)]
     rate: u32,
-    /// Length of a fixed-rate run, seconds.
+    /// Duration of a fixed-rate run, in seconds.
     #[arg(long, default_value_t = 60)]
     duration: u32,
-    /// Fixed-rate runs, each on a network of its own.
+    /// Number of fixed-rate runs, each on a new network.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// Accounts that send.
+    /// Number of sending accounts.
     #[arg(long, default_value_t = 10_000)]
     accounts: u32,
-    /// Length of each step on the way to saturation, seconds; 0 skips it.
+    /// Duration of each step of the saturation search, in seconds. 0 skips the search.
     #[arg(long, default_value_t = 10)]
     step: u32,
     /// First port of the validators.
     #[arg(long, default_value_t = 28_100)]
     base_port: u16,
-    /// Folder for the results.
-    #[arg(long, value_name = "FOLDER", default_value = "target/bench")]
+    /// Directory for the results.
+    #[arg(long, value_name = "DIR", default_value = "target/bench")]
     out: PathBuf,
 }
 
-/// What else can be measured.
+/// The available comparisons.
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
     Peer(peer::PeerArguments),
-    /// Measure side by side with another build of the node.
+    /// Compare with another build of the node, running both at the same time.
     Against {
-        /// Its `bizra-node` binary.
+        /// The other `bizra-node` binary.
         #[arg(value_name = "FILE")]
         other: PathBuf,
     },
@@ -143,13 +147,14 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     print_header();
     let (mut runs, mut checks, mut steps) = (Vec::new(), Vec::new(), Vec::new());
     for index in 1..=arguments.runs {
-        let folder = tempfile::tempdir().map_err(|error| BenchError::Io("temporary folder".to_owned(), error))?;
+        let directory = tempfile::tempdir().map_err(|error| BenchError::Io("temporary directory".to_owned(), error))?;
         if mode == Mode::Signed {
             checks.push(bizra_signature_cost::measure().map_err(BenchError::Signatures)?);
         }
-        let mut network = Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, folder.path())?;
+        let mut network =
+            Devnet::start(&arguments.node, arguments.accounts, arguments.base_port, mode, directory.path())?;
         let measure = |rate, seconds| Run::measure(&arguments.node, &network, arguments.accounts, rate, seconds);
-        // Fills caches and connections; not reported.
+        // Warm up caches and connections. This run is not reported.
         measure(arguments.rate.min(1_000), 5)?;
         let run = measure(arguments.rate, arguments.duration)?;
         print_run(&format!("run {index}"), &run);
@@ -188,7 +193,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     write(&arguments.out, mode.name(), &document)
 }
 
-/// Offers more and more until the network no longer keeps up.
+/// Raises the rate until the network no longer keeps up.
 fn saturate(first: &Run, measure: impl Fn(u32) -> Result<Run, BenchError>) -> Result<Vec<Run>, BenchError> {
     let mut steps = Vec::new();
     let (mut rate, mut kept_up) = (first.rate, first.kept_up());
@@ -202,7 +207,7 @@ fn saturate(first: &Run, measure: impl Fn(u32) -> Result<Run, BenchError>) -> Re
     Ok(steps)
 }
 
-/// Processors that validators and load share.
+/// Number of CPUs that the validators and the load generator share.
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
@@ -229,10 +234,10 @@ fn spreads(runs: &[Run]) -> Value {
     })
 }
 
-fn write(folder: &Path, name: &str, document: &Value) -> Result<(), BenchError> {
-    let path = folder.join(format!("{name}.json"));
+fn write(directory: &Path, name: &str, document: &Value) -> Result<(), BenchError> {
+    let path = directory.join(format!("{name}.json"));
     let text = format!("{document:#}\n");
-    std::fs::create_dir_all(folder)
+    std::fs::create_dir_all(directory)
         .and_then(|()| std::fs::write(&path, text))
         .map_err(|error| BenchError::Io(path.display().to_string(), error))?;
     println!("  written to {}", path.display());

@@ -1,6 +1,6 @@
-//! The admin ports of all nodes. Each network has an address of its own on the loopback interface; which of its nodes is
-//! meant, and so which certificate is shown, tells the server name of the TLS handshake. Only the operator of that network
-//! is let in, as on a real node.
+//! Simulates the admin ports of all nodes. Each network has a separate loopback address. The server name in the TLS
+//! handshake selects the node, and therefore the certificate. As on a real node, only the operator of that network is
+//! accepted.
 
 use std::{
     collections::HashMap,
@@ -35,30 +35,30 @@ use tokio::{
 use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 use tonic::transport::{Server, server::Connected};
 
-/// Handshakes whose connections wait to be served.
+/// Maximum number of established connections that wait to be served.
 const WAITING_MAX: usize = 1024;
-/// How often a growing chain grows.
+/// Interval between blocks while the chains grow.
 const BLOCK_TIME: Duration = Duration::from_secs(4);
 
-/// All nodes that run.
+/// All running nodes.
 pub(crate) struct Nodes {
     by_name: RwLock<HashMap<String, Arc<Node>>>,
     height: AtomicU64,
     /// Whether the chains grow.
     pub(crate) moving: AtomicBool,
-    /// Questions answered.
+    /// Number of status requests served.
     pub(crate) answered: AtomicU64,
 }
 
-/// One of them.
+/// A simulated node.
 struct Node {
     tls: Arc<ServerConfig>,
-    said: NodeStatus,
+    status: NodeStatus,
     key: SigningKey,
 }
 
 impl Nodes {
-    /// No node yet; chains stand still at height 1000.
+    /// Creates an empty set of nodes. The chains are halted at height 1000.
     pub(crate) fn new() -> Arc<Self> {
         let nodes = Arc::new(Self {
             by_name: RwLock::default(),
@@ -78,10 +78,10 @@ impl Nodes {
         nodes
     }
 
-    /// Lets a node answer. `operator_ca` signs the only client it lets in.
+    /// Starts a node. It accepts only client certificates signed by `operator_ca`.
     pub(crate) fn run(
         &self,
-        said: NodeStatus,
+        status: NodeStatus,
         key: &SigningKey,
         certificate: &str,
         tls_key: &rcgen::KeyPair,
@@ -97,8 +97,8 @@ impl Nodes {
         tls.alpn_protocols = vec![b"h2".to_vec()];
         tls.session_storage = Arc::new(NoServerSessionStorage {});
         tls.send_tls13_tickets = 0;
-        let name = said.node_name.clone();
-        self.by_name.write().unwrap().insert(name, Arc::new(Node { tls: Arc::new(tls), said, key: *key }));
+        let name = status.node_name.clone();
+        self.by_name.write().unwrap().insert(name, Arc::new(Node { tls: Arc::new(tls), status, key: *key }));
     }
 
     fn named(&self, name: &str) -> Option<Arc<Node>> {
@@ -106,7 +106,7 @@ impl Nodes {
     }
 }
 
-/// Answers for all nodes at this address until the runtime ends.
+/// Serves all nodes at this address until the runtime shuts down.
 pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
     let listener = TcpListener::bind((address, bizra_proto::port::ADMIN)).await.unwrap();
     let (sender, receiver) = mpsc::channel::<Connection>(WAITING_MAX);
@@ -115,7 +115,7 @@ pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
         while let Ok((socket, _)) = listener.accept().await {
             let (nodes, sender) = (Arc::clone(&accepting), sender.clone());
             tokio::spawn(async move {
-                if let Some(connection) = shake_hands(&nodes, socket).await {
+                if let Some(connection) = handshake(&nodes, socket).await {
                     let _ = sender.send(connection).await;
                 }
             });
@@ -124,13 +124,13 @@ pub(crate) async fn serve(nodes: Arc<Nodes>, address: Ipv4Addr) {
     let incoming = stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) });
     let incoming = incoming.map(Ok::<_, std::io::Error>);
     tokio::spawn(async move {
-        let server = Server::builder().add_service(AdminServer::new(Answers { nodes }));
+        let server = Server::builder().add_service(AdminServer::new(AdminService { nodes }));
         server.serve_with_incoming(incoming).await.unwrap();
     });
 }
 
-/// None if the client is not the operator, or asks for a node that does not run.
-async fn shake_hands(nodes: &Nodes, socket: TcpStream) -> Option<Connection> {
+/// Returns `None` if the client is not the operator or names a node that is not running.
+async fn handshake(nodes: &Nodes, socket: TcpStream) -> Option<Connection> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), socket).await.ok()?;
     let node = nodes.named(hello.client_hello().server_name()?)?;
     let stream = hello.into_stream(Arc::clone(&node.tls)).await.ok()?;
@@ -144,16 +144,16 @@ struct Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = Asked;
+    type ConnectInfo = TargetNode;
 
-    fn connect_info(&self) -> Asked {
-        Asked(Arc::clone(&self.node))
+    fn connect_info(&self) -> TargetNode {
+        TargetNode(Arc::clone(&self.node))
     }
 }
 
 /// The node a request is for.
 #[derive(Clone)]
-struct Asked(Arc<Node>);
+struct TargetNode(Arc<Node>);
 
 impl AsyncRead for Connection {
     fn poll_read(
@@ -179,35 +179,35 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Answers every question with what the node of the connection says.
-struct Answers {
+/// The admin service, which responds for the node that the connection selected.
+struct AdminService {
     nodes: Arc<Nodes>,
 }
 
 #[tonic::async_trait]
-impl Admin for Answers {
+impl Admin for AdminService {
     async fn get_status(
         &self,
         request: tonic::Request<GetStatusRequest>,
     ) -> Result<tonic::Response<GetStatusResponse>, tonic::Status> {
-        let asked = request.extensions().get::<Asked>().expect("every connection is to a node");
+        let target = request.extensions().get::<TargetNode>().expect("every connection is to a node");
         self.nodes.answered.fetch_add(1, Ordering::Relaxed);
         let height = self.nodes.height.load(Ordering::Relaxed);
-        let votes = asked.0.said.power > 0;
-        let said = NodeStatus {
+        let votes = target.0.status.power > 0;
+        let status = NodeStatus {
             finalized_height: height,
             network_height: height,
             last_voted_height: if votes { height } else { 0 },
-            ..asked.0.said.clone()
+            ..target.0.status.clone()
         };
-        Ok(tonic::Response::new(GetStatusResponse { status: Some(said) }))
+        Ok(tonic::Response::new(GetStatusResponse { status: Some(status) }))
     }
 
     async fn prove_key(
         &self,
         request: tonic::Request<ProveKeyRequest>,
     ) -> Result<tonic::Response<ProveKeyResponse>, tonic::Status> {
-        let Asked(node) = request.extensions().get::<Asked>().expect("every connection is to a node").clone();
+        let TargetNode(node) = request.extensions().get::<TargetNode>().expect("every connection is to a node").clone();
         let owner = Address(request.into_inner().owner.try_into().expect("operators send an address"));
         let signature = node.key.sign(&KeyProof::message(owner, 0, Digest::default()));
         Ok(tonic::Response::new(ProveKeyResponse {

@@ -1,6 +1,6 @@
-//! What each hop between a client and a validator costs: the same load straight at validators, at full nodes, and through gateways, in
-//! one run and in turn.
-#![allow(clippy::unwrap_used, reason = "a bench that cannot go on ends")]
+//! Measures the cost of each hop between a client and a validator. One run alternately sends the same load to
+//! validators, to full nodes and through gateways.
+#![allow(clippy::unwrap_used, reason = "a benchmark that cannot continue panics")]
 
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
@@ -10,38 +10,39 @@ use bizra_test_support::processor::cpu_seconds;
 use clap::Parser;
 use serde_json::{Value, json};
 
-/// Measure what full nodes and gateways add to the way of a transaction.
+/// Measure the latency and CPU time that full nodes and gateways add to a transaction.
 #[derive(Parser)]
 struct Arguments {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// Transactions a second.
+    /// Transactions per second.
     #[arg(long, default_value_t = 10_000)]
     rate: u32,
-    /// Length of each run, seconds.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 20)]
     seconds: u32,
-    /// How often each way is measured.
+    /// Number of measurements of each route.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Let nodes check every signature. Without it the processors of a small machine are left for what is measured here.
+    /// Verify every signature. This is off by default, so that a small machine has CPU left for the hops being
+    /// measured.
     #[arg(long)]
     signed: bool,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/bench/edge.json")]
     out: PathBuf,
 }
 
-/// Streams of the load, each of another user.
+/// Number of load streams, each from a different user.
 const STREAMS: usize = 12;
 const GATEWAYS: usize = 2;
 const FULL_NODES: u16 = 3;
 const ISSUER: &str = "https://id.example";
-/// 99.9 % of what was offered are to be applied.
+/// Minimum share of the offered transactions that must be applied.
 const APPLIED_SHARE_MIN: f64 = 0.999;
 
-/// Processes by what they are.
+/// Returns the process IDs by role.
 fn groups(stack: &Stack) -> [(&'static str, Vec<u32>); 4] {
     let envoys = stack.envoys.iter().map(bizra_test_support::Process::pid).collect();
     let counters = [&stack.limits, &stack.redis].into_iter().flatten().map(bizra_test_support::Process::pid).collect();
@@ -76,7 +77,7 @@ fn main() -> ExitCode {
     let mut runs = Vec::new();
     for _ in 0..arguments.rounds {
         for (way, targets) in [("validators", &validators), ("full nodes", &full_nodes), ("gateways", &gateways)] {
-            // They are good for five minutes.
+            // Tokens are valid for five minutes.
             let users = (0..STREAMS).map(|user| key.sign(&claims(ISSUER, &format!("user-{user}"))));
             std::fs::write(tokens.path(), users.collect::<Vec<_>>().join("\n")).unwrap();
             let run = measure(&arguments, &stack, way, targets, tokens.path());
@@ -106,7 +107,7 @@ fn main() -> ExitCode {
     if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// One run of the load by one way.
+/// Runs the load once over one route.
 fn measure(arguments: &Arguments, stack: &Stack, way: &str, targets: &[String], tokens: &std::path::Path) -> Value {
     let groups = groups(stack);
     let used = || groups.clone().map(|(name, pids)| (name, pids.into_iter().filter_map(cpu_seconds).sum::<f64>()));
@@ -120,8 +121,8 @@ fn measure(arguments: &Arguments, stack: &Stack, way: &str, targets: &[String], 
     let before = used();
     let output = load.output().unwrap();
     let after = used();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{way}: {said}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{way}: {stderr_text}");
     let figures: Value = serde_json::from_slice(&output.stdout).unwrap();
     let number = |pointer: &str| figures.pointer(pointer).and_then(Value::as_f64).unwrap();
     let microseconds: serde_json::Map<String, Value> = before

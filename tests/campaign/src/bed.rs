@@ -1,4 +1,4 @@
-//! One namespace with a kubelet and an operator of its own, in which one plan is carried out.
+//! The test bed for one plan: a namespace with a dedicated operator and simulated kubelet.
 
 use std::{
     collections::BTreeMap,
@@ -34,25 +34,26 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     plan::{Mode, Plan},
-    proxy::{Former, Proxy},
+    proxy::{Proxy, StaleView},
     reference::Reference,
     run::{DELAY, Run},
     watchdog,
     workload::Workload,
-    world::{self, Leaves, World},
+    world::{self, ClusterState, Leaves},
 };
 
-/// Nothing was written for so long: it is at rest.
+/// The operator is idle after this long without a write.
 const QUIET: Duration = Duration::from_millis(700);
-/// The same where a reference ends: longer than the operator lets an object rest before a change brings it back.
-const REST: Duration = Duration::from_secs(3);
-/// Time between two looks at everything.
-const LOOK: Duration = Duration::from_millis(250);
-/// How long the operator has to reach an end without a fault.
-const PATIENCE: Duration = Duration::from_mins(6);
+/// The idle period at the end of a reference run. It is longer than the operator's delay before it reconciles a changed
+/// object again.
+const FINAL_QUIET: Duration = Duration::from_secs(3);
+/// Interval between reads of the namespace.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Timeout for the operator to reach a target state without a fault.
+const TIMEOUT: Duration = Duration::from_mins(6);
 
-/// What is wanted of one run and what came of it.
-pub(crate) struct Passage {
+/// The trace and final state of one run without a fault.
+pub(crate) struct Recording {
     pub leaves: Leaves,
     pub created: BTreeMap<String, usize>,
     pub deleted: BTreeMap<String, usize>,
@@ -60,17 +61,17 @@ pub(crate) struct Passage {
     pub events: Vec<String>,
 }
 
-/// What came of a plan.
+/// The result of a plan.
 pub(crate) enum Outcome {
-    /// The same end as without the fault; so long after it.
+    /// The run reached the reference state, this long after the fault.
     Converged(Duration),
-    /// The same end, but the place of the fault was not met.
+    /// The run reached the reference state, but never reached the injection point.
     Unmet,
-    /// Something else; what was written is beside it.
+    /// The run failed. Holds the problems found and the log of writes.
     Failed(Vec<String>, Vec<String>),
 }
 
-struct Bed<'a> {
+struct TestBed<'a> {
     workload: &'a Workload,
     run: Arc<Run>,
     kubelet: Arc<Kubelet>,
@@ -81,14 +82,14 @@ struct Bed<'a> {
     operator: Stopper,
 }
 
-/// Carries out a workload without a fault.
-pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
-    let mut bed = Bed::new(workload, Mode::Calm, None).await?;
+/// Runs a workload without a fault.
+pub(crate) async fn record(workload: &Workload) -> Result<Recording, String> {
+    let mut bed = TestBed::new(workload, Mode::Calm, None).await?;
     let before = bed.begin().await?;
-    bed.settle("the end", REST, |now| (workload.is_end)(&before, now)).await?;
-    if workload.ends_with_start {
+    bed.settle("the final state", FINAL_QUIET, |now| (workload.is_end)(&before, now)).await?;
+    if workload.ends_with_restart {
         bed.restart(None);
-        bed.settle("the end after a start", REST, |now| (workload.is_end)(&before, now)).await?;
+        bed.settle("the final state after a restart", FINAL_QUIET, |now| (workload.is_end)(&before, now)).await?;
     }
     bed.check()?;
     let world = bed.read().await?;
@@ -96,19 +97,19 @@ pub(crate) async fn record(workload: &Workload) -> Result<Passage, String> {
     let passage = {
         let seen = bed.run.seen();
         let (created, deleted) = (seen.created.clone(), seen.deleted.clone());
-        Passage { leaves, created, deleted, writes: seen.writes.clone(), events: seen.events.clone() }
+        Recording { leaves, created, deleted, writes: seen.writes.clone(), events: seen.events.clone() }
     };
     bed.end().await;
     Ok(passage)
 }
 
-/// Carries out a plan.
-pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Reference, patience: Duration) -> Outcome {
-    let mut bed = match Bed::new(workload, plan.mode, plan.place.clone()).await {
+/// Runs a plan.
+pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Reference, timeout: Duration) -> Outcome {
+    let mut bed = match TestBed::new(workload, plan.mode, plan.place.clone()).await {
         Ok(bed) => bed,
         Err(why) => return Outcome::Failed(vec![why], Vec::new()),
     };
-    let outcome = bed.converge(reference, patience).await;
+    let outcome = bed.converge(reference, timeout).await;
     let log = bed.run.seen().log.clone();
     bed.end().await;
     match outcome {
@@ -118,12 +119,12 @@ pub(crate) async fn attempt(workload: &Workload, plan: &Plan, reference: &Refere
     }
 }
 
-impl<'a> Bed<'a> {
+impl<'a> TestBed<'a> {
     async fn new(workload: &'a Workload, mode: Mode, place: Option<(String, usize)>) -> Result<Self, String> {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let namespace = format!("campaign-{:05}", NUMBER.fetch_add(1, Ordering::SeqCst));
         let admin = tokio::task::spawn_blocking(|| cluster().admin()).await.unwrap();
-        make_namespace(&admin, &namespace).await.map_err(|error| format!("no namespace: {error}"))?;
+        create_namespace(&admin, &namespace).await.map_err(|error| format!("cannot create the namespace: {error}"))?;
         let run = Arc::new(Run::new(admin.clone(), namespace.clone(), (mode, place), workload.may_delete_volumes));
         let (kubelet, kubelet_task) = Kubelet::start(admin, &namespace);
         let counts_voters = Arc::new(AtomicBool::new(false));
@@ -132,107 +133,108 @@ impl<'a> Bed<'a> {
         Ok(Self { workload, run, kubelet, kubelet_task, watchdog, counts_voters, proxy, operator })
     }
 
-    async fn read(&self) -> Result<World, String> {
+    async fn read(&self) -> Result<ClusterState, String> {
         let mut tries = 0;
         loop {
             match world::read(&self.run.admin, &self.run.namespace).await {
                 Ok(world) => return Ok(world),
-                // An API server that has just started, or has much to do.
+                // The API server has just started or is busy.
                 Err(_) if tries < 20 => tries += 1,
-                Err(error) => return Err(format!("cannot read: {error}")),
+                Err(error) => return Err(format!("cannot read the namespace: {error}")),
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Brings about the beginning and makes the change; returns what there was before.
-    async fn begin(&self) -> Result<World, String> {
+    /// Sets up the initial state and applies the change. Returns the state before the change.
+    async fn begin(&self) -> Result<ClusterState, String> {
         let (run, kubelet) = (&self.run, &self.kubelet);
         let failed = |error: kube::Error| format!("the user's change failed: {error}");
         for change in &self.workload.initial {
-            change.carry_out(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
-            self.settle("the beginning", QUIET, world::is_settled).await?;
+            change.execute(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
+            self.settle("the initial state", QUIET, world::is_settled).await?;
         }
         let before = self.read().await?;
         run.arm().await.map_err(failed)?;
         self.counts_voters.store(self.workload.voters_stay, Ordering::SeqCst);
-        self.workload.change.carry_out(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
+        self.workload.change.execute(&run.admin, &run.namespace, kubelet).await.map_err(failed)?;
         Ok(before)
     }
 
-    /// Waits until it is so and nothing is written any more.
-    async fn settle(&self, what: &str, quiet: Duration, is_so: impl Fn(&World) -> bool) -> Result<(), String> {
+    /// Waits until the predicate holds and the operator has stopped writing.
+    async fn settle(&self, what: &str, quiet: Duration, holds: impl Fn(&ClusterState) -> bool) -> Result<(), String> {
         let started = Instant::now();
-        let mut so_since = None;
-        while started.elapsed() < PATIENCE {
-            tokio::time::sleep(LOOK).await;
+        let mut holds_since = None;
+        while started.elapsed() < TIMEOUT {
+            tokio::time::sleep(POLL_INTERVAL).await;
             self.check()?;
-            if !is_so(&self.read().await?) {
-                so_since = None;
+            if !holds(&self.read().await?) {
+                holds_since = None;
                 continue;
             }
-            let since = *so_since.get_or_insert_with(Instant::now);
+            let since = *holds_since.get_or_insert_with(Instant::now);
             if since.elapsed() >= quiet && self.is_quiet(quiet) {
                 return Ok(());
             }
         }
         let world = self.read().await?;
-        let told: Vec<String> = ["networks", "bizranodes", "nodepools"]
+        let conditions: Vec<String> = ["networks", "bizranodes", "nodepools"]
             .iter()
             .flat_map(|plural| world::of(&world, plural))
             .map(|one| format!("{}: {:?}", world::text(one, "/metadata/name"), world::condition(one, "Ready")))
             .collect();
         let seen = self.run.seen();
         let latest = seen.log.iter().rev().take(5).cloned().collect::<Vec<_>>();
-        Err(format!("{what} was not reached within {} s; {told:?}; latest writes: {latest:?}", PATIENCE.as_secs()))
+        Err(format!("{what} was not reached within {} s; {conditions:?}; latest writes: {latest:?}", TIMEOUT.as_secs()))
     }
 
     fn is_quiet(&self, quiet: Duration) -> bool {
         self.run.seen().last_write.is_none_or(|at| at.elapsed() >= quiet)
     }
 
-    /// No rule was broken, and nobody else has given up.
+    /// Checks that no invariant was violated and no background task has exited.
     fn check(&self) -> Result<(), String> {
         for (name, task) in
             [("kubelet", &self.kubelet_task), ("watchdog", &self.watchdog), ("operator", &self.operator)]
         {
             if task.0.is_finished() {
-                return Err(format!("the {name} has ended; its last words are above"));
+                return Err(format!("the {name} exited; see its output above"));
             }
         }
         self.run.seen().violations.first().map_or(Ok(()), |violation| Err(violation.clone()))
     }
 
-    /// What the successor of an operator that has died is shown at first, if not the world as it is.
-    fn former(&self) -> Option<Former> {
+    /// Returns the stale view, if any, that the successor of a crashed operator sees at first.
+    fn stale_view(&self) -> Option<StaleView> {
         let seen = self.run.seen();
         let version = match self.run.mode() {
             Mode::Rewound => seen.version_at_hit.clone(),
             Mode::RewoundFar => seen.version_at_change.clone(),
             _ => return None,
         };
-        Some(Former { version, until: Instant::now() + DELAY })
+        Some(StaleView { version, until: Instant::now() + DELAY })
     }
 
-    /// A new operator; the one before is gone.
-    fn restart(&mut self, former: Option<Former>) {
+    /// Replaces the operator with a new one.
+    fn restart(&mut self, stale_view: Option<StaleView>) {
         self.run.seen().ignores_events = true;
-        (self.proxy, self.operator) = start(&self.run, former);
+        (self.proxy, self.operator) = start(&self.run, stale_view);
     }
 
-    /// Until everything is as in the reference, at rest. None if the fault was not met.
-    async fn converge(&mut self, reference: &Reference, patience: Duration) -> Result<Option<Duration>, Vec<String>> {
+    /// Waits until the state matches the reference and the operator is idle. Returns `None` if the fault was never
+    /// injected.
+    async fn converge(&mut self, reference: &Reference, timeout: Duration) -> Result<Option<Duration>, Vec<String>> {
         let before = self.begin().await.map_err(|why| vec![why])?;
-        let mut is_ended = !self.workload.ends_with_start;
-        let mut deadline = Instant::now() + patience;
+        let mut is_ended = !self.workload.ends_with_restart;
+        let mut deadline = Instant::now() + timeout;
         let mut reached: Option<Instant> = None;
         let mut fault_over: Option<Instant> = None;
         loop {
             if self.proxy.died.notified().now_or_never().is_some() {
-                let former = self.former();
-                self.restart(former);
+                let stale_view = self.stale_view();
+                self.restart(stale_view);
                 fault_over = Some(Instant::now());
-                deadline = Instant::now() + patience;
+                deadline = Instant::now() + timeout;
             }
             self.check().map_err(|why| vec![why])?;
             let world = self.read().await.map_err(|why| vec![why])?;
@@ -244,11 +246,11 @@ impl<'a> Bed<'a> {
                 world::differences(&reference.leaves, &world::masked(&world, &self.run.namespace), &reference.noise);
             {
                 let seen = self.run.seen();
-                wrong.extend(uneven("created", &reference.created, &seen.created));
-                wrong.extend(uneven("deleted", &reference.deleted, &seen.deleted));
+                wrong.extend(count_mismatches("created", &reference.created, &seen.created));
+                wrong.extend(count_mismatches("deleted", &reference.deleted, &seen.deleted));
             }
             if !is_ended {
-                wrong.push("the end is not reached".to_owned());
+                wrong.push("the final state was not reached".to_owned());
             }
             if !wrong.is_empty() {
                 reached = None;
@@ -266,18 +268,18 @@ impl<'a> Bed<'a> {
             }
             if Instant::now() > deadline {
                 if wrong.is_empty() {
-                    wrong.push("it is never at rest".to_owned());
+                    wrong.push("the operator never became idle".to_owned());
                 }
                 return Err(wrong);
             }
-            if tokio::time::timeout(LOOK, self.proxy.died.notified()).await.is_ok() {
-                // Told once more, to be met above.
+            if tokio::time::timeout(POLL_INTERVAL, self.proxy.died.notified()).await.is_ok() {
+                // Restore the notification, which the top of the loop handles.
                 self.proxy.died.notify_one();
             }
         }
     }
 
-    /// True unless the fault still goes on.
+    /// Whether no fault is in effect.
     fn is_over(&self) -> bool {
         let seen = self.run.seen();
         let Some(hit_at) = seen.hit_at else { return true };
@@ -288,34 +290,38 @@ impl<'a> Bed<'a> {
         }
     }
 
-    /// Leaves nothing running; what is in the namespace goes in its own time.
+    /// Stops all tasks. The namespace is deleted in the background.
     async fn end(self) {
         let Self { run, operator, kubelet_task, watchdog, .. } = self;
         drop((operator, kubelet_task, watchdog));
         let namespaces: Api<Namespace> = Api::all(run.admin.clone());
-        // A cluster that ends with this process is not worth a failure.
+        // The cluster ends with this process, so a failed deletion does not matter.
         let _ = namespaces.delete(&run.namespace, &DeleteParams::background()).await;
     }
 }
 
-fn uneven(what: &str, expected: &BTreeMap<String, Option<usize>>, found: &BTreeMap<String, usize>) -> Vec<String> {
+fn count_mismatches(
+    what: &str,
+    expected: &BTreeMap<String, Option<usize>>,
+    found: &BTreeMap<String, usize>,
+) -> Vec<String> {
     let kinds = expected.keys().chain(found.keys()).collect::<std::collections::BTreeSet<_>>();
-    let uneven = kinds.into_iter().filter_map(|kind| {
-        // None is a number that differs without a fault, too.
+    let count_mismatches = kinds.into_iter().filter_map(|kind| {
+        // `None` marks a count that also varies without a fault.
         let wanted = expected.get(kind).copied().unwrap_or(Some(0))?;
         let found = found.get(kind).copied().unwrap_or(0);
         (wanted != found).then(|| format!("{what} {found} {kind} instead of {wanted}"))
     });
-    uneven.collect()
+    count_mismatches.collect()
 }
 
-fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
-    let proxy = Proxy::new(run, cluster().operator(), former);
+fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, Stopper) {
+    let proxy = Proxy::new(run, cluster().operator(), stale_view);
     let settings = Settings {
-        // A namespace of its own, so that no other plan's operator sweeps what is in it.
+        // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
         operator_namespace: run.namespace.clone(),
         default_image: parse_image("localhost/bizra:dev"),
-        // Nothing may depend on the periodic look.
+        // No behavior may depend on the periodic reconcile.
         status_interval: Duration::from_mins(30),
         namespaces: vec![run.namespace.clone()],
         concurrency: 4,
@@ -328,13 +334,14 @@ fn start(run: &Arc<Run>, former: Option<Former>) -> (Arc<Proxy>, Stopper) {
     let operator = tokio::spawn(async move {
         let metrics = Metrics::new().unwrap();
         let ended = operate(client, "campaign", settings, polling, metrics, std::future::pending()).await;
-        panic!("the operator ended: {ended:?}");
+        panic!("the operator exited: {ended:?}");
     });
     (proxy, Stopper(operator))
 }
 
-/// A namespace in which the operator may do what it may in its own, too, and whose volumes can grow.
-async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
+/// Creates a namespace in which the operator has the same permissions as in its own, and in which volumes can be
+/// expanded.
+async fn create_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
     let namespace = Namespace {
         metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
         ..Namespace::default()
@@ -351,7 +358,7 @@ async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
         ..StorageClass::default()
     };
     match Api::<StorageClass>::all(admin.clone()).create(&PostParams::default(), &class).await {
-        // Another plan was first.
+        // Another plan has already created it.
         Err(kube::Error::Api(status)) if status.code == 409 => {}
         other => drop(other?),
     }
@@ -359,7 +366,7 @@ async fn make_namespace(admin: &Client, name: &str) -> Result<(), kube::Error> {
     copy::<RoleBinding>(admin, name).await
 }
 
-/// Copies what the operator has in its own namespace.
+/// Copies all objects of kind `K` from the operator's namespace.
 async fn copy<K>(admin: &Client, namespace: &str) -> Result<(), kube::Error>
 where
     K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>

@@ -1,4 +1,4 @@
-//! Plants one bug after the other into the operator, and carries out the plans that should find it.
+//! Injects bugs into the operator one at a time, and runs the plans that should detect each.
 
 use std::{
     collections::BTreeSet,
@@ -10,14 +10,14 @@ use futures::future::join_all;
 
 use crate::{
     bed::Outcome,
-    campaign::{carry_out, plans_of, references, workloads},
+    campaign::{execute, plans_of, references, workloads},
     plan::Plan,
 };
 
-/// How long a plan may take; a bug shows as an end that is never reached.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout of a plan. A bug shows up as a final state that is never reached.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Which plans should find a bug: what their names begin with.
+/// Returns the name prefixes of the plans that should detect a bug.
 fn plans_for(bug: Bug) -> &'static [&'static str] {
     match bug {
         Bug::DeletionUnbound => &["pool-scale-down/calm"],
@@ -40,7 +40,7 @@ fn plans_for(bug: Bug) -> &'static [&'static str] {
     }
 }
 
-/// What found a bug.
+/// The plan that detected a bug, and the problem that it reported.
 struct Finding {
     plan: Plan,
     how: String,
@@ -50,8 +50,8 @@ fn is_for(plan: &Plan, bug: Bug) -> bool {
     plans_for(bug).iter().any(|begin| plan.name().starts_with(begin))
 }
 
-/// Plants these bugs (all, if none is named), so many plans at a time; true if each was found, and no plan that found one fails
-/// without it.
+/// Injects the named bugs, or all bugs if `names` is empty, and runs `jobs` plans concurrently. Returns `true` if every
+/// bug was detected and the detecting plans pass without the bug.
 pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let bugs: Vec<Bug> = Bug::ALL
         .iter()
@@ -64,10 +64,10 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let (references, failures) = references(workloads, jobs, std::collections::HashMap::new()).await;
     assert!(failures.is_empty(), "without a bug: {failures:?}");
     let plans = plans_of(workloads, &references);
-    let carried_out = async |some: &[Plan]| {
+    let execute_all = async |some: &[Plan]| {
         let attempts = some.iter().map(|plan| {
             let workload = workloads.iter().find(|workload| workload.name == plan.workload).unwrap();
-            carry_out(plan.clone(), workload, references[plan.workload].clone(), PATIENCE)
+            execute(plan.clone(), workload, references[plan.workload].clone(), TIMEOUT)
         });
         let failed = join_all(attempts).await.into_iter().filter_map(|(plan, outcome)| match outcome {
             Outcome::Failed(found, _) => Some(Finding { plan, how: found.into_iter().next().unwrap_or_default() }),
@@ -86,7 +86,7 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
         plant(Some(*bug));
         for some in mine.chunks(jobs) {
             tried += some.len();
-            finding = carried_out(some).await.into_iter().next();
+            finding = execute_all(some).await.into_iter().next();
             if finding.is_some() {
                 break;
             }
@@ -103,7 +103,7 @@ pub async fn hunt(names: &[String], jobs: usize) -> bool {
     let control: Vec<Plan> = plans.into_iter().filter(|plan| suspects.contains(&plan.name())).collect();
     let mut alarms = Vec::new();
     for some in control.chunks(jobs) {
-        alarms.extend(carried_out(some).await);
+        alarms.extend(execute_all(some).await);
     }
     for Finding { plan, how } in &alarms {
         println!("FALSE ALARM {}: {how}", plan.name());

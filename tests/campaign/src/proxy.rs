@@ -1,4 +1,4 @@
-//! The operator's only way to the API server. Notes what goes through, and does to it what the plan says.
+//! A proxy for all of the operator's requests to the API server. It records them and injects the plan's fault.
 
 use std::{
     sync::{
@@ -27,36 +27,36 @@ use crate::{
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The world as it was.
+/// A past resource version that lists return until a deadline.
 #[derive(Clone)]
-pub(crate) struct Former {
+pub(crate) struct StaleView {
     pub version: String,
     pub until: Instant,
 }
 
-/// The way of one operator.
+/// The proxy of one operator instance.
 pub(crate) struct Proxy {
     run: Arc<Run>,
     server: Client,
-    former: Option<Former>,
+    stale_view: Option<StaleView>,
     is_dead: AtomicBool,
     pub died: Notify,
     acknowledged: Acknowledged,
 }
 
 impl Proxy {
-    pub(crate) fn new(run: &Arc<Run>, server: Client, former: Option<Former>) -> Arc<Self> {
+    pub(crate) fn new(run: &Arc<Run>, server: Client, stale_view: Option<StaleView>) -> Arc<Self> {
         let run = Arc::clone(run);
         let (is_dead, died, acknowledged) = (AtomicBool::new(false), Notify::new(), Acknowledged::default());
-        Arc::new(Self { run, server, former, is_dead, died, acknowledged })
+        Arc::new(Self { run, server, stale_view, is_dead, died, acknowledged })
     }
 
-    /// What the operator is given.
+    /// Returns the client for the operator.
     pub(crate) fn client(self: &Arc<Self>) -> Client {
-        Client::new(Way(Arc::clone(self)), "default")
+        Client::new(ProxyService(Arc::clone(self)), "default")
     }
 
-    /// From now on nothing gets through.
+    /// Simulates a crash: no further request passes.
     fn die(&self) {
         self.is_dead.store(true, Ordering::SeqCst);
         self.died.notify_one();
@@ -94,8 +94,8 @@ impl Proxy {
             }
             _ => {}
         }
-        self.run.judge(&write).await;
-        // What is on its way arrives, also if the operator dies meanwhile.
+        self.run.check_invariants(&write).await;
+        // A request in flight completes even if the operator crashes in the meantime.
         let this = Arc::clone(&self);
         let sent = tokio::spawn(async move {
             let answer = this.server.send(request).await?;
@@ -121,15 +121,15 @@ impl Proxy {
         let query = request.uri().query().unwrap_or_default().to_owned();
         let has = |parameter: &str| query.split('&').any(|pair| pair.starts_with(parameter));
         let is_watch = has("watch=");
-        // Only what fills caches can be behind: a read without a version is answered from what is agreed.
-        if let Some(former) = self.former.as_ref().filter(|former| Instant::now() < former.until) {
+        // Only the requests that fill caches can be stale. A read without a resource version is a quorum read.
+        if let Some(stale_view) = self.stale_view.as_ref().filter(|stale_view| Instant::now() < stale_view.until) {
             if has("sendInitialEvents=") {
                 return Ok(refusal());
             }
             if is_watch {
-                tokio::time::sleep_until(former.until.into()).await;
+                tokio::time::sleep_until(stale_view.until.into()).await;
             } else if has("limit=") {
-                let uri = format!("{path}?{query}&resourceVersion={}&resourceVersionMatch=Exact", former.version);
+                let uri = format!("{path}?{query}&resourceVersion={}&resourceVersionMatch=Exact", stale_view.version);
                 *request.uri_mut() = uri.parse::<Uri>()?;
             }
         }
@@ -147,16 +147,16 @@ fn broken() -> BoxError {
     std::io::Error::from(std::io::ErrorKind::ConnectionReset).into()
 }
 
-/// An API server that cannot stream lists.
+/// Returns the response of an API server that does not support streaming lists.
 fn refusal() -> Response<Answer> {
     let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "Invalid", "code": 422});
     let answer = Response::builder().status(422).header("content-type", "application/json");
     answer.body(Answer::from(status.to_string())).unwrap()
 }
 
-struct Way(Arc<Proxy>);
+struct ProxyService(Arc<Proxy>);
 
-impl Service<Request<Body>> for Way {
+impl Service<Request<Body>> for ProxyService {
     type Response = Response<Answer>;
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
@@ -175,11 +175,11 @@ impl Service<Request<Body>> for Way {
 struct Line {
     #[serde(rename = "type")]
     type_: String,
-    object: Told,
+    object: WatchedObject,
 }
 
 #[derive(Deserialize)]
-struct Told {
+struct WatchedObject {
     #[serde(default)]
     metadata: Metadata,
 }
@@ -190,19 +190,19 @@ struct Metadata {
     name: String,
 }
 
-/// A watch on its way to the operator.
+/// A watch response that is being forwarded to the operator.
 struct Watch {
     run: Arc<Run>,
     plural: String,
     stream: BodyDataStream,
     received: Vec<u8>,
-    lists_anew_at: Option<Instant>,
+    relist_at: Option<Instant>,
     has_ended: bool,
 }
 
 impl Watch {
     fn new(run: Arc<Run>, plural: String, stream: BodyDataStream) -> Self {
-        Self { run, plural, stream, received: Vec::new(), lists_anew_at: None, has_ended: false }
+        Self { run, plural, stream, received: Vec::new(), relist_at: None, has_ended: false }
     }
 
     fn into_body(self) -> Answer {
@@ -215,18 +215,18 @@ impl Watch {
                 return None;
             }
             if let Some(line) = self.line() {
-                if self.tells(&line) {
+                if self.forwards(&line) {
                     while let Some(until) = self.run.held_until(&self.plural) {
                         tokio::time::sleep_until(until.into()).await;
                     }
                     return Some(Ok(Bytes::from(line)));
                 }
-                self.lists_anew_at.get_or_insert_with(|| Instant::now() + DELAY);
+                self.relist_at.get_or_insert_with(|| Instant::now() + DELAY);
                 continue;
             }
-            let lists_anew_at = self.lists_anew_at;
+            let relist_at = self.relist_at;
             let expired = async {
-                match lists_anew_at {
+                match relist_at {
                     Some(at) => tokio::time::sleep_until(at.into()).await,
                     None => std::future::pending().await,
                 }
@@ -258,12 +258,12 @@ impl Watch {
         Some(self.received.drain(..=end).collect())
     }
 
-    fn tells(&self, line: &[u8]) -> bool {
+    fn forwards(&self, line: &[u8]) -> bool {
         let Ok(Line { type_, object }) = serde_json::from_slice::<Line>(line) else { return true };
         if !matches!(type_.as_str(), "ADDED" | "MODIFIED" | "DELETED") {
             return true;
         }
         let place = format!("{}/{}", self.plural, object.metadata.name);
-        self.run.tell(&format!("{type_} {place}"), &place)
+        self.run.record_event(&format!("{type_} {place}"), &place)
     }
 }

@@ -1,9 +1,9 @@
-//! The arms of the experiment: two ways to keep a signing record, run by processes of their own on the volumes that lose
-//! power. One is the product's; the other is the common one, a new file renamed over the old one without a sync, and must
-//! lose something, or the cuts prove nothing.
+//! The control experiment for power cuts. Separate processes keep a signing record in two ways (the arms) on the
+//! volumes that lose power. One arm is the product's method. The other is the common method of renaming a new file over
+//! the old one without a sync. That arm must lose data, or the cuts prove nothing.
 //!
-//! Each process records one number after another and says each on its standard output when it is recorded; the last one
-//! said is what it acknowledged.
+//! Each process records consecutive numbers and prints each one to standard output after recording it. The last number
+//! printed is the last one acknowledged.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -22,17 +22,17 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::FaultError;
 use crate::leftovers::Leftovers;
-use crate::record::Remembered;
+use crate::record::RecordContents;
 
-/// Time between two numbers: a busy validator's.
+/// Interval between two numbers, similar to the vote interval of a busy validator.
 const PACE: Duration = Duration::from_millis(10);
 
 /// A way to keep a signing record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Arm {
-    /// The product's: slots of a preallocated file, `fdatasync` before the answer.
+    /// The product's method: slots in a preallocated file, with `fdatasync` before the acknowledgment.
     Slots,
-    /// A temporary file renamed over the last one, nothing synced.
+    /// A temporary file that is renamed over the previous one, without a sync.
     Rename,
 }
 
@@ -46,22 +46,22 @@ impl Arm {
         }
     }
 
-    /// The last number on the disk; none if there is no record any more.
+    /// Returns the last number on disk, or `None` if the record is lost.
     fn recorded(self, file: &Path) -> Option<u64> {
         match self {
-            Self::Slots => Some(Remembered::read(file).ok()?.votes.last().map_or(0, |vote| vote.1)),
+            Self::Slots => Some(RecordContents::read(file).ok()?.votes.last().map_or(0, |vote| vote.1)),
             Self::Rename => std::fs::read_to_string(file).ok()?.trim().parse().ok(),
         }
     }
 }
 
-/// Records numbers until it is killed.
+/// Record numbers until killed.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RecorderArgs {
-    /// How.
+    /// The method of keeping the record.
     #[arg(long, value_enum)]
     arm: Arm,
-    /// The record.
+    /// The record file.
     #[arg(long)]
     file: PathBuf,
 }
@@ -114,16 +114,16 @@ pub(crate) struct Recorder {
     acknowledged: Arc<AtomicU64>,
 }
 
-/// What a cut did to a record.
+/// The effect of a power cut on a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Judgement {
+pub(crate) struct RecordCheck {
     pub(crate) arm: Arm,
     pub(crate) acknowledged: u64,
-    /// None if no record was left.
+    /// `None` if the record was lost.
     pub(crate) recorded: Option<u64>,
 }
 
-impl Judgement {
+impl RecordCheck {
     pub(crate) fn lost(&self) -> u64 {
         self.acknowledged.saturating_sub(self.recorded.unwrap_or_default())
     }
@@ -159,7 +159,7 @@ impl Recorder {
 
     fn signal(&self, signal: Signal) {
         if let Some(process) = Pid::from_raw(self.child.id().cast_signed()) {
-            // Not waited for yet: the id is its own. An error means that it has ended.
+            // The child has not been reaped, so its PID is still valid. An error means that it has exited.
             let _ = kill_process(process, signal);
         }
     }
@@ -168,20 +168,20 @@ impl Recorder {
         self.signal(Signal::STOP);
     }
 
-    /// Ends the process; what it said until then is known afterwards.
+    /// Kills the process and reads the rest of its output.
     pub(crate) fn end(&mut self) {
         self.signal(Signal::KILL);
         let _ = self.child.wait();
         if let Some(reader) = self.reader.take() {
-            // It ends with the pipe.
+            // The reader exits when the pipe closes.
             let _ = reader.join();
         }
     }
 
-    /// Compares what was said with what the disk holds, after the power is back.
-    pub(crate) fn judge(&self) -> Judgement {
+    /// Compares the acknowledged number with the one on disk, after power is restored.
+    pub(crate) fn evaluate(&self) -> RecordCheck {
         let acknowledged = self.acknowledged.load(Ordering::Relaxed);
-        Judgement { arm: self.arm, acknowledged, recorded: self.arm.recorded(&self.file) }
+        RecordCheck { arm: self.arm, acknowledged, recorded: self.arm.recorded(&self.file) }
     }
 }
 

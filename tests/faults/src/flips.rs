@@ -1,9 +1,9 @@
-//! Flipped bytes in every kind of file of a stopped validator. Whatever the byte, `bizra-node verify` or the node itself
-//! refuses, or everything reads as before.
+//! Flips bytes in every kind of file of a stopped validator. For each flip, either `bizra-node verify` or the node must
+//! reject the data, or all data must read as before.
 //!
-//! One more outcome is told apart: a flip near the end of a log cannot be told from a write that was torn by a crash, so
-//! the end is dropped and the database is a whole, consistent, earlier one. Peers bring the rest; votes are in the signing
-//! record, not there.
+//! One more outcome is allowed. A flip near the end of a log is indistinguishable from a write torn by a crash, so the
+//! tail is dropped and the database returns to a consistent earlier state. Peers supply the missing blocks. Votes are
+//! not affected, because they are in the signing record.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -16,29 +16,29 @@ use bizra_node::identity::SignerFolder;
 
 use crate::campaign::Campaign;
 use crate::database::{Content, RawDatabase};
-use crate::kills::VOTING;
+use crate::kills::VOTING_TIMEOUT;
 use crate::layout::{Layout, NodeFiles, create_folder};
 use crate::node::Node;
-use crate::record::Remembered;
-use crate::scene::Scene;
+use crate::record::RecordContents;
+use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
 /// Restarts before the flips: each turns the log into table and blob files.
 const RESTARTS: usize = 3;
 
-/// Load between two restarts.
+/// Duration of the load between two restarts.
 const LOAD: Duration = Duration::from_millis(1_500);
 
-/// A node alone has refused, or serves, by then, and a check is done.
-const ANSWER: Duration = Duration::from_mins(2);
+/// Timeout for an isolated node to start or reject its data, and for `verify` to finish.
+const REACTION_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Of a hundred flips in logs, so many hit the last bytes, where damage looks like a torn write, and so many the header of
-/// a record, which says how the rest is to be read.
+/// Percentages of the flips in logs that target the last bytes, where corruption looks like a torn write, and a record
+/// header, which determines how the rest is parsed.
 const TAIL_PERCENT: u64 = 35;
 const TAIL_BYTES: u64 = 4_096;
 const HEADER_PERCENT: u64 = 35;
 
-/// A log is blocks of this size, in which each record has a header of so many bytes: CRC, length, type.
+/// A log consists of blocks of this size. Each record in them has a header with a CRC, a length and a type.
 const LOG_BLOCK_BYTES: usize = 32 * 1024;
 const LOG_HEADER_BYTES: usize = 7;
 
@@ -95,7 +95,7 @@ impl Kind {
         }
     }
 
-    /// The kind of a file of a data folder; none for logs of words and the like.
+    /// Classifies a file in a data directory. Returns `None` for text logs and similar files.
     fn of(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
         let folder = path.parent()?.file_name()?.to_str()?;
@@ -124,12 +124,12 @@ impl Kind {
     }
 }
 
-/// What became of the flips in one kind of file.
+/// The outcomes of the flips in one kind of file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Count {
     pub(crate) refused: u64,
     pub(crate) same: u64,
-    /// Neither check nor start met it; whoever reads that block is refused.
+    /// Flips that neither `verify` nor startup detected, but that fail a read of the affected block.
     pub(crate) late: u64,
     pub(crate) rolled_back: u64,
     pub(crate) silent: u64,
@@ -141,20 +141,20 @@ impl Count {
     }
 }
 
-/// What the part found.
+/// The results of all flips.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flips {
     pub(crate) kinds: BTreeMap<Kind, Count>,
 }
 
-/// What a program did with the files.
+/// How `verify` or the node reacted to the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Answer {
-    /// It verified them, or serves.
+enum Reaction {
+    /// It verified the files or started serving.
     Accepts,
-    /// It says that something is wrong, and what.
+    /// It reported this error.
     Refuses(String),
-    /// Neither, for a long time.
+    /// It did neither before the timeout.
     Hangs,
     /// It crashes.
     Dies,
@@ -168,18 +168,18 @@ enum Outcome {
     Silent(String),
 }
 
-/// A stopped validator and what it held before anything was flipped.
+/// A stopped validator and its contents before any flip.
 struct Subject {
     layout: Layout,
     /// The validator whose files are flipped.
     files: NodeFiles,
-    /// The same validator with a copy of its folder.
+    /// The same validator with a copy of its directory.
     copy: NodeFiles,
     content: Content,
-    remembered: Remembered,
+    record_contents: RecordContents,
 }
 
-/// Flips so many bytes, spread over all kinds of files.
+/// Flips `count` bytes, spread over all kinds of files.
 pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultError> {
     let root = campaign.options.work.join("flips");
     create_folder(&root)?;
@@ -189,7 +189,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
     let files = files(&subject.files.configuration.data_dir)?;
     for kind in Kind::ALL {
         if files.get(&kind).is_none_or(Vec::is_empty) {
-            campaign.found(format!("there is no file of kind {} to flip a byte of", kind.name()));
+            campaign.found(format!("no file of kind {} exists, so it was not tested", kind.name()));
         }
     }
     for number in 0..count {
@@ -203,8 +203,8 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
         campaign.pause(Duration::ZERO)?;
         let flip = Flip::draw(path, kind, campaign)?;
         flip.apply()?;
-        let outcome = judge(&subject, kind, path, campaign);
-        // Undone first, whatever came out.
+        let outcome = evaluate(&subject, kind, path, campaign);
+        // Undo the flip before handling an error.
         flip.apply()?;
         let outcomes = flips.kinds.entry(kind).or_default();
         match outcome? {
@@ -224,35 +224,35 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Flips, FaultErr
     Ok(flips)
 }
 
-/// Runs a network until every kind of file is there, and stops it.
+/// Runs a network until every kind of file exists, then stops it.
 fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> {
     let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| root.join(format!("v{index}"))).collect();
     for folder in &data {
         create_folder(folder)?;
     }
-    let mut scene = Scene::start(root, &data, campaign.options.rate, campaign)?;
+    let mut testnet = Testnet::start(root, &data, campaign.options.rate, campaign)?;
     for _ in 0..RESTARTS {
         campaign.pause(LOAD)?;
-        for node in &mut scene.nodes {
+        for node in &mut testnet.nodes {
             node.kill();
         }
-        let (fence, restarted) = (scene.watcher.highest(), Instant::now());
-        for node in &mut scene.nodes {
+        let (fence, restarted) = (testnet.watcher.highest(), Instant::now());
+        for node in &mut testnet.nodes {
             node.start(&mut campaign.leftovers)?;
         }
         for node in 0..VALIDATORS {
-            scene.wait_until_voting(node, restarted, fence, VOTING, campaign)?.map_err(FaultError::Setup)?;
+            testnet.wait_until_voting(node, restarted, fence, VOTING_TIMEOUT, campaign)?.map_err(FaultError::Setup)?;
         }
     }
     campaign.pause(LOAD)?;
-    // Not killed: the end of a log that was torn is not for `verify` to call sound.
-    for node in &mut scene.nodes {
+    // Stop cleanly, because `verify` need not accept a log with a torn tail.
+    for node in &mut testnet.nodes {
         if !node.stop() {
             return Err(FaultError::Setup(format!("{} did not stop", node.name())));
         }
     }
-    let layout = scene.layout.clone();
-    drop(scene);
+    let layout = testnet.layout.clone();
+    drop(testnet);
     let files = layout.nodes[0].clone();
     let mut configuration = files.configuration.clone();
     configuration.data_dir = root.join("copy");
@@ -261,11 +261,11 @@ fn prepare(root: &Path, campaign: &mut Campaign) -> Result<Subject, FaultError> 
     create_folder(&copies)?;
     let copy = NodeFiles::write(&copies, configuration)?;
     let content = RawDatabase::open(&files.database()).and_then(|database| database.content())?;
-    let remembered = Remembered::read(&files.record())?;
-    let subject = Subject { layout, files, copy, content, remembered };
-    // A check that refuses a sound folder would refuse every flip too.
+    let record_contents = RecordContents::read(&files.record())?;
+    let subject = Subject { layout, files, copy, content, record_contents };
+    // A check that rejected an intact directory would reject every flip too.
     for answer in [verify(&subject, campaign)?, start(&subject, campaign)?] {
-        if answer != Answer::Accepts {
+        if answer != Reaction::Accepts {
             return Err(FaultError::Setup(format!("before anything was flipped: {answer:?}")));
         }
     }
@@ -284,14 +284,14 @@ fn files(data: &Path) -> Result<BTreeMap<Kind, Vec<PathBuf>>, FaultError> {
             }
         }
     }
-    // The order of a folder is no seed's.
+    // Sort, because the order of directory entries does not depend on the seed.
     for paths in files.values_mut() {
         paths.sort();
     }
     Ok(files)
 }
 
-/// One flip; applied twice it is undone.
+/// One flip. Applying it twice restores the byte.
 struct Flip {
     path: PathBuf,
     offset: u64,
@@ -316,7 +316,7 @@ impl Flip {
             }
             _ => random.below(bytes),
         };
-        // One bit as often as any other change.
+        // Half of the flips change a single bit.
         let mask = if random.percent(50) { 1 << random.below(8) } else { 1 + random.below(255) as u8 };
         Ok(Self { path: path.to_owned(), offset, mask })
     }
@@ -330,7 +330,7 @@ impl Flip {
     }
 }
 
-/// Where the records of a sound log begin.
+/// Returns the offsets of the records in an intact log.
 fn headers(log: &[u8]) -> Vec<usize> {
     let (mut headers, mut offset) = (Vec::new(), 0);
     while let Some(header) = log.get(offset..offset + LOG_HEADER_BYTES) {
@@ -345,24 +345,24 @@ fn headers(log: &[u8]) -> Vec<usize> {
     headers
 }
 
-fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) -> Result<Outcome, FaultError> {
+fn evaluate(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) -> Result<Outcome, FaultError> {
     let silent = |what: &str| Ok(Outcome::Silent(what.to_owned()));
     if kind.is_database() {
         match verify(subject, campaign)? {
-            Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("`bizra-node verify` does not end"),
-            Answer::Dies => return silent("`bizra-node verify` crashes"),
-            Answer::Accepts => {}
+            Reaction::Refuses(_) => return Ok(Outcome::Refused),
+            Reaction::Hangs => return silent("`bizra-node verify` timed out"),
+            Reaction::Dies => return silent("`bizra-node verify` crashes"),
+            Reaction::Accepts => {}
         }
         let content = RawDatabase::open(&subject.files.database()).and_then(|database| database.content());
         if content.as_ref().is_ok_and(|content| *content == subject.content) {
             return Ok(Outcome::Same);
         }
         match start(subject, campaign)? {
-            Answer::Refuses(_) => return Ok(Outcome::Refused),
-            Answer::Hangs => return silent("the node neither starts nor refuses"),
-            Answer::Dies => return silent("the node crashes"),
-            Answer::Accepts => {}
+            Reaction::Refuses(_) => return Ok(Outcome::Refused),
+            Reaction::Hangs => return silent("the node neither starts nor exits"),
+            Reaction::Dies => return silent("the node crashes"),
+            Reaction::Accepts => {}
         }
         return match content {
             Err(_) => Ok(Outcome::Late),
@@ -372,22 +372,22 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
             {
                 Ok(Outcome::RolledBack)
             }
-            Ok(_) => silent("verified and started with another content"),
+            Ok(_) => silent("the node verified and started with changed contents"),
         };
     }
     match start(subject, campaign)? {
-        Answer::Refuses(_) => return Ok(Outcome::Refused),
-        Answer::Hangs => return silent("the node neither starts nor refuses"),
-        Answer::Dies => return silent("the node crashes"),
-        Answer::Accepts => {}
+        Reaction::Refuses(_) => return Ok(Outcome::Refused),
+        Reaction::Hangs => return silent("the node neither starts nor exits"),
+        Reaction::Dies => return silent("the node crashes"),
+        Reaction::Accepts => {}
     }
     let data_dir = &subject.files.configuration.data_dir;
     let signer = SignerFolder::open_unchecked(data_dir);
     let same = match kind {
         Kind::Record => {
-            let remembered = Remembered::read(path)?;
-            subject.remembered.votes.iter().all(|vote| remembered.covers(vote))
-                && remembered.floor >= subject.remembered.floor
+            let record_contents = RecordContents::read(path)?;
+            subject.record_contents.votes.iter().all(|vote| record_contents.covers(vote))
+                && record_contents.floor >= subject.record_contents.floor
         }
         Kind::ConsensusKey => signer
             .and_then(|signer| signer.consensus_key())
@@ -396,18 +396,18 @@ fn judge(subject: &Subject, kind: Kind, path: &Path, campaign: &mut Campaign) ->
             .and_then(|signer| signer.pinned_genesis())
             .is_ok_and(|pinned| pinned == Some(subject.layout.genesis_hash)),
         Kind::Volume => std::fs::read_to_string(path).is_ok_and(|id| id == subject.files.configuration.volume_id),
-        // Its certificate was accepted with it: the key is the one it was made for.
+        // The node accepted its certificate with this key, so the key is unchanged.
         _ => true,
     };
-    if same { Ok(Outcome::Same) } else { silent("the node started with it, and it says something else") }
+    if same { Ok(Outcome::Same) } else { silent("the node started although the file's contents changed") }
 }
 
-/// A signal, or the exit code of a panic.
+/// Whether the process was killed by a signal or exited with the code of a panic.
 fn has_crashed(status: ExitStatus) -> bool {
     status.code().is_none_or(|code| code == 101)
 }
 
-fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> {
+fn verify(subject: &Subject, campaign: &Campaign) -> Result<Reaction, FaultError> {
     let failed = |error| FaultError::Io("bizra-node verify".to_owned(), error);
     let mut child = Command::new(&campaign.options.node)
         .args(["verify", "--data-dir"])
@@ -418,23 +418,23 @@ fn verify(subject: &Subject, campaign: &Campaign) -> Result<Answer, FaultError> 
         .stderr(Stdio::null())
         .spawn()
         .map_err(failed)?;
-    let deadline = Instant::now() + ANSWER;
+    let deadline = Instant::now() + REACTION_TIMEOUT;
     loop {
         match child.try_wait().map_err(failed)? {
-            Some(status) if status.success() => return Ok(Answer::Accepts),
-            Some(status) if has_crashed(status) => return Ok(Answer::Dies),
-            Some(status) => return Ok(Answer::Refuses(status.to_string())),
+            Some(status) if status.success() => return Ok(Reaction::Accepts),
+            Some(status) if has_crashed(status) => return Ok(Reaction::Dies),
+            Some(status) => return Ok(Reaction::Refuses(status.to_string())),
             None if Instant::now() > deadline => {
                 child.kill().and_then(|()| child.wait()).map_err(failed)?;
-                return Ok(Answer::Hangs);
+                return Ok(Reaction::Hangs);
             }
             None => std::thread::sleep(Duration::from_millis(2)),
         }
     }
 }
 
-/// Starts the node on a copy of the folder, alone.
-fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultError> {
+/// Starts the node without peers, on a copy of the data directory.
+fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Reaction, FaultError> {
     let copy = &subject.copy.configuration.data_dir;
     let failed = |error| FaultError::Io(copy.display().to_string(), error);
     if copy.exists() {
@@ -447,17 +447,18 @@ fn start(subject: &Subject, campaign: &mut Campaign) -> Result<Answer, FaultErro
     }
     let mut node = Node::new(campaign.options.node.clone(), subject.copy.clone());
     node.start(&mut campaign.leftovers)?;
-    let deadline = Instant::now() + ANSWER;
+    let deadline = Instant::now() + REACTION_TIMEOUT;
     while node.is_running() {
-        // Not before its consensus takes turns: it opens the signing record while others answer already.
+        // Wait for the first driver iteration, because the node serves requests before it has opened the signing
+        // record.
         if node.metric("bizra_consensus_turns_total").is_some_and(|turns| turns > 0.0) {
-            return Ok(Answer::Accepts);
+            return Ok(Reaction::Accepts);
         }
         if Instant::now() > deadline {
-            return Ok(Answer::Hangs);
+            return Ok(Reaction::Hangs);
         }
         campaign.pause(Duration::from_millis(20))?;
     }
     let why = node.termination().map(|why| format!("{}: {}", why.reason, why.message));
-    Ok(why.map_or(Answer::Dies, Answer::Refuses))
+    Ok(why.map_or(Reaction::Dies, Reaction::Refuses))
 }

@@ -1,10 +1,11 @@
-//! Faults against the real thing: the shipped binary, real RocksDB, real file systems.
+//! Fault injection against the shipped binary, with real RocksDB and real file systems.
 //!
-//! `run` has four validators on loopback under load and hurts them: `kill -9`, power cuts on ext4 and XFS, flipped bytes.
-//! Afterwards, and at the end, nothing that anybody was told may be missing. `soak` lets a devnet run and looks at memory,
-//! disk and heights. `upgrade` replaces a released version. What looks on is independent of what it looks at: votes are
-//! taken from the wire by a peer that only listens, receipts from the clients that got them, and disks are read with code of
-//! its own.
+//! `run` puts four validators on loopback under load and injects `kill -9`, power cuts on ext4 and XFS, and flipped
+//! bytes. After each fault and at the end, no acknowledged data may be missing. `flood` runs hostile clients and peers.
+//! `soak` runs a devnet and monitors memory, disk and heights. `upgrade` replaces a released version.
+//!
+//! The oracles are independent of the code under test. A passive peer takes votes from the wire, receipts come from the
+//! clients that received them, and separate code reads the disks.
 
 mod campaign;
 mod control;
@@ -45,25 +46,28 @@ use soak::SoakArgs;
 use upgrade::UpgradeArgs;
 use volume::FileSystem;
 
-/// Validators of a network: the fewest that survive one fault.
+/// Number of validators: the smallest number that tolerates one fault.
 pub(crate) const VALIDATORS: usize = 4;
 
-/// Why a run ended early. What a run finds is no error, but reported.
+/// An error that ends a run early. Findings are reported separately and are not errors.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FaultError {
     /// A file or process could not be used.
     #[error("{0}: {1}")]
     Io(String, std::io::Error),
-    /// Something that the run needs could not be made.
+    /// The run could not be set up.
     #[error("{0}")]
     Setup(String),
-    /// Somebody wants it to end.
+    /// The run received SIGINT or SIGTERM.
     #[error("interrupted")]
     Interrupted,
 }
 
-/// Kills, power cuts and flipped bytes against real validators, and a soak.
+/// Test real validators with kills, power cuts, flipped bytes, floods, soaks and upgrades.
 #[derive(Parser, Clone, Debug)]
+#[command(after_help = "Examples:
+  bizra-faults run --node target/release/bizra-node --kills 20 --cuts 0 --flips 0
+  bizra-faults soak --node target/release/bizra-node --minutes 30")]
 struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -71,15 +75,15 @@ struct CommandLine {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Command {
-    /// Hurt four validators under load, and look for what they lost.
+    /// Inject faults into four validators under load, and check for lost data.
     Run(RunArgs),
-    /// Let hostile clients and peers loose on validators and time the transfers of honest ones.
+    /// Run hostile clients and peers against validators, and measure the latency of honest transfers.
     Flood(FloodArgs),
-    /// Let a devnet run under load and look at memory, disk and heights.
+    /// Run a devnet under sustained load, and monitor memory, disk and heights.
     Soak(SoakArgs),
     /// Replace the validators of a released version one by one under load.
     Upgrade(UpgradeArgs),
-    /// Record numbers as a control of the power cuts; started by `run`.
+    /// Record numbers as a control for the power cuts. Started by `run`.
     #[command(hide = true)]
     Recorder(RecorderArgs),
 }
@@ -89,31 +93,31 @@ struct RunArgs {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// How often a validator is killed; 0 leaves the part out.
+    /// Number of validator kills. 0 skips them.
     #[arg(long, value_name = "COUNT", default_value_t = 300)]
     kills: u64,
-    /// How often a validator loses power, on each file system; 0 leaves the part out.
+    /// Number of power cuts on each file system. 0 skips them.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     cuts: u64,
-    /// How many bytes are flipped; 0 leaves the part out.
+    /// Number of bytes to flip. 0 skips the flips.
     #[arg(long, value_name = "COUNT", default_value_t = 240)]
     flips: u64,
-    /// Repeats the choices of a run, if not its instants; from the clock by default.
+    /// Random seed, which reproduces the choices of a run but not its timing. Defaults to the current time.
     #[arg(long)]
     seed: Option<u64>,
     /// Cut power on this file system only. May be repeated.
     #[arg(long, value_enum)]
     filesystem: Vec<FileSystem>,
-    /// Transfers a second.
+    /// Transfers per second.
     #[arg(long, default_value_t = 400)]
     rate: u32,
-    /// First port; each validator takes five of the ten from here on, and the watcher one.
+    /// First port. Each validator uses five ports from a range of ten, and the watcher uses one.
     #[arg(long, value_name = "PORT", default_value_t = 27_300)]
     base_port: u16,
-    /// Where databases and volumes are made while the run lasts.
-    #[arg(long, value_name = "FOLDER", default_value = "target/faults/work")]
+    /// Working directory for databases and volumes.
+    #[arg(long, value_name = "DIR", default_value = "target/faults/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/faults/faults.json")]
     out: PathBuf,
 }
@@ -139,7 +143,7 @@ fn end(result: Result<bool, FaultError>) -> ExitCode {
     }
 }
 
-/// Set by Ctrl-C and SIGTERM, so that what was made is taken away again.
+/// Returns a flag that Ctrl-C and SIGTERM set, so that the run can clean up before it exits.
 fn stop_signal() -> Arc<AtomicBool> {
     let interrupted = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&interrupted);
@@ -160,7 +164,7 @@ fn stop_signal() -> Arc<AtomicBool> {
     interrupted
 }
 
-/// True if nothing was found.
+/// Runs the `run` command. Returns `true` if there were no findings.
 fn run(arguments: &RunArgs) -> Result<bool, FaultError> {
     let started = Instant::now();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);

@@ -1,4 +1,5 @@
-//! What must hold after every fault, and at the end. Reads files of stopped validators with code of its own.
+//! Checks the invariants after every fault and at the end of a run. It reads the files of stopped validators without
+//! using the node's code.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -9,41 +10,43 @@ use bizra_simplex::{SignedVote, Vote, VoteKind};
 use crate::campaign::Campaign;
 use crate::database::RawDatabase;
 use crate::layout::NodeFiles;
-use crate::record::{PlainVote, Remembered};
-use crate::scene::Scene;
+use crate::record::{PlainVote, RecordContents};
+use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
-/// How long accounts may wait for their last receipt, and validators for each other.
-const SETTLE: Duration = Duration::from_mins(5);
+/// Timeout for accounts to get their last receipts, and for validators to catch up with each other.
+const SETTLE_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// What was checked of stopped validators, and how far their own databases were behind what they had said.
+/// Counts of the items checked on stopped validators, and of acknowledged items that their own databases lacked.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Checked {
     pub(crate) votes: u64,
     pub(crate) receipts: u64,
     pub(crate) blocks: u64,
-    /// Receipts of blocks that were on the disk and waited for their checkpoint. At the end they must be there, with the same height.
+    /// Receipts whose blocks were on disk and waiting for a checkpoint. They must exist at the end, with the same
+    /// height.
     pub(crate) receipts_deferred: u64,
-    /// Receipts that a validator had given and its own disk did not hold after a power cut. The network must bring each
-    /// of them back, with the same height.
+    /// Receipts that a validator had issued but that its disk lacked after a power cut. The network must restore each
+    /// of them with the same height.
     pub(crate) receipts_behind: u64,
-    /// Power cuts after which a validator's last announced block was not on its own disk. As above.
+    /// Power cuts after which a validator's last announced block was not on its disk. The network must restore these
+    /// too.
     pub(crate) blocks_behind: u64,
 }
 
 /// How a validator died.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// Its process: everything written is still there.
+    /// The process was killed, and all written data remains.
     Kill,
-    /// Its machine: what was not synced is gone.
+    /// The machine lost power, and unsynced data is lost.
     PowerCut,
 }
 
-/// Checks one validator that is down: every vote that was seen up to `died` is in its signing record or below the
-/// record's floor, and so for what it said is final since `receipts_from`.
+/// Checks a validator that is down. Every vote seen up to `died` must be in its signing record or below the record's
+/// floor. Its last announced block and its receipts from index `receipts_from` on are checked against its database.
 pub(crate) fn check_dead(
-    scene: &Scene,
+    testnet: &Testnet,
     node: usize,
     death: Death,
     died: Instant,
@@ -51,16 +54,16 @@ pub(crate) fn check_dead(
     checked: &mut Checked,
     campaign: &mut Campaign,
 ) -> Result<(), FaultError> {
-    let files = &scene.layout.nodes[node];
-    let remembered = Remembered::read(&files.record())?;
-    let seen = scene.watcher.votes_of(node, died, remembered.floor);
+    let files = &testnet.layout.nodes[node];
+    let record_contents = RecordContents::read(&files.record())?;
+    let seen = testnet.watcher.votes_of(node, died, record_contents.floor);
     checked.votes += seen.len() as u64;
-    let mut lost = seen.iter().filter(|vote| !remembered.covers(vote));
+    let mut lost = seen.iter().filter(|vote| !record_contents.covers(vote));
     if let Some(vote) = lost.next() {
         let more = lost.count();
         campaign.found(format!(
             "v{node} after {death:?}: a vote was sent and is not recorded: {} ({more} more)",
-            say(vote)
+            describe_vote(vote)
         ));
     }
     let database = match RawDatabase::open(&files.database()) {
@@ -70,18 +73,18 @@ pub(crate) fn check_dead(
             return Ok(());
         }
     };
-    if let Some(block) = scene.last_said(node, died) {
+    if let Some(block) = testnet.last_reported(node, died) {
         checked.blocks += 1;
         // The genesis has no entry.
         if block.height > 0 && database.height_of(&block.hash)? != Some(block.height) {
             match death {
                 Death::PowerCut => checked.blocks_behind += 1,
-                Death::Kill => campaign.found(format!("v{node}: block {} was announced and is gone", block.height)),
+                Death::Kill => campaign.found(format!("v{node}: block {} was announced but is missing", block.height)),
             }
         }
     }
-    let said = scene.traffic.acknowledged(receipts_from);
-    for receipt in said.iter().filter(|receipt| receipt.node == node && receipt.at <= died) {
+    let reported = testnet.traffic.acknowledged(receipts_from);
+    for receipt in reported.iter().filter(|receipt| receipt.node == node && receipt.at <= died) {
         checked.receipts += 1;
         match database.receipt(&receipt.id)? {
             Some(height) if height == receipt.height => {}
@@ -96,11 +99,11 @@ pub(crate) fn check_dead(
     Ok(())
 }
 
-fn say((epoch, view, kind, digest): &PlainVote) -> String {
+fn describe_vote((epoch, view, kind, digest): &PlainVote) -> String {
     format!("kind {kind}, epoch {epoch}, view {view}, {}", hex::encode(digest))
 }
 
-/// What the end of a part showed.
+/// Counts from the final check of a part of the run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Settled {
     pub(crate) height: u64,
@@ -109,49 +112,50 @@ pub(crate) struct Settled {
     pub(crate) votes: u64,
 }
 
-/// Ends the load, waits until all validators are equally far, stops them, and compares everything that anybody was told
-/// with every disk.
-pub(crate) fn settle(scene: &mut Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
-    if !scene.traffic.finish(SETTLE) {
-        campaign.found(format!("accounts wait for a receipt {} s after the last fault", SETTLE.as_secs()));
+/// Stops the load, waits for all validators to catch up, stops them, and compares all acknowledged data with every
+/// disk.
+pub(crate) fn settle(testnet: &mut Testnet, campaign: &mut Campaign) -> Result<Settled, FaultError> {
+    if !testnet.traffic.finish(SETTLE_TIMEOUT) {
+        campaign
+            .found(format!("accounts still wait for a receipt {} s after the last fault", SETTLE_TIMEOUT.as_secs()));
     }
-    let heights = |scene: &Scene| -> Vec<u64> {
+    let heights = |testnet: &Testnet| -> Vec<u64> {
         let height = |node: &crate::node::Node| node.get("/v1/chain")?["finalizedHeight"].as_u64();
-        scene.nodes.iter().map(|node| height(node).unwrap_or_default()).collect()
+        testnet.nodes.iter().map(|node| height(node).unwrap_or_default()).collect()
     };
-    let target = heights(scene).into_iter().max().unwrap_or_default() + 2;
-    let deadline = Instant::now() + SETTLE;
-    while heights(scene).into_iter().any(|height| height < target) {
+    let target = heights(testnet).into_iter().max().unwrap_or_default() + 2;
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    while heights(testnet).into_iter().any(|height| height < target) {
         campaign.pause(Duration::from_millis(100))?;
         if Instant::now() > deadline {
-            campaign.found(format!("height {target} was not reached by all: {:?}", heights(scene)));
+            campaign.found(format!("height {target} was not reached by all: {:?}", heights(testnet)));
             break;
         }
     }
-    for (index, node) in scene.nodes.iter().enumerate() {
+    for (index, node) in testnet.nodes.iter().enumerate() {
         match node.metric("bizra_consensus_evidence_total") {
             Some(0.0) => {}
-            Some(pairs) => campaign.found(format!("v{index} counted {pairs} pairs of contradicting votes")),
-            None => campaign.found(format!("v{index} does not tell how many pairs of contradicting votes it counted")),
+            Some(pairs) => campaign.found(format!("v{index} counted {pairs} pairs of equivocating votes")),
+            None => campaign.found(format!("v{index} does not report bizra_consensus_evidence_total")),
         }
     }
-    for node in &mut scene.nodes {
+    for node in &mut testnet.nodes {
         if !node.stop() {
             campaign.found(format!("{} did not stop cleanly", node.name()));
         }
     }
-    let settled = compare(scene, campaign)?;
-    let found = [scene.watcher.conflicts(), scene.contradictions(), scene.traffic.contradictions()].concat();
+    let settled = compare(testnet, campaign)?;
+    let found = [testnet.watcher.conflicts(), testnet.contradictions(), testnet.traffic.contradictions()].concat();
     for what in found {
         campaign.found(what);
     }
-    for files in &scene.layout.nodes {
+    for files in &testnet.layout.nodes {
         verify(files, campaign)?;
     }
     Ok(settled)
 }
 
-/// Has `bizra-node verify` check the database of a stopped validator.
+/// Runs `bizra-node verify` on the database of a stopped validator.
 pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), FaultError> {
     let verify = Command::new(&campaign.options.node)
         .args(["verify", "--data-dir"])
@@ -162,15 +166,15 @@ pub(crate) fn verify(files: &NodeFiles, campaign: &mut Campaign) -> Result<(), F
         .map_err(|error| FaultError::Io("bizra-node verify".to_owned(), error))?;
     if !verify.status.success() {
         let words = String::from_utf8_lossy(&verify.stderr).trim().to_owned();
-        campaign.found(format!("{}: `bizra-node verify` refuses: {words}", files.configuration.node_name));
+        campaign.found(format!("{}: `bizra-node verify` failed: {words}", files.configuration.node_name));
     }
     Ok(())
 }
 
-/// Compares the databases of stopped validators with each other and with what anybody was told.
-fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError> {
+/// Compares the databases of stopped validators with each other and with all acknowledged data.
+fn compare(testnet: &Testnet, campaign: &mut Campaign) -> Result<Settled, FaultError> {
     let databases: Vec<RawDatabase> =
-        scene.layout.nodes.iter().map(|files| RawDatabase::open(&files.database())).collect::<Result<_, _>>()?;
+        testnet.layout.nodes.iter().map(|files| RawDatabase::open(&files.database())).collect::<Result<_, _>>()?;
     let heights: Vec<u64> = databases.iter().map(RawDatabase::last_height).collect::<Result<_, _>>()?;
     let height = heights.into_iter().min().unwrap_or_default();
     let mut settled = Settled { height, ..Settled::default() };
@@ -181,20 +185,21 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
         }
         for database in &databases {
             let votes = database.finalization(height)?;
-            scene
+            testnet
                 .watcher
                 .note(votes.into_iter().filter_map(|(signer, vote, signature)| signed(signer, vote, signature)));
         }
     }
-    for (said, hash) in scene.said().into_iter().filter(|(said, _)| (1..=height).contains(said)) {
+    for (reported, hash) in testnet.reported().into_iter().filter(|(reported, _)| (1..=height).contains(reported)) {
         settled.blocks += 1;
         for (index, database) in databases.iter().enumerate() {
-            if database.height_of(&hash)? != Some(said) {
-                campaign.found(format!("block {said} was announced as {} and v{index} has another", hex::encode(hash)));
+            if database.height_of(&hash)? != Some(reported) {
+                campaign
+                    .found(format!("block {reported} was announced as {} but v{index} has another", hex::encode(hash)));
             }
         }
     }
-    for receipt in scene.traffic.acknowledged(0) {
+    for receipt in testnet.traffic.acknowledged(0) {
         settled.receipts += 1;
         for (index, database) in databases.iter().enumerate() {
             let found = database.receipt(&receipt.id)?;
@@ -204,9 +209,9 @@ fn compare(scene: &Scene, campaign: &mut Campaign) -> Result<Settled, FaultError
             }
         }
     }
-    settled.votes = scene.watcher.count() as u64;
+    settled.votes = testnet.watcher.count() as u64;
     if settled.receipts == 0 || settled.blocks == 0 || settled.votes < VALIDATORS as u64 {
-        campaign.found("nothing was acknowledged: the run shows nothing".to_owned());
+        campaign.found("nothing was acknowledged, so the run proves nothing".to_owned());
     }
     Ok(settled)
 }

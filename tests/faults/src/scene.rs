@@ -1,4 +1,4 @@
-//! A network under test: validators, load, watcher, and somebody who asks each validator how far it is.
+//! A network under test: validators, load, the watcher, and threads that poll each validator's height.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,16 +17,17 @@ use crate::traffic::{self, Traffic};
 use crate::watcher::Watcher;
 use crate::{FaultError, VALIDATORS};
 
-/// How often every validator is asked for its height.
-const ASK: Duration = Duration::from_millis(50);
+/// Interval between height queries to each validator.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A network that is not up by then never will be.
-const START: Duration = Duration::from_mins(3);
+/// Timeout for the network to start voting.
+const START_TIMEOUT: Duration = Duration::from_mins(3);
 
-/// Senders of the load, at least. Each waits for one transfer before it sends the next, once a second if there are many.
+/// Minimum number of sending accounts. Each waits for a transfer's receipt before it sends the next. With many
+/// accounts, each sends once per second.
 const ACCOUNTS_MIN: u32 = 64;
 
-/// A block that a validator said is final.
+/// A block that a validator reported as final.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SeenBlock {
     pub(crate) height: u64,
@@ -35,7 +36,7 @@ pub(crate) struct SeenBlock {
     pub(crate) at: Instant,
 }
 
-/// What validators said of their heights.
+/// The finalized blocks that validators have reported.
 #[derive(Default)]
 pub(crate) struct Observed {
     blocks: Vec<SeenBlock>,
@@ -43,20 +44,21 @@ pub(crate) struct Observed {
     contradictions: Vec<String>,
 }
 
-/// Everything that runs.
-pub(crate) struct Scene {
+/// The running network with its load and observers.
+pub(crate) struct Testnet {
     pub(crate) layout: Layout,
     pub(crate) nodes: Vec<Node>,
     pub(crate) watcher: Watcher,
     pub(crate) traffic: Traffic,
     observed: Arc<Mutex<Observed>>,
     stopping: Arc<AtomicBool>,
-    // Last: what runs on it ends before it does.
+    // Declared last, so that the runtime is dropped after the fields that use it.
     _runtime: Runtime,
 }
 
-impl Scene {
-    /// Makes a network in `root` with these data folders, starts it under load, and waits until everybody votes.
+impl Testnet {
+    /// Creates a network in `root` with these data directories, starts it under load, and waits until every validator
+    /// votes.
     pub(crate) fn start(root: &Path, data: &[PathBuf], rate: u32, campaign: &mut Campaign) -> Result<Self, FaultError> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let runtime = runtime.map_err(|error| FaultError::Io("a runtime".to_owned(), error))?;
@@ -77,32 +79,32 @@ impl Scene {
             let (observed, stopping) = (Arc::clone(&observed), Arc::clone(&stopping));
             std::thread::spawn(move || observe(index, port, &observed, &stopping));
         }
-        let mut scene = Self { layout, nodes, watcher, traffic, observed, stopping, _runtime: runtime };
-        let deadline = Instant::now() + START;
-        while !(0..VALIDATORS).all(|node| scene.watcher.voted_above(node, (0, 3)).is_some()) {
+        let mut testnet = Self { layout, nodes, watcher, traffic, observed, stopping, _runtime: runtime };
+        let deadline = Instant::now() + START_TIMEOUT;
+        while !(0..VALIDATORS).all(|node| testnet.watcher.voted_above(node, (0, 3)).is_some()) {
             campaign.pause(Duration::from_millis(50))?;
-            if Instant::now() > deadline || !scene.nodes.iter_mut().all(Node::is_running) {
-                let log = std::fs::read_to_string(&scene.layout.nodes[0].log_file).unwrap_or_default();
+            if Instant::now() > deadline || !testnet.nodes.iter_mut().all(Node::is_running) {
+                let log = std::fs::read_to_string(&testnet.layout.nodes[0].log_file).unwrap_or_default();
                 return Err(FaultError::Setup(format!("the validators did not begin to vote\n{log}")));
             }
         }
-        Ok(scene)
+        Ok(testnet)
     }
 
     fn observed(&self) -> std::sync::MutexGuard<'_, Observed> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The highest block a validator had said is final up to an instant.
-    pub(crate) fn last_said(&self, node: usize, until: Instant) -> Option<SeenBlock> {
+    /// Returns the highest block that a validator had reported as final by `until`.
+    pub(crate) fn last_reported(&self, node: usize, until: Instant) -> Option<SeenBlock> {
         let observed = self.observed();
-        let said = observed.blocks.iter().rev().filter(|block| block.node == node && block.at <= until);
-        // Newest first; a validator never goes back while it runs, and the last run is what counts.
-        said.take(1).copied().next()
+        let reported = observed.blocks.iter().rev().filter(|block| block.node == node && block.at <= until);
+        // Take the newest. A validator's height never decreases while it runs, and only its last run matters.
+        reported.take(1).copied().next()
     }
 
-    /// Every block that anybody said is final, by height.
-    pub(crate) fn said(&self) -> BTreeMap<u64, [u8; 32]> {
+    /// Returns every block that any validator reported as final, by height.
+    pub(crate) fn reported(&self) -> BTreeMap<u64, [u8; 32]> {
         self.observed().by_height.clone()
     }
 
@@ -110,7 +112,8 @@ impl Scene {
         self.observed().contradictions.clone()
     }
 
-    /// Waits until a validator votes above what had been seen when it was restarted; the time it took.
+    /// Waits until a validator votes above `fence`, the highest view seen at its restart. Returns the time since the
+    /// restart.
     pub(crate) fn wait_until_voting(
         &mut self,
         node: usize,
@@ -126,8 +129,9 @@ impl Scene {
             }
             let node = &mut self.nodes[node];
             if !node.is_running() {
-                let why = node.termination().map_or_else(|| "without a word".to_owned(), |why| format!("{why:?}"));
-                return Ok(Err(format!("{} ended after its restart: {why}", node.name())));
+                let why =
+                    node.termination().map_or_else(|| "no termination message".to_owned(), |why| format!("{why:?}"));
+                return Ok(Err(format!("{} exited after its restart: {why}", node.name())));
             }
             if Instant::now() > deadline {
                 return Ok(Err(format!("{} did not vote again within {} s", node.name(), limit.as_secs())));
@@ -137,7 +141,7 @@ impl Scene {
     }
 }
 
-impl Drop for Scene {
+impl Drop for Testnet {
     fn drop(&mut self) {
         self.stopping.store(true, Ordering::Relaxed);
     }
@@ -150,11 +154,11 @@ fn observe(node: usize, port: u16, observed: &Mutex<Observed>, stopping: &Atomic
             let known = *observed.by_height.entry(height).or_insert(hash);
             if known != hash {
                 let (known, hash) = (hex::encode(known), hex::encode(hash));
-                observed.contradictions.push(format!("height {height} is {known} and, says v{node}, {hash}"));
+                observed.contradictions.push(format!("height {height} is {known}, but v{node} reports {hash}"));
             }
             observed.blocks.push(SeenBlock { height, hash, node, at: Instant::now() });
         }
-        std::thread::sleep(ASK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

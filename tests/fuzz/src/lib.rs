@@ -1,5 +1,5 @@
-//! Fuzz targets: for each decoder that bytes from outside reach, what must hold whatever the bytes are. A target panics
-//! if it does not hold. `tests/corpus.rs` runs all of them on the kept corpora; `make fuzz` looks for new inputs.
+//! Fuzz targets. Each one checks the invariants of a decoder of untrusted input, and panics if they do not hold.
+//! `tests/it/corpus.rs` runs all targets on the stored corpora, and `make fuzz` searches for new inputs.
 
 mod rest;
 
@@ -29,7 +29,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use rustls::pki_types::CertificateDer;
 
-/// A name and what must hold.
+/// A target's name and its check.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
@@ -52,27 +52,27 @@ pub const TARGETS: &[Target] = &[
     ("snapshot_chunk", snapshot_chunk),
 ];
 
-/// The target of a name.
+/// Returns the target with this name.
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().find(|(known, _)| *known == name).copied()
 }
 
-/// The first frame of a stream, from whoever holds a certificate: what decodes is canonical.
+/// The first frame of a stream, which any certificate holder can send. Its encoding must be canonical.
 fn hello(data: &[u8]) {
     if let Some(again) = read_hello(data) {
-        assert_eq!(again, data, "two encodings of one introduction");
+        assert_eq!(again, data, "two encodings of one hello frame");
     }
 }
 
-/// Frames between nodes: what decodes is canonical.
+/// Frames between nodes. Their encoding must be canonical.
 fn peer_message(data: &[u8]) {
     if let Ok(message) = PeerMessage::decode(Bytes::copy_from_slice(data)) {
         assert_eq!(message.encode(), data, "two encodings of one message");
     }
 }
 
-/// The consensus core under any sequence of messages, all of whose signatures are valid: it answers every one, and never
-/// signs what contradicts an earlier vote (its own assertion).
+/// The consensus core under any sequence of messages, with all signatures treated as valid. It must handle every
+/// message and never equivocate, which the core itself asserts.
 fn consensus(data: &[u8]) {
     let Ok(validators) = ValidatorSet::new(vec![Power(1); 4]) else { return };
     let config = Config {
@@ -105,7 +105,7 @@ fn consensus(data: &[u8]) {
                 }
             }
         }
-        // One input: milliseconds that pass, length, frame.
+        // Each input consists of the elapsed time, a length and a frame.
         let [milliseconds, high, low, tail @ ..] = rest else { return };
         now += 8 * u64::from(*milliseconds);
         let length = usize::from(u16::from_be_bytes([*high, *low])).min(tail.len());
@@ -120,7 +120,7 @@ fn consensus(data: &[u8]) {
     }
 }
 
-/// A signing record whose blocks anything may have happened to.
+/// A signing record with arbitrarily corrupted blocks.
 fn signing_record(data: &[u8]) {
     let binding = Binding { genesis_hash: Digest([1; 32]), volume: Digest([2; 32]), public_key: [3; 32] };
     let written = || {
@@ -134,20 +134,20 @@ fn signing_record(data: &[u8]) {
         }
         Ok::<_, RecordError>(blocks)
     };
-    // Two megabytes: made once, patched, and mended afterwards.
+    // The record has two megabytes, so it is created once, patched, and restored after each input.
     static BLOCKS: Mutex<Vec<Arc<[u8; BLOCK_BYTES]>>> = Mutex::new(Vec::new());
     let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     if blocks.is_empty() {
         *blocks = written().expect("a fresh record can be written");
     }
-    let mut sound = BTreeMap::new();
+    let mut originals = BTreeMap::new();
     // Patches: block, offset, length, bytes.
     let mut rest = data;
     while let [high, low, at, offset, length, tail @ ..] = rest {
         let block = usize::from(u16::from_be_bytes([*high, *low])) % FILE_BLOCKS as usize;
         let offset = usize::from(u16::from_be_bytes([*at, *offset])) % BLOCK_BYTES;
         let length = usize::from(*length).min(tail.len()).min(BLOCK_BYTES - offset);
-        sound.entry(block).or_insert_with(|| blocks[block].clone());
+        originals.entry(block).or_insert_with(|| blocks[block].clone());
         Arc::make_mut(&mut blocks[block])[offset..offset + length].copy_from_slice(&tail[..length]);
         rest = &tail[length..];
     }
@@ -155,7 +155,7 @@ fn signing_record(data: &[u8]) {
         let (epoch, _) = record.latest();
         let _ = record.safety(epoch);
     }
-    for (position, block) in sound {
+    for (position, block) in originals {
         blocks[position] = block;
     }
 }
@@ -168,21 +168,21 @@ fn transaction(data: &[u8]) {
 /// Payloads of batches, checked as a validator checks those of its peers.
 fn batch(data: &[u8]) {
     if let Ok(payload) = Payload::parse(data) {
-        assert_eq!(payload.entries().count(), payload.count(), "a payload counts what it holds");
+        assert_eq!(payload.entries().count(), payload.count(), "a payload's count differs from its entries");
     }
     if let Some(chain) = ChainId::new("fuzz") {
         let _ = PayloadVerifier::new(chain).verify(&[Bytes::copy_from_slice(data)]);
     }
 }
 
-/// Records of events: what decodes is canonical. Positions and filters, as clients send them.
+/// Event records, whose encoding must be canonical, and the positions and filters that clients send.
 fn event_record(data: &[u8]) {
     if let Some(record) = BlockRecord::decode(data) {
         assert_eq!(record.encode(), data, "two encodings of one record");
     }
     if let Ok(text) = std::str::from_utf8(data) {
         if let Ok(position) = text.parse::<Position>() {
-            assert_eq!(position.to_string().parse(), Ok(position), "a position survives being written");
+            assert_eq!(position.to_string().parse(), Ok(position), "a position does not round-trip");
         }
         let _ = EventFilter::from_names(text.split(','));
     }
@@ -223,26 +223,26 @@ fn genesis(data: &[u8]) {
     let _ = LoadedGenesis::parse(data);
 }
 
-/// Chunks of a snapshot: what decodes is canonical.
+/// Snapshot chunks. Their encoding must be canonical.
 fn snapshot_chunk(data: &[u8]) {
     if let Ok(items) = decode_chunk(data) {
         let mut chunker = Chunker::default();
-        assert!(items.iter().all(|item| chunker.push(item).is_none()), "a chunk is longer than a chunk");
+        assert!(items.iter().all(|item| chunker.push(item).is_none()), "a decoded chunk exceeds the chunk size");
         assert_eq!(chunker.finish().as_deref(), Some(data), "two encodings of one chunk");
     }
 }
 
-/// What a node says of its keys in its termination message, as the operator reads it.
+/// The key report in a node's termination message, as the operator reads it.
 fn key_report(data: &[u8]) {
     if let Ok(report) = serde_json::from_slice::<KeyReport>(data) {
         let _ = verify_possession(&report.public_key, &report.proof_of_possession, "fuzz");
     }
 }
 
-/// Why a node says that it stopped, as the operator reads it.
+/// The exit reason in a node's termination message, as the operator reads it.
 fn termination(data: &[u8]) {
     if let Ok(termination) = serde_json::from_slice::<Termination>(data) {
-        let again = serde_json::to_vec(&termination).expect("what was read can be written");
+        let again = serde_json::to_vec(&termination).expect("a decoded value can be encoded");
         assert_eq!(serde_json::from_slice::<Termination>(&again).ok(), Some(termination));
     }
 }

@@ -1,4 +1,5 @@
-//! A network nobody edits, beside the one that is. What is taken from it has to come back, whatever the other is like.
+//! The canary: an unedited network in the same namespace as the edited one. The operator must keep repairing it,
+//! whatever the state of the other network.
 
 use std::time::{Duration, Instant};
 
@@ -21,34 +22,37 @@ pub(crate) struct Canary {
 }
 
 impl Canary {
-    /// It hibernates, so it costs no pods; that its Service is there is seen from a watch, and that its nodes are as they should
-    /// be by live reads of all nodes of the namespace.
+    /// Creates the canary. It is hibernated, so it needs no pods. The operator learns of its Service from a watch, and
+    /// checks its nodes with live reads of all nodes in the namespace.
     pub(crate) async fn create(scenario: &Scenario, response_limit: Duration) -> Result<Self, String> {
         let spec = json!({"chainId": "canary-1", "activity": "Hibernated"});
-        scenario.try_create_network("canary", spec).await.map_err(|error| format!("no canary: {error}"))?;
+        scenario
+            .try_create_network("canary", spec)
+            .await
+            .map_err(|error| format!("cannot create the canary: {error}"))?;
         let canary = Self { services: scenario.api(), nodes: scenario.api(), response_limit };
-        canary.wait_until_whole("").await?;
+        canary.wait_until_repaired("").await?;
         Ok(canary)
     }
 
-    /// Takes a Service and a label away and waits until both are back.
+    /// Deletes a Service and a label, and waits until the operator has restored both.
     pub(crate) async fn disturb(&self) -> Result<Duration, String> {
         let started = Instant::now();
         let failed = |error: kube::Error| format!("the canary cannot be disturbed: {error}");
-        let former = self.services.get(SERVICE).await.map_err(failed)?.uid().unwrap_or_default();
+        let previous_uid = self.services.get(SERVICE).await.map_err(failed)?.uid().unwrap_or_default();
         self.services.delete(SERVICE, &DeleteParams::default()).await.map_err(failed)?;
         let patch = Patch::Merge(json!({"metadata": {"labels": {labels::COMPONENT: null}}}));
         self.nodes.patch(NODE, &PatchParams::default(), &patch).await.map_err(failed)?;
-        self.wait_until_whole(&former).await?;
+        self.wait_until_repaired(&previous_uid).await?;
         Ok(started.elapsed())
     }
 
-    async fn wait_until_whole(&self, former: &str) -> Result<(), String> {
+    async fn wait_until_repaired(&self, previous_uid: &str) -> Result<(), String> {
         let started = Instant::now();
         loop {
             let service = self.services.get_opt(SERVICE).await.ok().flatten();
             let node = self.nodes.get_opt(NODE).await.ok().flatten();
-            let has_service = service.and_then(|service| service.uid()).is_some_and(|uid| uid != former);
+            let has_service = service.and_then(|service| service.uid()).is_some_and(|uid| uid != previous_uid);
             let has_label = node.is_some_and(|node| node.labels().contains_key(labels::COMPONENT));
             if has_service && has_label {
                 return Ok(());
@@ -56,7 +60,7 @@ impl Canary {
             if started.elapsed() > self.response_limit {
                 let seconds = self.response_limit.as_secs();
                 return Err(format!(
-                    "the untouched network was not looked after for {seconds} s (Service: {has_service}, label of its node: {has_label})"
+                    "the canary was not repaired within {seconds} s (Service: {has_service}, label: {has_label})"
                 ));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

@@ -1,4 +1,4 @@
-//! Which edits are made one after the other. Chain `n` is the same for ever, so a number is all that has to be known of one.
+//! Generates chains, which are sequences of edits. Chain `n` is deterministic, so its number is enough to reproduce it.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::{
     values::{Candidate, candidates},
 };
 
-/// Edits of a chain; after them it goes back.
+/// Number of edits in a chain, after which the initial spec is restored.
 pub(crate) const EDITS: usize = 10;
 
-/// What an object is like before the first edit.
+/// The initial spec of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum First {
-    /// Only what is required.
+pub(crate) enum InitialSpec {
+    /// Only the required fields.
     Bare,
-    /// All that can be said together, so that taking a field away takes something away.
+    /// All fields that can be set together, so that removing a field has an effect.
     Full,
 }
 
@@ -35,26 +35,26 @@ pub(crate) struct Edit {
 pub(crate) struct Chain {
     pub(crate) seed: u64,
     pub(crate) kind: String,
-    pub(crate) first: First,
+    pub(crate) first: InitialSpec,
     pub(crate) edits: Vec<Edit>,
 }
 
-/// A kind with its leaves and what is tried on each.
+/// A kind with its leaves and their candidate values.
 pub(crate) struct Kind {
     pub(crate) name: String,
     pub(crate) spec: Value,
     pub(crate) leaves: Vec<Leaf>,
-    /// Of each leaf, a pile of each sort.
+    /// The candidate values by leaf and category.
     candidates: Vec<Vec<Vec<Candidate>>>,
 }
 
 /// All kinds.
-pub(crate) struct Deck {
+pub(crate) struct Catalog {
     pub(crate) kinds: BTreeMap<String, Kind>,
 }
 
-impl Deck {
-    /// From the generated definitions.
+impl Catalog {
+    /// Builds the catalog from the generated CRDs.
     pub(crate) fn new() -> Self {
         let kind = |(name, spec): (String, Value)| {
             let leaves = leaves(&name, &spec);
@@ -69,14 +69,14 @@ impl Deck {
         self.kinds.values().flat_map(|kind| &kind.leaves)
     }
 
-    /// Chain `seed`. Kinds take turns by their number of leaves; a kind's chains go through its leaves, shuffled anew each round,
-    /// and each leaf gets another value in each round.
+    /// Returns chain `seed`. Kinds get chains in proportion to their number of leaves. A kind's chains cycle through
+    /// its leaves, which are reshuffled in each round and get a different value in each round.
     pub(crate) fn chain(&self, seed: u64) -> Chain {
         let total: usize = self.leaves().count();
         let mut dealt: BTreeMap<&str, usize> = BTreeMap::new();
         let mut turn = 0;
         loop {
-            // Whoever is furthest behind its share.
+            // Choose the kind that is furthest behind its share.
             let behind = |kind: &&Kind| {
                 let had = dealt.get(kind.name.as_str()).copied().unwrap_or(0);
                 (kind.leaves.len() * (turn + 1)).cast_signed() - (had * total).cast_signed()
@@ -84,7 +84,7 @@ impl Deck {
             let kind = self.kinds.values().max_by_key(behind).expect("there are kinds");
             let number = dealt.entry(&kind.name).or_default();
             if turn as u64 == seed {
-                let first = if number.is_multiple_of(2) { First::Bare } else { First::Full };
+                let first = if number.is_multiple_of(2) { InitialSpec::Bare } else { InitialSpec::Full };
                 let edits = (*number * EDITS..(*number + 1) * EDITS).map(|position| kind.edit(position)).collect();
                 return Chain { seed, kind: kind.name.clone(), first, edits };
             }
@@ -103,10 +103,11 @@ impl Kind {
             order.swap(last, random.below(last as u64 + 1) as usize);
         }
         let leaf = order[place];
-        // Leaves begin at different sorts, so that every run has them all; a leaf's next value is of another one.
-        let piles = &self.candidates[leaf];
-        let (sort, value) = ((leaf + round) % piles.len(), (leaf + round) / piles.len());
-        Edit { leaf, candidate: piles[sort][value % piles[sort].len()].clone() }
+        // Leaves start at different categories, so that every run covers them all. A leaf's next value is from another
+        // category.
+        let groups = &self.candidates[leaf];
+        let (sort, value) = ((leaf + round) % groups.len(), (leaf + round) / groups.len());
+        Edit { leaf, candidate: groups[sort][value % groups[sort].len()].clone() }
     }
 }
 
@@ -115,37 +116,37 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
-    use crate::values::SORTS;
+    use crate::values::CATEGORIES;
 
     #[test]
-    fn a_number_repeats_its_chain() {
-        let deck = Deck::new();
-        let told = |seed| format!("{:?}", deck.chain(seed));
-        assert_eq!(told(17), told(17));
-        assert_ne!(told(17), told(18));
+    fn a_seed_reproduces_its_chain() {
+        let catalog = Catalog::new();
+        let describe = |seed| format!("{:?}", catalog.chain(seed));
+        assert_eq!(describe(17), describe(17));
+        assert_ne!(describe(17), describe(18));
     }
 
     #[test]
-    fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_sorts() {
-        let deck = Deck::new();
+    fn a_thousand_edits_touch_every_leaf_of_every_kind_with_values_of_several_categories() {
+        let catalog = Catalog::new();
         let mut touched: BTreeMap<(String, usize), BTreeSet<_>> = BTreeMap::new();
         let mut sorts = BTreeSet::new();
-        for chain in (0..100).map(|seed| deck.chain(seed)) {
+        for chain in (0..100).map(|seed| catalog.chain(seed)) {
             for edit in chain.edits {
                 sorts.insert(edit.candidate.sort);
                 touched.entry((chain.kind.clone(), edit.leaf)).or_default().insert(edit.candidate.sort);
             }
         }
-        assert_eq!(touched.len(), deck.leaves().count());
-        assert_eq!(sorts, SORTS.into());
-        assert!(touched.values().all(|sorts| sorts.len() >= 2), "each with two sorts of values or more");
+        assert_eq!(touched.len(), catalog.leaves().count());
+        assert_eq!(sorts, CATEGORIES.into());
+        assert!(touched.values().all(|sorts| sorts.len() >= 2), "each leaf gets at least two categories");
     }
 
     #[test]
     fn every_kind_begins_bare_and_full() {
-        let deck = Deck::new();
+        let catalog = Catalog::new();
         let begun: BTreeSet<String> =
-            (0..100).map(|seed| deck.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
-        assert_eq!(begun.len(), 2 * deck.kinds.len(), "{begun:?}");
+            (0..100).map(|seed| catalog.chain(seed)).map(|chain| format!("{} {:?}", chain.kind, chain.first)).collect();
+        assert_eq!(begun.len(), 2 * catalog.kinds.len(), "{begun:?}");
     }
 }

@@ -1,6 +1,6 @@
-//! `bizra-mutate-crs`: see the library.
+//! The command line of `bizra-mutate-crs`. The library documentation describes the method.
 
-// A run that cannot go on stops and says where.
+// A run that cannot continue panics, which shows the location.
 #![allow(clippy::expect_used)]
 
 use std::{path::PathBuf, process::ExitCode};
@@ -8,19 +8,22 @@ use std::{path::PathBuf, process::ExitCode};
 use bizra_mutate_crs::{chains_for, mutate};
 use clap::Parser;
 
-/// Edit every field of every custom resource and watch what the operator makes of it.
+/// Edit every field of every custom resource and check how the operator responds.
 #[derive(Parser)]
+#[command(after_help = "Examples:
+  bizra-mutate-crs --transitions 100
+  bizra-mutate-crs --seed 17")]
 struct Arguments {
-    /// Edits, ways back included.
+    /// Number of edits, including those that restore the initial spec.
     #[arg(long, default_value_t = 1000)]
     transitions: u64,
-    /// Run this chain alone.
+    /// Run only the chain of edits with this number.
     #[arg(long)]
     seed: Option<u64>,
-    /// The first chain; later ones have other values.
+    /// Number of the first chain of edits. Later chains use different values.
     #[arg(long, default_value_t = 0)]
     from: u64,
-    /// Chains at the same time.
+    /// Number of chains to run concurrently.
     #[arg(long, default_value_t = 4)]
     at_once: usize,
     /// File for the results.
@@ -35,28 +38,28 @@ async fn main() -> ExitCode {
     let seeds = arguments.seed.map_or(all, |seed| seed..seed + 1);
     let outcome = mutate(seeds, arguments.at_once, std::time::Duration::from_secs(30)).await;
     if let Some(folder) = arguments.out.parent() {
-        std::fs::create_dir_all(folder).expect("the folder of the results can be made");
+        std::fs::create_dir_all(folder).expect("the results directory can be created");
     }
     std::fs::write(&arguments.out, format!("{:#}\n", outcome.results)).expect("the results can be written");
-    let told = |key: &str| outcome.results[key].to_string();
+    let field = |key: &str| outcome.results[key].to_string();
     println!("transitions {}, endings {:#}", outcome.transitions, outcome.results["endings"]);
     println!(
         "longest way back {} s, longest wait of the untouched network {} s",
-        told("longestWayBackSeconds"),
-        told("longestCanarySeconds")
+        field("longestWayBackSeconds"),
+        field("longestCanarySeconds")
     );
     println!(
         "leaves {} of {}, each with {} sorts of values or more, {} on average",
-        told("leavesTouched"),
-        told("leaves"),
-        told("fewestSortsOfALeaf"),
-        told("meanSortsOfALeaf")
+        field("leavesTouched"),
+        field("leaves"),
+        field("fewestSortsOfALeaf"),
+        field("meanSortsOfALeaf")
     );
     println!("written to {}", arguments.out.display());
     for failure in &outcome.failures {
         eprintln!("FAILED {failure}");
     }
-    // A short run cannot reach them all.
+    // A short run cannot reach every leaf.
     let misses = arguments.seed.is_none() && arguments.transitions >= 1000 && !outcome.untouched.is_empty();
     if misses {
         eprintln!("FAILED no edit of {}", outcome.untouched.join(", "));

@@ -1,4 +1,5 @@
-//! Runs a chain: a namespace, an operator and a kubelet of its own; a fresh deployment, ten edits as a user would make them, and back.
+//! Runs a chain with a dedicated namespace, operator and kubelet. It deploys the object, applies ten edits as a user
+//! would, and restores the initial spec.
 
 use std::{
     collections::BTreeMap,
@@ -21,73 +22,74 @@ use serde_json::{Value, json};
 
 use crate::{
     canary::Canary,
-    chain::{Chain, Deck, Edit, First, Kind},
-    state::{State, capture, differences, forgive},
-    values::{Sort, full, minimal, write},
-    verdict::{Ending, Word, fault_of, word},
+    chain::{Catalog, Chain, Edit, InitialSpec, Kind},
+    state::{State, capture, differences, ignore_irreversible},
+    values::{Category, full, minimal, write},
+    verdict::{Ending, ReportedStatus, fault_of, reported_status},
 };
 
 /// How long a changing intermediate status is followed before it counts as the result of an edit.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// One that says the same for so long, with a reason, will say nothing else.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
+/// An intermediate status with a reason counts as the result once it is unchanged for this long.
 const UNCHANGED: Duration = Duration::from_secs(6);
-/// How long a first deployment may take, and the way back.
-const LONG: Duration = Duration::from_mins(8);
-/// Time between two looks.
-const LOOK: Duration = Duration::from_millis(200);
+/// Timeout for the first deployment and for restoring the initial spec.
+const DEPLOY_TIMEOUT: Duration = Duration::from_mins(8);
+/// Interval between reads of the object.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Something that must not be.
+/// A failed check.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) seed: u64,
-    /// Number of the edit, from 1; 0 is the first deployment and 11 the way back.
+    /// Number of the edit, from 1. The first deployment is 0, and the restoration of the initial spec is 11.
     pub(crate) edit: usize,
     /// What was edited, and to what.
     pub(crate) change: String,
     pub(crate) what: String,
 }
 
-/// What came of a chain.
+/// The results of a chain.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
     pub(crate) seed: u64,
     pub(crate) kind: String,
     pub(crate) transitions: usize,
-    /// How edits ended, with the reason.
+    /// Number of edits by outcome and reason.
     pub(crate) endings: BTreeMap<String, usize>,
-    /// Leaves that were edited, and with what sort of value.
-    pub(crate) touched: Vec<(usize, Sort)>,
+    /// The edited leaves, with the category of each value.
+    pub(crate) touched: Vec<(usize, Category)>,
     pub(crate) failures: Vec<Failure>,
     pub(crate) took: Duration,
-    /// From the edit that goes back until everything is as at first.
+    /// Time from restoring the initial spec until the state matched the first deployment.
     pub(crate) back: Duration,
-    /// Longest time in which the canary got back what was taken from it.
+    /// Longest time that the operator took to repair the canary.
     pub(crate) canary: Duration,
 }
 
-/// Whether every edit is told, or only what must not be.
+/// Whether to print every edit or only failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Talk {
+pub(crate) enum Verbosity {
     Edits,
     Failures,
 }
 
 /// Runs a chain to its end.
-pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: Duration) -> Record {
+pub(crate) async fn run(catalog: &Catalog, chain: &Chain, verbosity: Verbosity, response_limit: Duration) -> Record {
     let started = Instant::now();
     let mut record = Record { seed: chain.seed, kind: chain.kind.clone(), ..Record::default() };
     let scenario = Scenario::new(&format!("mutate-{}", chain.seed)).await;
     let (_kubelet, kubelet) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
     let operator = scenario.operator();
-    let kind = &deck.kinds[&chain.kind];
-    let mut runner = Runner { kind, chain, talk, response_limit, scenario, operator, kubelet, record: &mut record };
+    let kind = &catalog.kinds[&chain.kind];
+    let mut runner =
+        Runner { kind, chain, verbosity, response_limit, scenario, operator, kubelet, record: &mut record };
     if let Err(what) = runner.run().await {
         runner.fail(0, "the first deployment", what);
     }
     let Runner { scenario, operator, kubelet, .. } = runner;
     drop((operator, kubelet));
     let namespaces: Api<Namespace> = Api::all(scenario.admin.clone());
-    // What is left of it costs a little memory and nothing else.
+    // A failed deletion costs only a little memory.
     let _ = namespaces.delete(&scenario.namespace, &DeleteParams::default()).await;
     record.took = started.elapsed();
     record
@@ -96,7 +98,7 @@ pub(crate) async fn run(deck: &Deck, chain: &Chain, talk: Talk, response_limit: 
 struct Runner<'a> {
     kind: &'a Kind,
     chain: &'a Chain,
-    talk: Talk,
+    verbosity: Verbosity,
     response_limit: Duration,
     scenario: Scenario,
     operator: Stopper,
@@ -127,7 +129,7 @@ impl Runner<'_> {
         });
         let object: DynamicObject = serde_json::from_value(object).map_err(|error| error.to_string())?;
         let created = self.api(kind).create(&PostParams::default(), &object).await;
-        created.map(drop).map_err(|error| format!("{kind} was refused: {error}"))
+        created.map(drop).map_err(|error| format!("{kind} was rejected: {error}"))
     }
 
     async fn run(&mut self) -> Result<(), String> {
@@ -142,18 +144,19 @@ impl Runner<'_> {
             self.until_ready("BizraNode").await?;
         }
         let first = match chain.first {
-            First::Bare => minimal(&[], &kind.spec),
-            First::Full => full(&[], &kind.spec),
+            InitialSpec::Bare => minimal(&[], &kind.spec),
+            InitialSpec::Full => full(&[], &kind.spec),
         };
         self.create(&kind.name, first).await?;
-        let sound = if kind.name == "Validator" {
-            // It becomes ready on a chain, which the nodes of these tests do not have: it waits for one, or for its Secret.
+        let valid = if kind.name == "Validator" {
+            // A Validator needs a chain to become ready, and the simulated nodes have none. It waits for a chain or for
+            // its Secret.
             self.settle(&kind.name).await?
         } else {
             self.until_ready(&kind.name).await?;
             Ending::Ready
         };
-        let fresh = self.at_rest().await?;
+        let fresh = self.stable_state().await?;
         let first = self.live().await?["spec"].clone();
 
         let mut random = Random::new(chain.seed);
@@ -164,14 +167,14 @@ impl Runner<'_> {
             self.record.touched.push((edit.leaf, edit.candidate.sort));
             match self.edit(&canary, &current, edit).await {
                 Ok((ending, spec)) => {
-                    if self.talk == Talk::Edits {
+                    if self.verbosity == Verbosity::Edits {
                         eprintln!("  edit {number}, {change}: {ending:?}");
                     }
-                    *self.record.endings.entry(format!("{} {}", ending.word(), ending.reason())).or_default() += 1;
+                    *self.record.endings.entry(format!("{} {}", ending.label(), ending.reason())).or_default() += 1;
                     match ending {
                         Ending::Refused => {}
-                        ending if ending == sound => (good, current) = (spec.clone(), spec),
-                        // Mostly the next edit takes this one back, else nothing could be seen any more.
+                        ending if ending == valid => (good, current) = (spec.clone(), spec),
+                        // Usually revert this edit with the next one, because it would hide the effects of later edits.
                         _ if random.percent(75) => current.clone_from(&good),
                         _ => current = spec,
                     }
@@ -185,24 +188,24 @@ impl Runner<'_> {
         }
         self.record.transitions += 1;
         let started = Instant::now();
-        if let Err(what) = self.go_back(first, fresh, &sound).await {
+        if let Err(what) = self.restore(first, fresh, &valid).await {
             self.fail(chain.edits.len() + 1, "back to the first spec", what);
         }
         self.record.back = started.elapsed();
         self.check_processes()
     }
 
-    /// Nothing that is written into an object may end them.
+    /// Checks that the operator and the kubelet still run. No spec may crash them.
     fn check_processes(&self) -> Result<(), String> {
         for (name, task) in [("operator", &self.operator), ("kubelet of the test", &self.kubelet)] {
             if task.0.is_finished() {
-                return Err(format!("the {name} has ended; its panic is above"));
+                return Err(format!("the {name} exited; its panic is above"));
             }
         }
         Ok(())
     }
 
-    /// Makes an edit; says how it ended, and what the spec has become.
+    /// Applies an edit. Returns its outcome and the resulting spec.
     async fn edit(&mut self, canary: &Canary, current: &Value, edit: &Edit) -> Result<(Ending, Value), String> {
         let leaf = &self.kind.leaves[edit.leaf];
         let mut wanted = current.clone();
@@ -212,8 +215,8 @@ impl Runner<'_> {
                 if let Some(fault) = fault_of(&refusal, leaf) {
                     return Err(fault);
                 }
-                if edit.candidate.sort == Sort::Sound && leaf.rules.is_empty() {
-                    return Err(format!("a sound value was refused: {}", refusal.message));
+                if edit.candidate.sort == Category::Sound && leaf.rules.is_empty() {
+                    return Err(format!("a valid value was rejected: {}", refusal.message));
                 }
                 Ok((Ending::Refused, current.clone()))
             }
@@ -226,16 +229,16 @@ impl Runner<'_> {
     }
 
     async fn live(&self) -> Result<Value, String> {
-        self.look(&self.kind.name).await
+        self.read_object(&self.kind.name).await
     }
 
-    async fn look(&self, kind: &str) -> Result<Value, String> {
+    async fn read_object(&self, kind: &str) -> Result<Value, String> {
         let object =
             self.api(kind).get(name_of(kind)).await.map_err(|error| format!("{kind} cannot be read: {error}"))?;
         serde_json::to_value(object).map_err(|error| error.to_string())
     }
 
-    /// Replaces the spec, as `kubectl edit` does; the spec as it is stored, or the refusal.
+    /// Replaces the spec, as `kubectl edit` does. Returns the stored spec or the API server's rejection.
     async fn replace(&self, spec: Value) -> Result<Result<Value, Status>, String> {
         let (api, name) = (self.api(&self.kind.name), name_of(&self.kind.name));
         loop {
@@ -251,25 +254,27 @@ impl Runner<'_> {
         }
     }
 
-    /// Waits until an object has said what has become of its spec.
+    /// Waits until an object reports the outcome for its current spec.
     async fn settle(&self, kind: &str) -> Result<Ending, String> {
         let started = Instant::now();
-        let (mut last, mut since) = (Word::Nothing("nothing yet".to_owned()), Instant::now());
+        let (mut last, mut since) = (ReportedStatus::Missing("nothing yet".to_owned()), Instant::now());
         loop {
-            let now = word(&self.look(kind).await?);
+            let now = reported_status(&self.read_object(kind).await?);
             if now != last {
                 (last, since) = (now, Instant::now());
             }
             match &last {
-                Word::Last(ending) => return Ok(ending.clone()),
-                Word::OnTheWay(ending) if since.elapsed() > UNCHANGED || started.elapsed() > PATIENCE => {
+                ReportedStatus::Final(ending) => return Ok(ending.clone()),
+                ReportedStatus::InProgress(ending)
+                    if since.elapsed() > UNCHANGED || started.elapsed() > PROGRESS_TIMEOUT =>
+                {
                     return Ok(ending.clone());
                 }
-                Word::Contradiction(what) => return Err(what.clone()),
-                Word::Nothing(why) if started.elapsed() > self.response_limit => {
-                    return Err(format!("no answer within {} s: {why}", self.response_limit.as_secs()));
+                ReportedStatus::Contradiction(what) => return Err(what.clone()),
+                ReportedStatus::Missing(why) if started.elapsed() > self.response_limit => {
+                    return Err(format!("no status within {} s: {why}", self.response_limit.as_secs()));
                 }
-                _ => tokio::time::sleep(LOOK).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -277,23 +282,23 @@ impl Runner<'_> {
     async fn until_ready(&self, kind: &str) -> Result<(), String> {
         let started = Instant::now();
         loop {
-            let object = self.look(kind).await?;
-            if word(&object) == Word::Last(Ending::Ready) {
+            let object = self.read_object(kind).await?;
+            if reported_status(&object) == ReportedStatus::Final(Ending::Ready) {
                 return Ok(());
             }
-            if started.elapsed() > LONG {
+            if started.elapsed() > DEPLOY_TIMEOUT {
                 return Err(format!(
                     "{kind} was not ready within {} s: {:#}",
-                    LONG.as_secs(),
+                    DEPLOY_TIMEOUT.as_secs(),
                     object["status"]["conditions"]
                 ));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// What there is once it does not change any more.
-    async fn at_rest(&self) -> Result<State, String> {
+    /// Returns the state of the namespace once it stops changing.
+    async fn stable_state(&self) -> Result<State, String> {
         let started = Instant::now();
         let mut last = State::new();
         loop {
@@ -302,17 +307,17 @@ impl Runner<'_> {
             if now == last {
                 return Ok(now);
             }
-            if started.elapsed() > LONG {
-                return Err(format!("it does not come to rest: {:?}", differences(&last, &now)));
+            if started.elapsed() > DEPLOY_TIMEOUT {
+                return Err(format!("the state keeps changing: {:?}", differences(&last, &now)));
             }
             last = now;
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
     }
 
-    /// To the first spec; everything must be as after the first deployment.
-    async fn go_back(&mut self, mut first: Value, fresh: State, sound: &Ending) -> Result<(), String> {
-        // A volume never shrinks: what has grown stays so, and so does its limit.
+    /// Restores the initial spec and waits until the state matches the first deployment.
+    async fn restore(&mut self, mut first: Value, fresh: State, valid: &Ending) -> Result<(), String> {
+        // A volume never shrinks, so keep the grown size and raise the limit to match.
         let size = self.live().await?["spec"]["storage"]["size"].clone();
         if size != first["storage"]["size"] {
             if !first["storage"]["autoGrow"].is_null() {
@@ -320,25 +325,29 @@ impl Runner<'_> {
             }
             first["storage"]["size"] = size;
         }
-        self.replace(first).await?.map_err(|refusal| format!("the way back was refused: {}", refusal.message))?;
+        self.replace(first).await?.map_err(|refusal| format!("the initial spec was rejected: {}", refusal.message))?;
         let started = Instant::now();
         loop {
-            let told = word(&self.live().await?);
-            let ready = matches!(&told, Word::Last(ending) | Word::OnTheWay(ending) if ending == sound);
+            let reported = reported_status(&self.live().await?);
+            let ready = matches!(&reported, ReportedStatus::Final(ending) | ReportedStatus::InProgress(ending) if ending == valid);
             let now =
                 capture(&self.scenario.admin, &self.scenario.namespace).await.map_err(|error| error.to_string())?;
             let (mut fresh, mut now) = (fresh.clone(), now);
-            forgive(&mut fresh, &mut now);
+            ignore_irreversible(&mut fresh, &mut now);
             let different = differences(&fresh, &now);
             if ready && different.is_empty() {
                 return Ok(());
             }
-            if started.elapsed() > LONG {
+            if started.elapsed() > DEPLOY_TIMEOUT {
                 let count = different.len();
                 let shown: Vec<&str> = different.iter().take(8).map(String::as_str).collect();
-                return Err(format!("{told:?} after {} s, {count} differences: {}", LONG.as_secs(), shown.join("; ")));
+                return Err(format!(
+                    "{reported:?} after {} s, {count} differences: {}",
+                    DEPLOY_TIMEOUT.as_secs(),
+                    shown.join("; ")
+                ));
             }
-            tokio::time::sleep(LOOK * 3).await;
+            tokio::time::sleep(POLL_INTERVAL * 3).await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What there is in a namespace, without what differs between two deployments of the same.
+//! Captures and compares the state of a namespace, masking values that differ between two deployments of the same spec.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use bizra_operator::{
 /// Objects by kind and name.
 pub(crate) type State = BTreeMap<String, Value>;
 
-/// Everything of the network `demo` and its nodes.
+/// Captures all objects of the network `demo` and its nodes.
 pub(crate) async fn capture(client: &Client, namespace: &str) -> Result<State, kube::Error> {
     let mut state = State::new();
     add::<Network>(&mut state, client, namespace).await?;
@@ -57,9 +57,9 @@ where
     Ok(())
 }
 
-/// The volumes are the same ones before and after, so keys, genesis and configuration are compared as they are. Masked are: what
-/// the API server numbers and dates, what nodes say of themselves and kubelets of pods, certificates, and when a pod's mounts
-/// were refreshed.
+/// Masks the API server's counters and timestamps, the status that nodes and kubelets report, certificates, and the
+/// time at which a pod's mounts were refreshed. The volumes are the same before and after, so keys, genesis and
+/// configuration are compared unmasked.
 fn masked(kind: &str, mut object: Value) -> Value {
     let metadata = &object["metadata"];
     let kept = ["name", "labels", "annotations", "finalizers"].map(|key| (key.to_owned(), metadata[key].clone()));
@@ -67,18 +67,21 @@ fn masked(kind: &str, mut object: Value) -> Value {
     kept.insert("owner".to_owned(), metadata["ownerReferences"][0]["name"].clone());
     if let Some(annotations) = kept.get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.remove(labels::DOCUMENTS);
-        // It covers the owner's uid, which is another one after a node has gone and come back. What else it covers is compared.
+        // This hash covers the owner's UID, which changes when a node is recreated. Its other inputs are compared
+        // directly.
         annotations.remove(labels::APPLIED);
     }
     let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
-    let told: BTreeMap<&str, String> = conditions
+    let reported: BTreeMap<&str, String> = conditions
         .iter()
-        .map(|told| (told["type"].as_str().unwrap_or_default(), format!("{} {}", told["status"], told["reason"])))
+        .map(|reported| {
+            (reported["type"].as_str().unwrap_or_default(), format!("{} {}", reported["status"], reported["reason"]))
+        })
         .collect();
     let is_ours = matches!(kind, "Network" | "NodePool" | "BizraNode" | "Validator");
     let status = if is_ours {
-        // The revision tells whether every pod would be made the same again.
-        json!({"conditions": told, "revision": object["status"]["revision"], "failed": object["status"]["failedRevision"]})
+        // The revision shows whether every pod would be recreated identically.
+        json!({"conditions": reported, "revision": object["status"]["revision"], "failed": object["status"]["failedRevision"]})
     } else {
         Value::Null
     };
@@ -91,20 +94,20 @@ fn masked(kind: &str, mut object: Value) -> Value {
     json!({"metadata": kept, "spec": object["spec"], "data": object["data"], "status": status})
 }
 
-/// Where two states differ, a line each.
+/// Returns one line for each difference between two states.
 pub(crate) fn differences(fresh: &State, now: &State) -> Vec<String> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (name, before) in fresh {
         match now.get(name) {
-            None => told.push(format!("{name} is gone")),
-            Some(after) => compare(name, before, after, &mut told),
+            None => reported.push(format!("{name} is gone")),
+            Some(after) => compare(name, before, after, &mut reported),
         }
     }
-    told.extend(now.keys().filter(|name| !fresh.contains_key(*name)).map(|name| format!("{name} is left over")));
-    told
+    reported.extend(now.keys().filter(|name| !fresh.contains_key(*name)).map(|name| format!("{name} is left over")));
+    reported
 }
 
-fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
+fn compare(place: &str, before: &Value, after: &Value, reported: &mut Vec<String>) {
     match (before, after) {
         (Value::Object(before), Value::Object(after)) => {
             let mut keys: Vec<&String> = before.keys().chain(after.keys()).collect();
@@ -112,19 +115,20 @@ fn compare(place: &str, before: &Value, after: &Value, told: &mut Vec<String>) {
             keys.dedup();
             for key in keys {
                 let of = |fields: &serde_json::Map<String, Value>| fields.get(key).cloned().unwrap_or_default();
-                compare(&format!("{place} {key}"), &of(before), &of(after), told);
+                compare(&format!("{place} {key}"), &of(before), &of(after), reported);
             }
         }
-        (before, after) if before != after => told.push(format!("{place}: {before} has become {after}")),
+        (before, after) if before != after => reported.push(format!("{place}: {before} has become {after}")),
         _ => {}
     }
 }
 
-/// What cannot be taken back by design, and is therefore not compared:
+/// Removes the changes that are irreversible by design from the comparison:
 ///
-/// 1. a volume that has grown stays as large, and so does what is asked for it;
-/// 2. the volume of a node that went stays, be it of a pool or of a network that had more validators, for the next node of that name.
-pub(crate) fn forgive(fresh: &mut State, now: &mut State) {
+/// 1. An expanded volume keeps its size, and so does its storage request.
+/// 2. The volume of a removed node is retained for the next node of that name. This applies to pools and to networks
+///    that had more validators.
+pub(crate) fn ignore_irreversible(fresh: &mut State, now: &mut State) {
     let is_numbered = |name: &String| {
         ["readers-", "demo-v"].iter().any(|prefix| name.starts_with(&format!("PersistentVolumeClaim {prefix}")))
     };
@@ -157,26 +161,26 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_a_missing_and_an_additional_object_are_told() {
+    fn a_changed_a_missing_and_an_additional_object_are_reported() {
         let pod = |image: &str| ("Pod demo-v0".to_owned(), json!({"spec": {"image": image}}));
         let fresh = State::from([pod("a"), claim("demo-v0-data", "1Gi")]);
         assert_eq!(differences(&fresh, &fresh), Vec::<String>::new());
         let now = State::from([pod("b"), claim("demo-v1-data", "1Gi")]);
-        let told = differences(&fresh, &now).join("\n");
+        let reported = differences(&fresh, &now).join("\n");
         for part in ["demo-v0-data is gone", "spec image: \"a\" has become \"b\"", "demo-v1-data is left over"] {
-            assert!(told.contains(part), "{part} in {told}");
+            assert!(reported.contains(part), "{part} in {reported}");
         }
     }
 
     #[test]
-    fn a_grown_volume_and_a_kept_one_are_forgiven_and_nothing_else() {
+    fn only_expanded_and_retained_volumes_are_ignored() {
         let mut fresh = State::from([claim("demo-v0-data", "10Gi")]);
         let mut now = State::from([claim("demo-v0-data", "11Gi"), claim("readers-1-data", "10Gi")]);
-        forgive(&mut fresh, &mut now);
+        ignore_irreversible(&mut fresh, &mut now);
         assert_eq!(differences(&fresh, &now), Vec::<String>::new());
         let mut fresh = State::from([claim("demo-v0-data", "10Gi")]);
         let mut now = State::from([claim("demo-v0-data", "10Gi"), claim("other-data", "10Gi")]);
-        forgive(&mut fresh, &mut now);
+        ignore_irreversible(&mut fresh, &mut now);
         assert_eq!(differences(&fresh, &now), ["PersistentVolumeClaim other-data is left over"]);
     }
 

@@ -1,27 +1,27 @@
-//! What an object says of itself after an edit, and whether that is an answer.
+//! Classifies an object's status after an edit, and checks the API server's rejections.
 
 use kube::core::Status;
 use serde_json::Value;
 
 use crate::schema::Leaf;
 
-/// How an edit ended.
+/// The outcome of an edit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// The API server refused it, and said which field.
+    /// The API server rejected the edit and named the field.
     Refused,
-    /// As it should be.
+    /// The object is ready.
     Ready,
-    /// It stands still because it was told so: paused, hibernated, fenced.
+    /// The object is inactive on request: paused, hibernated or fenced.
     Resting(String),
-    /// Somebody has to act, and it says why.
+    /// The object needs a user's action, for this reason.
     Stalled(String),
-    /// Not ready, and it says why; or it cannot write what it would.
+    /// The object is not ready, or the operator cannot apply its changes, for this reason.
     Waiting(String),
 }
 
 impl Ending {
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Refused => "refused",
             Self::Ready => "ready",
@@ -31,7 +31,7 @@ impl Ending {
         }
     }
 
-    /// What is told besides the word.
+    /// Returns the condition's reason, or an empty string.
     pub(crate) fn reason(&self) -> &str {
         match self {
             Self::Refused | Self::Ready => "",
@@ -40,56 +40,62 @@ impl Ending {
     }
 }
 
-/// What an object says.
+/// The status that an object reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Word {
-    /// Nothing of its present spec, or something without a reason.
-    Nothing(String),
-    /// That nothing is left to do, and that something is.
+pub(crate) enum ReportedStatus {
+    /// The status is not for the current spec, or lacks a reason.
+    Missing(String),
+    /// The conditions report both that reconciliation is complete and that it is not.
     Contradiction(String),
-    /// That this is how it is going to stay.
-    Last(Ending),
-    /// That it is under way.
-    OnTheWay(Ending),
+    /// The object has reached a final outcome.
+    Final(Ending),
+    /// Reconciliation is in progress.
+    InProgress(Ending),
 }
 
 /// Reads an object's conditions.
-pub(crate) fn word(object: &Value) -> Word {
+pub(crate) fn reported_status(object: &Value) -> ReportedStatus {
     let status = &object["status"];
     let (generation, seen) = (&object["metadata"]["generation"], &status["observedGeneration"]);
     if seen != generation {
-        return Word::Nothing(format!("its status is of generation {seen}, its spec of {generation}"));
+        return ReportedStatus::Missing(format!(
+            "the status is for generation {seen}, but the spec is at {generation}"
+        ));
     }
-    let find = |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|told| told["type"] == type_);
+    let find =
+        |type_: &str| status["conditions"].as_array().into_iter().flatten().find(|reported| reported["type"] == type_);
     let text = |condition: &Value, key: &str| condition[key].as_str().unwrap_or_default().to_owned();
     let (Some(ready), Some(stalled), Some(reconciling)) = (find("Ready"), find("Stalled"), find("Reconciling")) else {
-        return Word::Nothing("a condition is missing".to_owned());
+        return ReportedStatus::Missing("a condition is missing".to_owned());
     };
-    for told in [ready, stalled, reconciling] {
-        if text(told, "reason").is_empty() || text(told, "message").is_empty() {
-            return Word::Nothing(format!("{} has no reason or no message", told["type"]));
+    for reported in [ready, stalled, reconciling] {
+        if text(reported, "reason").is_empty() || text(reported, "message").is_empty() {
+            return ReportedStatus::Missing(format!("{} has no reason or no message", reported["type"]));
         }
     }
     let is_true = |condition: &Value| condition["status"] == "True";
     match (is_true(stalled), is_true(reconciling), is_true(ready)) {
-        (true, ..) => Word::Last(Ending::Stalled(text(stalled, "reason"))),
-        (false, false, true) => match find("UpToDate").filter(|told| told["status"] == "False") {
+        (true, ..) => ReportedStatus::Final(Ending::Stalled(text(stalled, "reason"))),
+        (false, false, true) => match find("UpToDate").filter(|reported| reported["status"] == "False") {
             Some(behind) if text(reconciling, "reason") != "Paused" => {
-                let (word, message) = (text(reconciling, "reason"), text(behind, "message"));
-                Word::Contradiction(format!("Ready=True and Reconciling=False ({word}), but UpToDate=False: {message}"))
+                let (reason, message) = (text(reconciling, "reason"), text(behind, "message"));
+                ReportedStatus::Contradiction(format!(
+                    "Ready=True and Reconciling=False ({reason}), but UpToDate=False: {message}"
+                ))
             }
-            _ => Word::Last(Ending::Ready),
+            _ => ReportedStatus::Final(Ending::Ready),
         },
-        (false, false, false) => Word::Last(Ending::Resting(text(ready, "reason"))),
-        (false, true, true) => Word::OnTheWay(Ending::Waiting(text(reconciling, "reason"))),
-        (false, true, false) => Word::OnTheWay(Ending::Waiting(text(ready, "reason"))),
+        (false, false, false) => ReportedStatus::Final(Ending::Resting(text(ready, "reason"))),
+        (false, true, true) => ReportedStatus::InProgress(Ending::Waiting(text(reconciling, "reason"))),
+        (false, true, false) => ReportedStatus::InProgress(Ending::Waiting(text(ready, "reason"))),
     }
 }
 
-/// What is missing in a refusal: it has to say why, and which field, or which object around it.
+/// Describes what is wrong with a rejection, if anything. It must give a reason and name the field or one of its
+/// parents.
 pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
     if !matches!(refusal.code, 400 | 422) {
-        return Some(format!("refused with code {}: {}", refusal.code, refusal.message));
+        return Some(format!("rejected with code {}: {}", refusal.code, refusal.message));
     }
     let place = leaf.place();
     let causes = refusal.details.as_ref().map(|details| details.causes.as_slice()).unwrap_or_default();
@@ -97,15 +103,15 @@ pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
         let field = without_indices(&cause.field);
         let around = place.strip_prefix(&field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
         let whole = field == "spec" && !cause.message.contains(leaf.top());
-        // Numbers that do not fit their format are told without a field.
+        // The error for a number that overflows its format has the path only in its message.
         let is_told = without_indices(&cause.message).contains(&place);
         !cause.message.is_empty() && (is_told || (around && !whole) || field.starts_with(&place))
     });
     let is_named = is_named || (refusal.code == 400 && refusal.message.contains(leaf.name()));
-    (!is_named).then(|| format!("the refusal does not name the field: {}", refusal.message))
+    (!is_named).then(|| format!("the rejection does not name the field: {}", refusal.message))
 }
 
-/// `a[3].b` and `a[].b` are the same place.
+/// Removes indices, so that `a[3].b` equals `a[].b`.
 fn without_indices(field: &str) -> String {
     let mut kept = String::new();
     let mut is_inside = false;
@@ -134,25 +140,40 @@ mod tests {
     }
 
     #[test]
-    fn only_a_word_with_a_reason_about_the_present_spec_counts() {
+    fn only_a_status_with_a_reason_for_the_current_spec_counts() {
         let because = || "Because".to_owned();
-        assert_eq!(word(&object("True", "False", "False", "m")), Word::Last(Ending::Ready));
-        assert_eq!(word(&object("True", "False", "True", "m")), Word::Last(Ending::Stalled(because())));
-        assert_eq!(word(&object("False", "False", "False", "m")), Word::Last(Ending::Resting(because())));
-        assert_eq!(word(&object("Unknown", "True", "False", "m")), Word::OnTheWay(Ending::Waiting(because())));
-        assert_eq!(word(&object("True", "True", "False", "m")), Word::OnTheWay(Ending::Waiting(because())));
-        assert!(matches!(word(&object("False", "True", "False", "")), Word::Nothing(_)), "no message");
+        assert_eq!(reported_status(&object("True", "False", "False", "m")), ReportedStatus::Final(Ending::Ready));
+        assert_eq!(
+            reported_status(&object("True", "False", "True", "m")),
+            ReportedStatus::Final(Ending::Stalled(because()))
+        );
+        assert_eq!(
+            reported_status(&object("False", "False", "False", "m")),
+            ReportedStatus::Final(Ending::Resting(because()))
+        );
+        assert_eq!(
+            reported_status(&object("Unknown", "True", "False", "m")),
+            ReportedStatus::InProgress(Ending::Waiting(because()))
+        );
+        assert_eq!(
+            reported_status(&object("True", "True", "False", "m")),
+            ReportedStatus::InProgress(Ending::Waiting(because()))
+        );
+        assert!(
+            matches!(reported_status(&object("False", "True", "False", "")), ReportedStatus::Missing(_)),
+            "no message"
+        );
         let mut behind = object("True", "False", "False", "m");
         let conditions = behind["status"]["conditions"].as_array_mut().unwrap();
         conditions.push(json!({"type": "UpToDate", "status": "False", "reason": "RollingUpdate", "message": "m"}));
-        assert!(matches!(word(&behind), Word::Contradiction(_)));
+        assert!(matches!(reported_status(&behind), ReportedStatus::Contradiction(_)));
         let mut old = object("True", "False", "False", "m");
         old["metadata"]["generation"] = json!(3);
-        assert!(matches!(word(&old), Word::Nothing(_)), "of an earlier spec");
+        assert!(matches!(reported_status(&old), ReportedStatus::Missing(_)), "status of an earlier spec");
     }
 
     #[test]
-    fn a_refusal_names_the_field_or_what_is_around_it() {
+    fn a_rejection_names_the_field_or_a_parent() {
         let all: Vec<Leaf> = specs().iter().flat_map(|(kind, spec)| leaves(kind, spec)).collect();
         let leaf = |place: &str| all.iter().find(|leaf| leaf.place() == place).unwrap();
         let refusal = |code: u16, field: &str, message: &str| -> Status {

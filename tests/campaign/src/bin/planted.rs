@@ -1,17 +1,17 @@
-//! `bizra-planted-operator`: plants one bug after the other into the operator, and shows which plan finds it.
+//! `bizra-planted-operator`: injects bugs into the operator one at a time, and shows which plan detects each.
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
-/// Bugs planted into the operator; each must be found.
+/// Inject known bugs into the operator and check that the crash campaign detects each of them.
 #[derive(Parser)]
 #[command(name = "bizra-planted-operator", version)]
 struct Arguments {
-    /// Search for these bugs alone; all without.
+    /// Inject only this bug. May be repeated. By default, inject all.
     #[arg(long = "bug")]
     bugs: Vec<String>,
-    /// Plans at a time.
+    /// Number of plans to run concurrently.
     #[arg(long, default_value_t = 6)]
     jobs: usize,
 }

@@ -1,8 +1,9 @@
-//! Hostile clients and peers against validators under load, one kind after the other: what honest clients notice of them.
+//! Runs hostile clients and peers against validators under load, one kind at a time, and measures the effect on honest
+//! clients.
 //!
-//! Every kind takes all that the limits on connections let in, and no more than that. Honest clients come from an address of their
-//! own, as they do elsewhere. The last validator is hostile in the end, with its own key and certificate; it is down then, which a
-//! quiet phase of its own shows.
+//! Each kind uses all connections that the limits allow, and no more. Honest clients use a separate address, as they
+//! would in production. In the last phases, the last validator is replaced by a hostile peer with its key and
+//! certificate. A separate quiet phase provides the baseline with that validator down.
 
 mod clients;
 mod peer;
@@ -23,80 +24,80 @@ use crate::node::Node;
 use crate::{FaultError, VALIDATORS, absolute, traffic, write_json};
 use peer::HostileValidator;
 
-/// The most that 99 of 100 honest transfers may take, milliseconds.
+/// Limit for the P99 latency of honest transfers, in milliseconds.
 const P99_MAX: f64 = 500.0;
-/// What a pod may hold unless its owner says otherwise (`resources` of the operator's pods).
+/// The default memory limit in the `resources` of the operator's pods.
 const RESIDENT_MAX_BYTES: f64 = (1_u64 << 30) as f64;
-/// How long the validators have to be as before.
-const REST: Duration = Duration::from_secs(5);
-/// What memory may have grown by then: the node's bound for write buffers, which fill under any load.
+/// Time for the validators to recover after a phase.
+const RECOVERY: Duration = Duration::from_secs(5);
+/// Allowed memory growth after recovery: the node's limit for write buffers, which fill under any load.
 const GROWTH_MAX_BYTES: f64 = (128 << 20) as f64;
-/// Connections that may be there by then beside those of before: of peers that dial again.
+/// Allowed additional connections after recovery, for peers that reconnect.
 const CONNECTIONS_MORE_MAX: usize = 8;
 
 /// Accounts of the honest clients.
 const ACCOUNTS: u32 = 1_000;
-/// They are served by all validators but the one that turns hostile.
+/// Number of validators that serve honest clients: all except the one that turns hostile.
 const HONEST: usize = VALIDATORS - 1;
-/// A network that is not ready by then never will be.
-const START: Duration = Duration::from_mins(1);
+/// Timeout for the network to become ready.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Let hostile clients and peers loose on validators and time the transfers of honest ones.
+/// Run hostile clients and peers against validators, and measure the latency of honest transfers.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct FloodArgs {
     /// The `bizra-node` binary.
     #[arg(long, value_name = "FILE")]
     node: PathBuf,
-    /// Transfers a second.
+    /// Transfers per second.
     #[arg(long, default_value_t = 3_000)]
     rate: u32,
-    /// Length of a phase, seconds.
+    /// Duration of a phase, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u32,
-    /// Only the kinds whose names have this text, and the quiet phases.
+    /// Run only the quiet phases and the phases whose names contain this text.
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
-    /// First port; each validator takes five of the ten from here on.
+    /// First port. Each validator uses five ports from a range of ten.
     #[arg(long, value_name = "PORT", default_value_t = 27_500)]
     base_port: u16,
-    /// Where the validators live while it runs.
-    #[arg(long, value_name = "FOLDER", default_value = "target/flood/work")]
+    /// Working directory for the validators' data.
+    #[arg(long, value_name = "DIR", default_value = "target/flood/work")]
     work: PathBuf,
-    /// The figures.
+    /// File for the results.
     #[arg(long, value_name = "FILE", default_value = "target/flood/flood.json")]
     out: PathBuf,
 }
 
-/// What a phase showed.
+/// The results of one phase.
 struct Phase {
     name: &'static str,
-    /// P99 of the quiet phase that it is compared with, milliseconds; none for a quiet one.
+    /// P99 latency of the baseline phase, in milliseconds, or `None` if this is a quiet phase.
     quiet: Option<f64>,
-    /// What `bizra-node load` says.
+    /// The output of `bizra-node load`.
     load: Value,
-    /// Processors that all validators took together.
+    /// CPU cores used by all validators together.
     processors: f64,
-    /// The most that one of them held.
+    /// Peak resident memory of any one validator.
     resident_bytes: f64,
     after: After,
 }
 
-/// How things were after a rest.
+/// Measurements after the recovery period.
 struct After {
     p99: f64,
-    /// Most that one validator had more than before.
+    /// Largest increase on any one validator.
     connections_more: usize,
     growth_bytes: f64,
 }
 
-struct Scene<'a> {
+struct Testnet<'a> {
     arguments: &'a FloodArgs,
     nodes: Vec<Node>,
     interrupted: &'a AtomicBool,
 }
 
 impl FloodArgs {
-    /// True if honest clients noticed little enough, and nothing stayed behind.
+    /// Runs all phases. Returns `true` if honest clients stayed within the limits and no resources leaked.
     pub(crate) fn run(&self, interrupted: &Arc<AtomicBool>) -> Result<bool, FaultError> {
         create_folder(&self.work)?;
         let work = absolute(&self.work)?;
@@ -110,31 +111,31 @@ impl FloodArgs {
         data.iter().try_for_each(|folder| create_folder(folder))?;
         let layout = Layout::make(&work, &data, self.base_port, traffic::accounts(ACCOUNTS))?;
         let nodes = layout.nodes.iter().map(|files| Node::new(self.node.clone(), files.clone()));
-        let mut scene = Scene { arguments: self, nodes: nodes.collect(), interrupted };
-        scene.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
-        scene.wait_until_ready()?;
-        // Caches and buffers fill.
-        scene.load(self.seconds)?;
+        let mut testnet = Testnet { arguments: self, nodes: nodes.collect(), interrupted };
+        testnet.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
+        testnet.wait_until_ready()?;
+        // Warm up caches and buffers.
+        testnet.load(self.seconds)?;
 
         println!(
             "{:<34} {:>8} {:>8} {:>6} {:>7} {:>6} {:>9} | {:>8} {:>11} {:>7}",
             "", "p50 ms", "p99 ms", "ratio", "failed", "cpus", "resident", "p99 ms", "connections", "growth"
         );
-        let mut phases = vec![scene.phase("quiet", None, JoinSet::new)?];
+        let mut phases = vec![testnet.phase("quiet", None, JoinSet::new)?];
         let quiet = phases.iter().map(Phase::p99).next();
         let honest = &layout.nodes[..HONEST];
         for (name, begin) in clients::KINDS.into_iter().filter(|(name, _)| name.contains(&self.only)) {
-            phases.push(scene.phase(name, quiet, || begin(honest))?);
+            phases.push(testnet.phase(name, quiet, || begin(honest))?);
         }
-        scene.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
-        // The others learn not to wait for it.
-        scene.load(self.seconds)?;
-        let down = scene.phase("quiet, a validator is down", None, JoinSet::new)?;
+        testnet.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
+        // Let the other validators learn not to wait for it.
+        testnet.load(self.seconds)?;
+        let down = testnet.phase("quiet, a validator is down", None, JoinSet::new)?;
         let quiet = Some(down.p99());
         phases.push(down);
         let hostile = HostileValidator::start(&layout, runtime.handle())?;
         for (name, begin) in peer::KINDS.into_iter().filter(|(name, _)| name.contains(&self.only)) {
-            phases.push(scene.phase(name, quiet, || begin(&hostile))?);
+            phases.push(testnet.phase(name, quiet, || begin(&hostile))?);
         }
 
         let document = json!({
@@ -143,17 +144,17 @@ impl FloodArgs {
             "phases": phases.iter().map(Phase::json).collect::<Vec<_>>(),
         });
         write_json(&self.out, &document)?;
-        let complaints: Vec<String> = phases.iter().flat_map(Phase::complaints).collect();
-        for complaint in &complaints {
-            println!("FAILED {complaint}");
+        let violations: Vec<String> = phases.iter().flat_map(Phase::violations).collect();
+        for violation in &violations {
+            println!("FAILED {violation}");
         }
-        Ok(complaints.is_empty())
+        Ok(violations.is_empty())
     }
 }
 
-impl Scene<'_> {
+impl Testnet<'_> {
     fn wait_until_ready(&mut self) -> Result<(), FaultError> {
-        let deadline = std::time::Instant::now() + START;
+        let deadline = std::time::Instant::now() + START_TIMEOUT;
         let is_ready = |node: &Node| node.metric("bizra_finalized_height").is_some_and(|height| height > 0.0);
         while !self.nodes.iter().all(is_ready) {
             if std::time::Instant::now() > deadline {
@@ -169,7 +170,7 @@ impl Scene<'_> {
         if self.interrupted.load(Ordering::Relaxed) { Err(FaultError::Interrupted) } else { Ok(()) }
     }
 
-    /// Runs the honest clients for so long, and says what they noticed.
+    /// Runs the honest clients for `seconds` and returns their results.
     fn load(&self, seconds: u32) -> Result<Value, FaultError> {
         self.pause(Duration::ZERO)?;
         let mut command = Command::new(&self.arguments.node);
@@ -185,7 +186,7 @@ impl Scene<'_> {
         })
     }
 
-    /// Those that run.
+    /// Returns the validators that run in every phase.
     fn honest(&self) -> &[Node] {
         &self.nodes[..HONEST]
     }
@@ -194,28 +195,28 @@ impl Scene<'_> {
         self.honest().iter().filter_map(|node| node.metric(metric)).sum()
     }
 
-    /// Has the honest clients at work while `begin` has its way, and looks again after a rest.
+    /// Runs the honest clients during the flood that `begin` starts, and measures again after the recovery period.
     fn phase(
         &self,
         name: &'static str,
         quiet: Option<f64>,
         begin: impl FnOnce() -> JoinSet<()>,
     ) -> Result<Phase, FaultError> {
-        const PROCESSOR: &str = "process_cpu_seconds_total";
+        const CPU_SECONDS: &str = "process_cpu_seconds_total";
         const RESIDENT: &str = "process_resident_memory_bytes";
         let connections: Vec<usize> = self.honest().iter().map(Node::sockets).collect();
         let resident = |node: &Node| node.metric(RESIDENT).unwrap_or(f64::INFINITY);
         let resident_before: Vec<f64> = self.honest().iter().map(resident).collect();
-        let (started, processors) = (std::time::Instant::now(), self.sum(PROCESSOR));
+        let (started, processors) = (std::time::Instant::now(), self.sum(CPU_SECONDS));
 
-        self.honest().iter().for_each(Node::forget_resident_peak);
+        self.honest().iter().for_each(Node::reset_resident_peak);
         let hostile = begin();
         let load = self.load(self.arguments.seconds)?;
-        let processors = (self.sum(PROCESSOR) - processors) / started.elapsed().as_secs_f64();
+        let processors = (self.sum(CPU_SECONDS) - processors) / started.elapsed().as_secs_f64();
         let resident_bytes = self.honest().iter().map(Node::resident_peak_bytes).fold(0.0, f64::max);
         drop(hostile);
 
-        self.pause(REST)?;
+        self.pause(RECOVERY)?;
         let more = self.honest().iter().zip(connections).map(|(node, before)| node.sockets().saturating_sub(before));
         let connections_more = more.max().unwrap_or_default();
         let growth = self.honest().iter().zip(resident_before).map(|(node, before)| resident(node) - before);
@@ -228,7 +229,7 @@ impl Scene<'_> {
     }
 }
 
-/// Of the honest clients, milliseconds; without an end if there is none.
+/// Returns the honest clients' P99 latency in milliseconds, or infinity if no transfer was applied.
 fn p99(load: &Value) -> f64 {
     load["latencyMilliseconds"]["p99"].as_f64().filter(|_| load["applied"] != 0).unwrap_or(f64::INFINITY)
 }
@@ -264,19 +265,19 @@ impl Phase {
         )
     }
 
-    /// What is not as it should be.
-    fn complaints(&self) -> Vec<String> {
+    /// Describes each limit that this phase exceeded.
+    fn violations(&self) -> Vec<String> {
         let After { p99, connections_more, growth_bytes } = self.after;
         let all = [
-            (self.p99() >= P99_MAX, format!("99 of 100 transfers take up to {:.0} ms (below {P99_MAX})", self.p99())),
-            (self.failed() > 0, format!("{} transfers are not applied", self.failed())),
+            (self.p99() >= P99_MAX, format!("P99 latency is {:.0} ms (must be below {P99_MAX})", self.p99())),
+            (self.failed() > 0, format!("{} transfers were not applied", self.failed())),
             (
                 self.resident_bytes >= RESIDENT_MAX_BYTES,
-                format!("a validator holds {:.0} MiB, more than its pod may", mebibytes(self.resident_bytes)),
+                format!("a validator uses {:.0} MiB, above its pod's limit", mebibytes(self.resident_bytes)),
             ),
-            (p99 >= P99_MAX, format!("afterwards 99 of 100 transfers take up to {p99:.0} ms (below {P99_MAX})")),
-            (connections_more > CONNECTIONS_MORE_MAX, format!("{connections_more} connections stay")),
-            (growth_bytes > GROWTH_MAX_BYTES, format!("{:.0} MiB of memory stay", mebibytes(growth_bytes))),
+            (p99 >= P99_MAX, format!("P99 latency after recovery is {p99:.0} ms (must be below {P99_MAX})")),
+            (connections_more > CONNECTIONS_MORE_MAX, format!("{connections_more} connections remain open")),
+            (growth_bytes > GROWTH_MAX_BYTES, format!("{:.0} MiB of memory remain in use", mebibytes(growth_bytes))),
         ];
         all.into_iter().filter(|(is_bad, _)| *is_bad).map(|(_, what)| format!("{}: {what}", self.name)).collect()
     }
