@@ -15,6 +15,7 @@ check gofmt bash -c 'test -z "$(gofmt -l tools/cluster bench/cometbft bench/oper
 check go-vet bash -c '. scripts/go-settings.sh && cd tools/cluster && go_skip_optimization && go vet ./cmd/{agent,cluster,pause} ./csi/... ./internal/... ./policy/...'
 command -v shellcheck >/dev/null || scripts/packages.sh <(echo shellcheck shellcheck)
 check shellcheck bash -c 'git ls-files -z "*.sh" .ci/run | xargs -0 shellcheck --external-sources --severity warning'
+check python scripts/lint-python.sh
 
 deny=$cache/tools/cargo-deny-0.20.2/bin/cargo-deny
 if [[ ! -x $deny ]]; then

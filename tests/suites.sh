@@ -18,7 +18,8 @@ build_rust() {
 # The steps that both suites have. The arguments go to the Rust test programs.
 common_steps() {
     step links scripts/docs.sh check
-    step unit tests/with.sh edge -- $cargo_test --lib --bins --test simplex --test driver --test simulator --test fuzz -- "$@"
+    step references python3 -B scripts/reference --check "$bin"
+    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz -- "$@"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bizra_hostile::Hostile;
-use bizra_hostile::frames::{forgeries, questions};
+use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE};
 
 use crate::common::devnet::Devnet;
@@ -56,7 +56,7 @@ fn three_honest_validators_continue_while_the_fourth_floods_them() {
         |node| metric(&devnet, node, "bizra_network_frames_total", &["direction=\"received\"", "lane=\"consensus\""]);
     let start = Instant::now();
     let before: [f64; HONEST] = std::array::from_fn(received);
-    let asking = hostile.repeat(CONSENSUS_LANE, questions());
+    let asking = hostile.repeat(CONSENSUS_LANE, expensive_requests());
     counted(&devnet, "bizra_network_frames_delayed_total");
     counted(&devnet, "bizra_network_questions_refused_total");
     pay(&devnet);

@@ -12,7 +12,7 @@ use bizra_operator::plugin::{
     complete::complete,
     doctor::{Findings, doctor},
     logs::{Line, Selection, logs},
-    order::{OrderError, fence, restart, unfence},
+    order::{CommandError, fence, restart, unfence},
     recover,
     report::{ReportError, report},
     show,
@@ -214,7 +214,7 @@ enum Failure {
     #[error(transparent)]
     Query(#[from] QueryError),
     #[error(transparent)]
-    Order(#[from] OrderError),
+    Order(#[from] CommandError),
     #[error(transparent)]
     Report(#[from] ReportError),
 }
@@ -222,7 +222,7 @@ enum Failure {
 impl Failure {
     /// Returns 1 if the operation was rejected or timed out, and 2 if the state could not be determined.
     fn code(&self) -> ExitCode {
-        ExitCode::from(if matches!(self, Self::Order(OrderError::Refused(_))) { 1 } else { 2 })
+        ExitCode::from(if matches!(self, Self::Order(CommandError::Refused(_))) { 1 } else { 2 })
     }
 }
 

@@ -13,5 +13,5 @@ pub(crate) mod fixtures;
 mod walk;
 mod weight;
 
-pub use walk::{Chain, Mark, Validators};
+pub use walk::{Chain, ResumePoint, Validators};
 pub use weight::{KeyHolder, reached, weigh};

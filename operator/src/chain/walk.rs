@@ -27,7 +27,7 @@ const RESUME_TIMEOUT: Duration = Duration::from_mins(5);
 /// A checkpoint from which the next operator resumes: a validator set, identified by the hash that the previous epoch
 /// signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct ResumePoint {
     /// The epoch in which the set is active.
     pub epoch: u64,
     /// Hash of epoch, keys, powers and reputations.
@@ -72,8 +72,8 @@ impl Validators {
         self.members.iter().map(|member| member.power.0).fold(0, u64::saturating_add)
     }
 
-    fn mark(&self) -> Mark {
-        Mark { epoch: self.epoch, hash: validators_hash(Epoch(self.epoch), &self.members), block: self.block }
+    fn resume_point(&self) -> ResumePoint {
+        ResumePoint { epoch: self.epoch, hash: validators_hash(Epoch(self.epoch), &self.members), block: self.block }
     }
 }
 
@@ -88,7 +88,7 @@ struct WitnessReport {
 enum Position {
     /// A previous operator reached this point. No node has power until a node supplies that set.
     Resuming {
-        mark: Mark,
+        resume_point: ResumePoint,
         first_failure_at: Option<Instant>,
     },
     At(Arc<Validators>),
@@ -114,7 +114,7 @@ fn more_than_a_third(power: u64, total: u64) -> bool {
 
 impl Chain {
     /// Starts from a trusted genesis, or from a previous operator's resume point if there is one.
-    pub fn new(genesis: &Genesis, hash: Digest, mark: Option<Mark>) -> Self {
+    pub fn new(genesis: &Genesis, hash: Digest, resume_point: Option<ResumePoint>) -> Self {
         let parameters = &genesis.parameters;
         let version = Version(parameters.protocol_version);
         let rules = ChainRules { genesis_hash: hash, epoch_blocks: Some(parameters.epoch_blocks), version };
@@ -126,8 +126,8 @@ impl Chain {
         // With an unknown protocol version, the operator cannot verify links but still knows the genesis validators.
         let trusted = TrustedEpoch::genesis(rules, genesis.time_milliseconds, members.clone()).ok();
         let genesis = Arc::new(Validators { epoch: 0, members, trusted, block: None });
-        let position = match mark.filter(|mark| mark.epoch > 0) {
-            Some(mark) => Position::Resuming { mark, first_failure_at: None },
+        let position = match resume_point.filter(|resume_point| resume_point.epoch > 0) {
+            Some(resume_point) => Position::Resuming { resume_point, first_failure_at: None },
             None => Position::At(Arc::clone(&genesis)),
         };
         Self { rules, genesis, position: Mutex::new(position), witness_reports: Mutex::default() }
@@ -148,17 +148,17 @@ impl Chain {
     }
 
     /// The point from which the next operator should resume.
-    pub fn mark(&self) -> Mark {
+    pub fn resume_point(&self) -> ResumePoint {
         match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
-            Position::At(validators) => validators.mark(),
-            Position::Resuming { mark, .. } => *mark,
+            Position::At(validators) => validators.resume_point(),
+            Position::Resuming { resume_point, .. } => *resume_point,
         }
     }
 
     /// The set that a node must supply before verification can continue.
-    pub fn awaited_set(&self) -> Option<Mark> {
+    pub fn awaited_set(&self) -> Option<ResumePoint> {
         match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
-            Position::Resuming { mark, .. } => Some(*mark),
+            Position::Resuming { resume_point, .. } => Some(*resume_point),
             Position::At(_) => None,
         }
     }
@@ -167,7 +167,7 @@ impl Chain {
     /// that far.
     pub fn next_link(&self, reported_epoch: u64) -> Option<u64> {
         match &*self.position.lock().unwrap_or_else(PoisonError::into_inner) {
-            Position::Resuming { mark, .. } => mark.epoch.checked_sub(1),
+            Position::Resuming { resume_point, .. } => resume_point.epoch.checked_sub(1),
             Position::At(validators) if validators.epoch >= reported_epoch => None,
             Position::At(validators) if validators.trusted.is_none() => Some(validators.epoch.saturating_sub(1)),
             Position::At(validators) => Some(validators.epoch),
@@ -177,8 +177,8 @@ impl Chain {
     /// Advances by one epoch. Returns false if the bytes are not a link, not the next link, or not signed by a quorum.
     pub fn follow(&self, link: Vec<u8>) -> bool {
         let Ok(link) = Link::decode(link.into()) else { return false };
-        let Some(current) = self.validators() else { return self.anchor_at(self.mark(), link) };
-        let Some(trusted) = &current.trusted else { return self.anchor_at(current.mark(), link) };
+        let Some(current) = self.validators() else { return self.anchor_at(self.resume_point(), link) };
+        let Some(trusted) = &current.trusted else { return self.anchor_at(current.resume_point(), link) };
         if link.block.epoch.0 < current.epoch {
             // Another node was faster.
             return true;
@@ -195,16 +195,16 @@ impl Chain {
     /// Accepts a link to the set of this resume point, which is trusted, so the link's signatures do not matter. If it
     /// has no block, a Byzantine node can forge one. No further link then verifies, and the next set comes from
     /// witnesses.
-    fn anchor_at(&self, mark: Mark, link: Link) -> bool {
+    fn anchor_at(&self, resume_point: ResumePoint, link: Link) -> bool {
         let (epoch, digest) = (link.block.epoch.next(), link.block.digest());
-        let is_match = epoch.0 == mark.epoch
-            && validators_hash(epoch, &link.next) == mark.hash
-            && mark.block.is_none_or(|block| block == digest);
+        let is_match = epoch.0 == resume_point.epoch
+            && validators_hash(epoch, &link.next) == resume_point.hash
+            && resume_point.block.is_none_or(|block| block == digest);
         if !is_match {
             return false;
         }
         let trusted = TrustedEpoch::anchor(self.rules, digest, link.block, link.next);
-        trusted.map(|trusted| self.advance_to(Validators::proven(trusted, mark.block))).is_ok()
+        trusted.map(|trusted| self.advance_to(Validators::proven(trusted, resume_point.block))).is_ok()
     }
 
     fn advance_to(&self, validators: Validators) {
@@ -232,8 +232,8 @@ impl Chain {
     /// accepted once witnesses with more than a third of the known power report it, so at least one of them is honest.
     pub fn record_reported_set(&self, witness: Option<[u8; 32]>, epoch: u64, reported: &[ValidatorSetMember]) {
         let Some(members) = members_of(reported) else { return };
-        if let Some(mark) = self.awaited_set() {
-            if epoch == mark.epoch && validators_hash(Epoch(epoch), &members) == mark.hash {
+        if let Some(resume_point) = self.awaited_set() {
+            if epoch == resume_point.epoch && validators_hash(Epoch(epoch), &members) == resume_point.hash {
                 self.advance_to(Validators::reported(epoch, members));
             }
             return;

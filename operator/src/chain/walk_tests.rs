@@ -30,10 +30,10 @@ fn members(epoch: u64) -> Vec<Member> {
     seeds(epoch).map(member).collect()
 }
 
-fn chain(mark: Option<Mark>) -> Chain {
+fn chain(resume_point: Option<ResumePoint>) -> Chain {
     let parameters = Parameters { epoch_blocks: EPOCH_BLOCKS, protocol_version: 1, ..Parameters::default() };
     let genesis = genesis(seeds(0).map(public), 1, parameters);
-    Chain::new(&genesis, HASH, mark)
+    Chain::new(&genesis, HASH, resume_point)
 }
 
 /// The link that ends an epoch, signed by `signers` of its validators.
@@ -85,10 +85,10 @@ fn any_node_can_supply_links_but_none_can_forge_a_set() {
 fn the_next_operator_starts_at_the_resume_point() {
     let before = chain(None);
     assert!(before.follow(link(0, 3, members(1))) && before.follow(link(1, 3, members(2))));
-    let after = chain(Some(before.mark()));
-    assert_eq!((epoch(&after), after.next_link(0), after.mark()), (None, Some(1), before.mark()));
+    let after = chain(Some(before.resume_point()));
+    assert_eq!((epoch(&after), after.next_link(0), after.resume_point()), (None, Some(1), before.resume_point()));
     assert!(!after.follow(link(1, 3, members(3))), "another set");
-    let forged = Mark { block: Some(Digest([1; 32])), ..before.mark() };
+    let forged = ResumePoint { block: Some(Digest([1; 32])), ..before.resume_point() };
     assert!(!chain(Some(forged)).follow(link(1, 3, members(2))), "another block");
     after.record_missing_set(Instant::now());
     assert_eq!(epoch(&after), None, "other nodes are queried first");
@@ -99,7 +99,7 @@ fn the_next_operator_starts_at_the_resume_point() {
 
 #[test]
 fn verification_restarts_at_the_genesis_if_no_node_has_the_marked_set() {
-    let chain = chain(Some(Mark { epoch: 9, hash: Digest([1; 32]), block: None }));
+    let chain = chain(Some(ResumePoint { epoch: 9, hash: Digest([1; 32]), block: None }));
     let now = Instant::now();
     chain.record_missing_set(now);
     chain.record_missing_set(now + RESUME_TIMEOUT);

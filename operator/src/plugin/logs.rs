@@ -12,7 +12,7 @@ use kube::{
 };
 use serde_json::{Map, Value};
 
-use super::{QueryError, order::OrderError};
+use super::{QueryError, order::CommandError};
 use crate::resources::labels;
 
 /// Container of a node's pod that runs the node.
@@ -47,7 +47,7 @@ pub async fn logs(
     (namespace, network): (&str, &str),
     selection: Selection,
     mut take: impl FnMut(&Line) -> bool,
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let of_network = ListParams::default().labels(&format!("{}={network}", labels::NETWORK));
     let names: Vec<String> = pods.list(&of_network).await?.iter().map(ResourceExt::name_any).collect();

@@ -19,7 +19,7 @@ use crate::api::{Activity, BizraNode, Network, Reconciliation};
 
 /// Why an operation failed.
 #[derive(Debug, thiserror::Error)]
-pub enum OrderError {
+pub enum CommandError {
     /// The operation is unsafe, or did not complete in time.
     #[error("{0}")]
     Refused(String),
@@ -31,7 +31,7 @@ pub enum OrderError {
     Query(#[from] QueryError),
 }
 
-impl From<OutputDirError> for OrderError {
+impl From<OutputDirError> for CommandError {
     fn from(error: OutputDirError) -> Self {
         Self::Refused(error.to_string())
     }
@@ -63,18 +63,18 @@ pub async fn fence(
     (namespace, name): (&str, &str),
     force: bool,
     timeout: Duration,
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     if !force {
         let health = network_health(client, (namespace, &node.spec.network_ref.name)).await?;
         check_quorum_without(&health, name)
-            .map_err(|why| OrderError::Refused(format!("{why}; use --force to fence it anyway")))?;
+            .map_err(|why| CommandError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
     sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
 }
 
 /// Unfences a node and waits until the node reports that it is no longer fenced.
-pub async fn unfence(client: &Client, at: (&str, &str), timeout: Duration) -> Result<(), OrderError> {
+pub async fn unfence(client: &Client, at: (&str, &str), timeout: Duration) -> Result<(), CommandError> {
     sign(client, at, &Value::Null, timeout, |state| state != "Fenced").await
 }
 
@@ -84,7 +84,7 @@ async fn sign(
     signing: &Value,
     timeout: Duration,
     is_done: impl Fn(&str) -> bool,
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let nodes = Api::<BizraNode>::namespaced(client.clone(), namespace);
     nodes.patch(name, &PatchParams::default(), &Patch::Merge(json!({"spec": {"signing": signing}}))).await?;
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
@@ -110,7 +110,7 @@ pub async fn restart(
     (namespace, name): (&str, &str),
     timeout: Duration,
     mut on_step: impl FnMut(String),
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let mut nodes: Vec<BizraNode> = list(client, Some(namespace)).await?;
     if nodes.iter().any(|node| node.name_any() == name) {
         nodes.retain(|node| node.name_any() == name);
@@ -121,7 +121,7 @@ pub async fn restart(
         return Err(QueryError::None(format!("or node named {name} in namespace {namespace}")).into());
     };
     let network = Api::<Network>::namespaced(client.clone(), namespace).get(&first.spec.network_ref.name).await?;
-    check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(OrderError::Refused)?;
+    check_pods_are_recreated(&network, &nodes, &operator(client, &network).await).map_err(CommandError::Refused)?;
     for node in &nodes {
         restart_one(client, node, timeout, &mut on_step).await?;
     }
@@ -153,7 +153,7 @@ async fn restart_one(
     node: &BizraNode,
     timeout: Duration,
     on_step: &mut impl FnMut(String),
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let Some(before) = pods.get_opt(&name).await? else {

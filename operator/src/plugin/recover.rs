@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::{
     ask::{networks, nodes_of},
     folder::OutputDir,
-    order::OrderError,
+    order::CommandError,
     wait::until,
 };
 use crate::{
@@ -63,11 +63,11 @@ pub async fn survey(
     (namespace, network): (&str, &str),
     folder: &Path,
     timeout: Duration,
-) -> Result<Vec<Surveyed>, OrderError> {
+) -> Result<Vec<Surveyed>, CommandError> {
     let (networks, nodes) = networks(client, Some(namespace), Some(network)).await?;
     let Some(network) = networks.first() else { return Ok(Vec::new()) };
     if network.spec.activity != Activity::Hibernated {
-        return Err(OrderError::Refused(format!(
+        return Err(CommandError::Refused(format!(
             "Network {0} is running, so the state of its nodes can still change; hibernate it first: kubectl patch --namespace {namespace} bnet {0} --type merge --patch '{{\"spec\":{{\"activity\":\"Hibernated\"}}}}'",
             network.name_any(),
         )));
@@ -84,7 +84,7 @@ pub async fn survey(
     for (node, output) in nodes.iter().zip(output) {
         let name = node.name_any();
         let output = match output {
-            Err(OrderError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
+            Err(CommandError::Refused(why)) => SurveyOutput { key: None, report: Err(why) },
             output => output?,
         };
         if let Some(key) = &output.key {
@@ -111,7 +111,7 @@ async fn read(
     node: &BizraNode,
     image: &ImageSpec,
     timeout: Duration,
-) -> Result<SurveyOutput, OrderError> {
+) -> Result<SurveyOutput, CommandError> {
     let (namespace, name) = (node.namespace().unwrap_or_default(), node.name_any());
     let pods = Api::<Pod>::namespaced(client.clone(), &namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
@@ -151,7 +151,7 @@ async fn read(
             platform: Platform { gives_ids, ..Platform::default() },
             repair: None,
         };
-        survey::pod(node, &name, &inputs).map_err(|error| OrderError::Refused(error.to_string()))
+        survey::pod(node, &name, &inputs).map_err(|error| CommandError::Refused(error.to_string()))
     };
     match pods.create(&PostParams::default(), &build(false)?).await {
         // A cluster that assigns user and group IDs rejects pods that set their own.
@@ -172,7 +172,7 @@ async fn wait_for_output(
     name: &str,
     (volume_id, chain_id): (&str, &str),
     time: (Instant, Duration),
-) -> Result<SurveyOutput, OrderError> {
+) -> Result<SurveyOutput, CommandError> {
     let mut pod = Pod::default();
     let timeout_message = |why: &str| format!("its volume cannot be read: {why}");
     until(time, timeout_message, async || {

@@ -7,7 +7,7 @@ use std::{
 
 use kube::{Api, Client};
 
-use super::{ask::network_health, order::OrderError};
+use super::{ask::network_health, order::CommandError};
 use crate::{
     api::{Network, condition},
     domain::conditions::find,
@@ -50,11 +50,11 @@ impl FromStr for Goal {
 pub(super) async fn until(
     (started, timeout): (Instant, Duration),
     timeout_message: impl Fn(&str) -> String,
-    mut check: impl AsyncFnMut() -> Result<Option<String>, OrderError>,
-) -> Result<(), OrderError> {
+    mut check: impl AsyncFnMut() -> Result<Option<String>, CommandError>,
+) -> Result<(), CommandError> {
     while let Some(missing) = check().await? {
         if started.elapsed() >= timeout {
-            return Err(OrderError::Refused(timeout_message(&missing)));
+            return Err(CommandError::Refused(timeout_message(&missing)));
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -67,7 +67,7 @@ pub async fn wait(
     (namespace, name): (&str, &str),
     goal: Goal,
     timeout: Duration,
-) -> Result<(), OrderError> {
+) -> Result<(), CommandError> {
     let networks = Api::<Network>::namespaced(client.clone(), namespace);
     let mut first = None;
     let timeout_message = |missing: &str| format!("timed out after {} s: {missing}", timeout.as_secs());

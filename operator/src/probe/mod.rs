@@ -26,7 +26,7 @@ use tonic::transport::Channel;
 
 use crate::{
     certificates::Trust,
-    chain::{Chain, KeyHolder, Mark, Validators, weigh},
+    chain::{Chain, KeyHolder, ResumePoint, Validators, weigh},
 };
 
 /// Maximum requests per second across all nodes. If there are more nodes than this rate covers in one interval, each is
@@ -180,7 +180,7 @@ impl Probes {
     }
 
     /// Starts polling a node. Does nothing if the same pod at the same address is already polled.
-    pub fn ask(&self, key: NodeKey, target: ProbeTarget) {
+    pub fn start_polling(&self, key: NodeKey, target: ProbeTarget) {
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
         if entries.get(&key).is_none_or(|entry| entry.target != target) {
             let known_since = Instant::now();
@@ -299,18 +299,18 @@ impl Probes {
         self.chains.lock().unwrap_or_else(PoisonError::into_inner).remove(network_uid);
     }
 
-    /// Registers a network's genesis, from which the validator set is verified. Until then no node has power. `mark` is
+    /// Registers a network's genesis, from which the validator set is verified. Until then no node has power. `resume_point` is
     /// the progress of a previous operator.
-    pub fn begin(&self, network_uid: &str, genesis: &Genesis, hash: Digest, mark: Option<Mark>) {
+    pub fn begin(&self, network_uid: &str, genesis: &Genesis, hash: Digest, resume_point: Option<ResumePoint>) {
         let mut chains = self.chains.lock().unwrap_or_else(PoisonError::into_inner);
         if chains.get(network_uid).is_none_or(|known| known.genesis_hash() != hash) {
-            chains.insert(network_uid.to_owned(), Arc::new(Chain::new(genesis, hash, mark)));
+            chains.insert(network_uid.to_owned(), Arc::new(Chain::new(genesis, hash, resume_point)));
         }
     }
 
     /// The point from which the next operator should resume verifying this network's chain.
-    pub fn mark(&self, network_uid: &str) -> Option<Mark> {
-        self.chain(network_uid).map(|chain| chain.mark())
+    pub fn resume_point(&self, network_uid: &str) -> Option<ResumePoint> {
+        self.chain(network_uid).map(|chain| chain.resume_point())
     }
 
     fn chain(&self, network_uid: &str) -> Option<Arc<Chain>> {

@@ -20,12 +20,12 @@ fn response(reported: ReportedStatus) -> ProbeResult {
 fn a_response_is_valid_only_for_its_pod_and_heights_trigger_no_reconcile() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
-    probes.ask(key.clone(), target("pod-1"));
+    probes.start_polling(key.clone(), target("pod-1"));
     assert!(probes.record(&key, &target("pod-1"), response(status(1))));
     assert!(!probes.record(&key, &target("pod-1"), response(status(2))));
     assert_eq!(probes.latest(&key, "pod-1"), status(2));
     assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
-    probes.ask(key.clone(), target("pod-2"));
+    probes.start_polling(key.clone(), target("pod-2"));
     assert!(!probes.record(&key, &target("pod-1"), response(status(3))));
     assert_eq!(probes.latest(&key, "pod-2"), ReportedStatus::Unasked);
 }
@@ -34,7 +34,7 @@ fn a_response_is_valid_only_for_its_pod_and_heights_trigger_no_reconcile() {
 fn a_node_discovered_before_its_network_is_not_polled() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
-    probes.ask(key.clone(), target("pod-1"));
+    probes.start_polling(key.clone(), target("pod-1"));
     assert!(probes.due_probes(Duration::ZERO, 10).is_empty());
     assert_eq!(probes.latest(&key, "pod-1"), ReportedStatus::Unasked);
     probes.trust("n", trust());
@@ -52,7 +52,7 @@ fn new_nodes_are_polled_first_and_then_the_least_recently_polled() {
     probes.trust("n", trust());
     let key = |name: &str| ("default".to_owned(), name.to_owned());
     for name in ["a", "b", "c"] {
-        probes.ask(key(name), target("pod-1"));
+        probes.start_polling(key(name), target("pod-1"));
     }
     for name in ["c", "a"] {
         probes.record(&key(name), &target("pod-1"), response(status(1)));
@@ -82,7 +82,7 @@ fn a_node_has_the_power_of_the_key_that_it_was_first_to_prove_and_no_other() {
     let probes = Probes::new(Duration::from_mins(1));
     let node = |name: &str| ("default".to_owned(), name.to_owned());
     let record = |name: &str, key: u8, proven: Option<u8>| {
-        probes.ask(node(name), target("pod-1"));
+        probes.start_polling(node(name), target("pod-1"));
         let proof = proven.map(|key| Proof { at: Instant::now(), key: [key; 32] });
         let reported = reporting(key, 1 << 62, u64::MAX);
         probes.record(&node(name), &target("pod-1"), ProbeResult { reported, proof, connection: None });
@@ -120,7 +120,7 @@ fn followers_are_polled_rarely_until_they_gain_power() {
     begin([1, 2, 3, 4]);
     for key in (1..=100).rev() {
         let node = ("default".to_owned(), key.to_string());
-        probes.ask(node.clone(), target("pod-1"));
+        probes.start_polling(node.clone(), target("pod-1"));
         probes.record(&node, &target("pod-1"), response(reporting(key, 0, 1)));
         probes.set_pace(&node, Pace::Rare);
     }
@@ -142,7 +142,7 @@ async fn an_irreversible_action_never_uses_a_rarely_polled_status() {
     let probes = Probes::new(Duration::from_mins(1));
     probes.begin("n", &genesis((1..=4).map(|key| [key; 32]), 1, Parameters::default()), Digest::default(), None);
     let node = ("default".to_owned(), "reader".to_owned());
-    probes.ask(node.clone(), target("pod-1"));
+    probes.start_polling(node.clone(), target("pod-1"));
     let respond = || probes.record(&node, &target("pod-1"), response(reporting(9, 0, 1)));
     respond();
     for pace in [Pace::Rare, Pace::Usual] {
@@ -158,7 +158,7 @@ async fn an_irreversible_action_never_uses_a_rarely_polled_status() {
 fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
     let probes = Probes::new(Duration::from_mins(1));
     let key = ("default".to_owned(), "demo-v0".to_owned());
-    probes.ask(key.clone(), target("pod-1"));
+    probes.start_polling(key.clone(), target("pod-1"));
     probes.record(&key, &target("pod-1"), response(status(7)));
     std::thread::sleep(Duration::from_millis(5));
     probes.record(&key, &target("pod-1"), response(ReportedStatus::Unknown("no response".to_owned())));
@@ -174,7 +174,7 @@ fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
 fn a_stale_response_is_unknown() {
     let probes = Probes::new(Duration::ZERO);
     let key = ("default".to_owned(), "demo-v0".to_owned());
-    probes.ask(key.clone(), target("pod-1"));
+    probes.start_polling(key.clone(), target("pod-1"));
     probes.record(&key, &target("pod-1"), response(status(1)));
     std::thread::sleep(Duration::from_millis(2));
     assert!(matches!(probes.latest(&key, "pod-1"), ReportedStatus::Unknown(_)));

@@ -103,7 +103,7 @@ async fn fetch_validator_set(
     if awaited_set.is_none() && proof.is_none() {
         return Ok(());
     }
-    let epoch = awaited_set.map_or(reported_epoch, |mark| mark.epoch);
+    let epoch = awaited_set.map_or(reported_epoch, |resume_point| resume_point.epoch);
     let request = GetValidatorSetRequest { epoch: Some(epoch) };
     let response = LedgerClient::new(channel.clone()).get_validator_set(request).await.map(tonic::Response::into_inner);
     if let Ok(set) = &response

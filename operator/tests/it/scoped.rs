@@ -13,7 +13,7 @@ use bizra_operator::{
 };
 use bizra_test_support::{
     cluster::cluster,
-    kubelet::{Kubelet, Stopper},
+    kubelet::{AbortOnDrop, Kubelet},
     scenario::Scenario,
 };
 use k8s_openapi::api::{
@@ -239,7 +239,7 @@ async fn an_operator_with_permissions_in_one_namespace_runs_a_network_only_there
     let polling =
         PollSettings { interval: Duration::from_millis(200), timeout: Duration::from_secs(2), concurrency: 8 };
     let metrics = Metrics::new().unwrap();
-    let _operator = Stopper(tokio::spawn(async move {
+    let _operator = AbortOnDrop(tokio::spawn(async move {
         let ended = operate(client, "scoped", settings, polling, metrics, std::future::pending()).await;
         panic!("the operator ended: {ended:?}");
     }));

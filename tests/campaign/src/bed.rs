@@ -18,7 +18,7 @@ use bizra_operator::{
 };
 use bizra_test_support::{
     cluster::{OPERATOR_NAMESPACE, cluster},
-    kubelet::{Kubelet, Stopper},
+    kubelet::{AbortOnDrop, Kubelet},
 };
 use futures::FutureExt as _;
 use k8s_openapi::api::{
@@ -75,11 +75,11 @@ struct TestBed<'a> {
     workload: &'a Workload,
     run: Arc<Run>,
     kubelet: Arc<Kubelet>,
-    kubelet_task: Stopper,
-    watchdog: Stopper,
+    kubelet_task: AbortOnDrop,
+    watchdog: AbortOnDrop,
     counts_voters: Arc<AtomicBool>,
     proxy: Arc<Proxy>,
-    operator: Stopper,
+    operator: AbortOnDrop,
 }
 
 /// Runs a workload without a fault.
@@ -315,7 +315,7 @@ fn count_mismatches(
     count_mismatches.collect()
 }
 
-fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, Stopper) {
+fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, AbortOnDrop) {
     let proxy = Proxy::new(run, cluster().operator(), stale_view);
     let settings = Settings {
         // Use a separate namespace, so that the operators of other plans do not garbage-collect its contents.
@@ -336,7 +336,7 @@ fn start(run: &Arc<Run>, stale_view: Option<StaleView>) -> (Arc<Proxy>, Stopper)
         let ended = operate(client, "campaign", settings, polling, metrics, std::future::pending()).await;
         panic!("the operator exited: {ended:?}");
     });
-    (proxy, Stopper(operator))
+    (proxy, AbortOnDrop(operator))
 }
 
 /// Creates a namespace in which the operator has the same permissions as in its own, and in which volumes can be

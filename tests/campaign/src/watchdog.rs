@@ -10,7 +10,7 @@ use std::{
 };
 
 use bizra_operator::domain::quorum::container_runs;
-use bizra_test_support::kubelet::Stopper;
+use bizra_test_support::kubelet::AbortOnDrop;
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
@@ -25,9 +25,9 @@ const VALIDATORS: [&str; 4] = ["demo-v0", "demo-v1", "demo-v2", "demo-v3"];
 const DOWN_MAX: usize = 1;
 
 /// Watches until it is dropped; validators are counted once `counts_voters` is set.
-pub(crate) fn watch(run: &Arc<Run>, counts_voters: &Arc<AtomicBool>) -> Stopper {
+pub(crate) fn watch(run: &Arc<Run>, counts_voters: &Arc<AtomicBool>) -> AbortOnDrop {
     let (run, counts_voters) = (Arc::clone(run), Arc::clone(counts_voters));
-    Stopper(tokio::spawn(async move {
+    AbortOnDrop(tokio::spawn(async move {
         let pods: Api<Pod> = Api::namespaced(run.admin.clone(), &run.namespace);
         let mut events = watcher(pods, watcher::Config::default()).default_backoff().boxed();
         let mut alive: BTreeMap<String, Pod> = BTreeMap::new();

@@ -44,7 +44,7 @@ pub async fn start_prometheus(
         // Outside a pod, Prometheus needs a kubeconfig to find the API server.
         job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(std::env::var("KUBECONFIG").unwrap());
     }
-    Ok(Prometheus::look(&configuration["scrape_configs"], interval, alertmanager))
+    Ok(Prometheus::start_with_scrape_configs(&configuration["scrape_configs"], interval, alertmanager))
 }
 
 /// Creates a network of four validators that any Prometheus may scrape.

@@ -11,7 +11,7 @@ use crate::Hostile;
 use crate::raw::frame;
 
 /// Returns well-formed requests that are expensive to serve.
-pub fn questions() -> Vec<Frame> {
+pub fn expensive_requests() -> Vec<Frame> {
     let mut messages = Vec::new();
     for number in 0..=u8::MAX {
         messages.push(PeerMessage::FetchRange(Height(1 + u64::from(number % 2))));

@@ -64,7 +64,7 @@ type Line = (String, Vec<(f64, f64)>);
 fn lines(panel: &Panel, prometheus: &Prometheus, seconds: u64) -> Vec<Line> {
     let mut lines = Vec::new();
     for (expression, legend) in &panel.targets {
-        let (from, series) = prometheus.ask_range(expression, seconds);
+        let (from, series) = prometheus.query_range(expression, seconds);
         for one in series {
             let labels = one["metric"].as_object().cloned().unwrap_or_default();
             let name = labels.iter().fold(legend.clone(), |name, (label, value)| {

@@ -34,12 +34,16 @@ impl Prometheus {
             json!({"targets": [format!("127.0.0.1:{port}")], "labels": labels})
         };
         let nodes: Vec<Value> = validators.iter().enumerate().map(node).collect();
-        Self::look(&json!([{"job_name": "bizra-node", "static_configs": nodes}]), "1s", None)
+        Self::start_with_scrape_configs(&json!([{"job_name": "bizra-node", "static_configs": nodes}]), "1s", None)
     }
 
     /// Starts a server with these `scrape_configs`. It scrapes and evaluates rules every `interval`, and sends alerts
     /// to `alertmanager`.
-    pub fn look(scrape_configs: &Value, interval: &str, alertmanager: Option<&Alertmanager>) -> Self {
+    pub fn start_with_scrape_configs(
+        scrape_configs: &Value,
+        interval: &str,
+        alertmanager: Option<&Alertmanager>,
+    ) -> Self {
         let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
         let price = |name: &str| json!({"record": format!("bizra:price:{name}"), "expr": "vector(0.01)"});
         let prices = ["cpu_hour", "memory_gib_hour", "storage_gib_hour"].map(price);
@@ -69,7 +73,7 @@ impl Prometheus {
     }
 
     /// Runs a range query over the last `seconds` seconds. Returns the start time and the series.
-    pub fn ask_range(&self, expression: &str, seconds: u64) -> (f64, Vec<Value>) {
+    pub fn query_range(&self, expression: &str, seconds: u64) -> (f64, Vec<Value>) {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
         let (from, step) = (now - seconds, (seconds / 120).max(1));
         (from as f64, self.query("query_range", expression, &format!("&start={from}&end={now}&step={step}")))

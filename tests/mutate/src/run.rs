@@ -8,7 +8,7 @@ use std::{
 
 use bizra_operator::api::{BizraNode, GROUP, Network, NodePool, VERSION, Validator};
 use bizra_test_support::{
-    kubelet::{Kubelet, Stopper},
+    kubelet::{AbortOnDrop, Kubelet},
     random::Random,
     scenario::Scenario,
 };
@@ -101,8 +101,8 @@ struct Runner<'a> {
     verbosity: Verbosity,
     response_limit: Duration,
     scenario: Scenario,
-    operator: Stopper,
-    kubelet: Stopper,
+    operator: AbortOnDrop,
+    kubelet: AbortOnDrop,
     record: &'a mut Record,
 }
 

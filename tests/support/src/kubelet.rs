@@ -124,8 +124,8 @@ struct Started {
 }
 
 impl Kubelet {
-    /// Starts a kubelet, which runs until the returned [`Stopper`] is dropped.
-    pub fn start(client: Client, namespace: &str) -> (Arc<Self>, Stopper) {
+    /// Starts a kubelet, which runs until the returned [`AbortOnDrop`] is dropped.
+    pub fn start(client: Client, namespace: &str) -> (Arc<Self>, AbortOnDrop) {
         let kubelet = Arc::new(Self {
             client,
             namespace: namespace.to_owned(),
@@ -142,11 +142,11 @@ impl Kubelet {
             started: Mutex::default(),
         });
         let task = tokio::spawn(Arc::clone(&kubelet).run());
-        (kubelet, Stopper(task))
+        (kubelet, AbortOnDrop(task))
     }
 
     async fn run(self: Arc<Self>) {
-        let mut servers: BTreeMap<String, Stopper> = BTreeMap::new();
+        let mut servers: BTreeMap<String, AbortOnDrop> = BTreeMap::new();
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
         let mut changes = select_all([
             changes(&pods),
@@ -189,7 +189,7 @@ impl Kubelet {
         pods: &Api<Pod>,
         pod: &Pod,
         seen: &Snapshot,
-        servers: &mut BTreeMap<String, Stopper>,
+        servers: &mut BTreeMap<String, AbortOnDrop>,
     ) -> Result<(), kube::Error> {
         let name = pod.name_any();
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
@@ -287,7 +287,7 @@ impl Kubelet {
     }
 
     /// Serves the new certificates when they change, as real nodes do without a restart.
-    async fn reload(self: &Arc<Self>, pod: &Pod, seen: &Snapshot, servers: &mut BTreeMap<String, Stopper>) {
+    async fn reload(self: &Arc<Self>, pod: &Pod, seen: &Snapshot, servers: &mut BTreeMap<String, AbortOnDrop>) {
         let uid = pod.uid().unwrap();
         let Some(mut started) = self.started.lock().unwrap().get(&uid).cloned() else { return };
         let certificates = seen.certificates(&pod.labels()["bizra.io/network"], &pod.name_any());
@@ -296,7 +296,7 @@ impl Kubelet {
             let Some(router) = self.prepare(&started) else { return };
             std::mem::take(&mut started.stop).notify_one();
             self.started.lock().unwrap().insert(uid.clone(), started.clone());
-            if let Some(Stopper(former)) = servers.get_mut(&uid) {
+            if let Some(AbortOnDrop(former)) = servers.get_mut(&uid) {
                 // The old server must exit before its address can be reused.
                 let _ = tokio::time::timeout(Duration::from_secs(5), former).await;
             }
@@ -391,10 +391,10 @@ impl Kubelet {
     }
 }
 
-fn serve(router: Router, started: &Started) -> Stopper {
+fn serve(router: Router, started: &Started) -> AbortOnDrop {
     let (address, stop) = ((started.address, bizra_proto::port::ADMIN).into(), Arc::clone(&started.stop));
     let serving = router.serve_with_shutdown(address, async move { stop.notified().await });
-    Stopper(tokio::spawn(async move { drop(serving.await) }))
+    AbortOnDrop(tokio::spawn(async move { drop(serving.await) }))
 }
 
 fn public_key(key: &SigningKey) -> String {
@@ -542,9 +542,9 @@ fn prove_key(key: &SigningKey, request: &ProveKeyRequest) -> ProveKeyResponse {
 }
 
 /// Aborts a task when dropped.
-pub struct Stopper(pub JoinHandle<()>);
+pub struct AbortOnDrop(pub JoinHandle<()>);
 
-impl Drop for Stopper {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }

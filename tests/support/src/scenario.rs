@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use crate::{
     Metrics,
     cluster::{OPERATOR_NAMESPACE, cluster},
-    kubelet::Stopper,
+    kubelet::AbortOnDrop,
 };
 
 /// How long a test waits without any change. After that, the periodic reconcile would hide a missed watch event.
@@ -133,36 +133,36 @@ impl Scenario {
     }
 
     /// Runs an operator for this namespace with the operator's RBAC permissions.
-    pub fn operator(&self) -> Stopper {
+    pub fn operator(&self) -> AbortOnDrop {
         self.operator_with(cluster().operator())
     }
 
     /// Runs an operator that uses this client.
-    pub fn operator_with(&self, client: Client) -> Stopper {
+    pub fn operator_with(&self, client: Client) -> AbortOnDrop {
         self.start_operator(client, HealingLimits::default())
     }
 
     /// Runs an operator whose stuck-node timeout and repair cooldown are `seconds` seconds.
-    pub fn operator_with_repair_timeout(&self, seconds: i64) -> Stopper {
+    pub fn operator_with_repair_timeout(&self, seconds: i64) -> AbortOnDrop {
         let patience = SignedDuration::from_secs(seconds);
         self.start_operator(cluster().operator(), HealingLimits { stuck_after: patience, cool_down: patience })
     }
 
     /// Runs an operator that is installed in another namespace and has all permissions.
-    pub fn operator_installed_in(&self, namespace: &str) -> Stopper {
+    pub fn operator_installed_in(&self, namespace: &str) -> AbortOnDrop {
         self.start(self.admin.clone(), HealingLimits::default(), namespace, Platform::default())
     }
 
     /// Runs an operator with these platform settings.
-    pub fn operator_on(&self, platform: Platform) -> Stopper {
+    pub fn operator_on(&self, platform: Platform) -> AbortOnDrop {
         self.start(cluster().operator(), HealingLimits::default(), OPERATOR_NAMESPACE, platform)
     }
 
-    fn start_operator(&self, client: Client, healing: HealingLimits) -> Stopper {
+    fn start_operator(&self, client: Client, healing: HealingLimits) -> AbortOnDrop {
         self.start(client, healing, OPERATOR_NAMESPACE, Platform::default())
     }
 
-    fn start(&self, client: Client, healing: HealingLimits, home: &str, platform: Platform) -> Stopper {
+    fn start(&self, client: Client, healing: HealingLimits, home: &str, platform: Platform) -> AbortOnDrop {
         let settings = Settings {
             operator_namespace: home.to_owned(),
             default_image: parse_image("localhost/bizra:dev"),
@@ -176,7 +176,7 @@ impl Scenario {
             PollSettings { interval: Duration::from_millis(200), timeout: Duration::from_secs(2), concurrency: 8 };
         let metrics = bizra_operator::metrics::Metrics::new().unwrap();
         *self.metrics.lock().unwrap() = Some(metrics.clone());
-        Stopper(tokio::spawn(async move {
+        AbortOnDrop(tokio::spawn(async move {
             let ended = operate(client, "test", settings, polling, metrics, std::future::pending()).await;
             panic!("the operator ended: {ended:?}");
         }))

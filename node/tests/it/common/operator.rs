@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bizra_node::identity::SignerFolder;
 use bizra_operator::certificates::{Authority, NodeNames, Trust};
-use bizra_operator::chain::Mark;
+use bizra_operator::chain::ResumePoint;
 use bizra_operator::metrics::Metrics;
 use bizra_operator::probe::{PollSettings, ProbeTarget, Probes, ReportedStatus, poll_forever};
 use tokio::runtime::Runtime;
@@ -68,15 +68,20 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    /// Starts polling `nodes`. `mark` is the chain position that a previous operator recorded.
-    pub(crate) fn start(devnet: &Devnet, authority: &Authority, nodes: &[usize], mark: Option<Mark>) -> Self {
+    /// Starts polling `nodes`. `resume_point` is the chain position that a previous operator recorded.
+    pub(crate) fn start(
+        devnet: &Devnet,
+        authority: &Authority,
+        nodes: &[usize],
+        resume_point: Option<ResumePoint>,
+    ) -> Self {
         let probes = Arc::new(Probes::new(Duration::from_secs(10)));
         let genesis = devnet.genesis();
-        probes.begin(NETWORK, &genesis.genesis, genesis.hash, mark);
+        probes.begin(NETWORK, &genesis.genesis, genesis.hash, resume_point);
         probes.trust(NETWORK, Trust { roots: vec![authority.certificate.clone()], client: authority.clone() });
         for &node in nodes {
             let (pod_uid, network_uid) = (node.to_string(), NETWORK.to_owned());
-            probes.ask(Self::key(node), ProbeTarget { pod_uid, address: address(devnet, node), network_uid });
+            probes.start_polling(Self::key(node), ProbeTarget { pod_uid, address: address(devnet, node), network_uid });
         }
         let runtime = Runtime::new().unwrap();
         let settings =
@@ -102,7 +107,7 @@ impl Operator {
     }
 
     /// Returns the position up to which the operator has followed the chain.
-    pub(crate) fn mark(&self) -> Mark {
-        self.probes.mark(NETWORK).unwrap()
+    pub(crate) fn resume_point(&self) -> ResumePoint {
+        self.probes.resume_point(NETWORK).unwrap()
     }
 }

@@ -11,7 +11,7 @@ use crate::common::operator::{Operator, admit, certify};
 use crate::common::patience::wait;
 use crate::common::process::{self, Process, command, run};
 use bizra_node::recovery;
-use bizra_operator::chain::Mark;
+use bizra_operator::chain::ResumePoint;
 use bizra_proto::ceremony::decode_hex;
 use bizra_simplex::types::{Digest, Epoch};
 use bizra_test_support::wait_for_count;
@@ -210,7 +210,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     forged["signatures"] = read(&devnet.path("restart.json"))["signatures"].clone();
     fs::write(devnet.path("forged.json"), serde_json::to_vec(&forged).unwrap()).unwrap();
     assert!(recovery.apply("forged.json", "v0").unwrap_err().contains("not valid for this document"));
-    assert!(!devnet.path("v0/signer/restart-1").is_empty() && !fs::exists(devnet.path("v0/signer/restart-1")).unwrap());
+    assert!(!fs::exists(devnet.path("v0/signer/restart-1")).unwrap());
     // A new node cannot check the signers' power yet. It accepts more signatures for the same document later.
     assert!(recovery.apply("restart.json", "v2").unwrap().contains("does not hold its last block"));
     recovery.sign("restart.json", 2).unwrap();
@@ -278,12 +278,12 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     // The operator learns the new validator set from survivors with more than a third of the previous epoch's power, or
     // from an administrator.
     let set = devnet.json(2, &format!("/v1/validator-sets/{epoch}")).unwrap();
-    let told = Mark { epoch, hash: Digest(decode_hex(set["hash"].as_str().unwrap()).unwrap()), block: None };
-    for (nodes, mark) in [(vec![0, 1, 2, 3], None), (vec![2, 3], Some(told))] {
-        let operator = Operator::start(&devnet, &authority, &nodes, mark);
+    let told = ResumePoint { epoch, hash: Digest(decode_hex(set["hash"].as_str().unwrap()).unwrap()), block: None };
+    for (nodes, resume_point) in [(vec![0, 1, 2, 3], None), (vec![2, 3], Some(told))] {
+        let operator = Operator::start(&devnet, &authority, &nodes, resume_point);
         wait("an operator that knows the new validators", || {
             let knows_all = operator.powers() == nodes.iter().map(|node| (*node, (1, 4))).collect();
-            (operator.mark().epoch > epoch && knows_all).then_some(())
+            (operator.resume_point().epoch > epoch && knows_all).then_some(())
         });
     }
 

@@ -123,7 +123,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let (mut idle, last_height) = (SignedDuration::ZERO, context.probes.last_height(&key));
     let reported = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
         let pod_uid = target.pod_uid.clone();
-        context.probes.ask(key.clone(), target);
+        context.probes.start_polling(key.clone(), target);
         idle = SignedDuration::try_from(context.probes.idle(&key, &pod_uid)).unwrap_or(SignedDuration::MAX);
         match source {
             Source::Cache => context.probes.latest(&key, &pod_uid),

@@ -64,7 +64,7 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
         && let Some(digest) = decode_hex(&hash)
     {
         let of_chain = network.status.as_ref().filter(|status| status.genesis_hash.as_ref() == Some(&hash));
-        context.probes.begin(&uid, &genesis, Digest(digest), of_chain.and_then(report::mark));
+        context.probes.begin(&uid, &genesis, Digest(digest), of_chain.and_then(report::resume_point));
     }
     if let Some(trust) = plan.authorities.trust() {
         context.probes.trust(&uid, trust);

@@ -16,7 +16,7 @@ use kube::ResourceExt as _;
 use super::{authorities::StoredAuthority, canary, ceremony::wanted_names, owners, validator_names};
 use crate::{
     api::{BizraNode, Network, ServiceBackends, Validator},
-    chain::Mark,
+    chain::ResumePoint,
     controllers::{
         Context, ReconcileError, caches,
         reading::{self, Source},
@@ -58,7 +58,7 @@ pub struct Observed {
     /// The latest statuses of the nodes in these pods, by node name.
     pub statuses: BTreeMap<String, ReportedStatus>,
     /// The validator set by which the nodes' reports are weighted, if known.
-    pub validator_set: Option<Mark>,
+    pub validator_set: Option<ResumePoint>,
     /// The network's PVCs.
     pub claims: Vec<PersistentVolumeClaim>,
     /// The genesis.
@@ -186,7 +186,7 @@ pub async fn observe(context: &Context, source: Source, network: &Network) -> Re
         pods,
         bystanders,
         statuses,
-        validator_set: context.probes.mark(&network.uid().unwrap_or_default()),
+        validator_set: context.probes.resume_point(&network.uid().unwrap_or_default()),
         claims,
         genesis,
         owners: if needs_owners { owners::read(context, network).await? } else { None },

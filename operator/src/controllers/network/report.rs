@@ -20,7 +20,7 @@ use crate::{
         BizraNode, BizraNodeStatus, Endpoints, Network, NetworkStatus, Offender, ProvenSet, QuorumStatus,
         ValidatorCounts, condition,
     },
-    chain::{Mark, reached},
+    chain::{ResumePoint, reached},
     controllers::{Context, ReconcileError, jailings, signed},
     domain::{
         conditions::{
@@ -80,13 +80,13 @@ fn without_counters(status: &NetworkStatus) -> NetworkStatus {
 }
 
 /// The validator set recorded in the status.
-pub(super) fn mark(status: &NetworkStatus) -> Option<Mark> {
+pub(super) fn resume_point(status: &NetworkStatus) -> Option<ResumePoint> {
     let recorded = status.validator_set.as_ref()?;
     let block = recorded.block.as_deref().and_then(decode_hex).map(Digest);
-    Some(Mark { epoch: u64::try_from(recorded.epoch).ok()?, hash: Digest(decode_hex(&recorded.hash)?), block })
+    Some(ResumePoint { epoch: u64::try_from(recorded.epoch).ok()?, hash: Digest(decode_hex(&recorded.hash)?), block })
 }
 
-fn proven_set(Mark { epoch, hash, block }: Mark) -> ProvenSet {
+fn proven_set(ResumePoint { epoch, hash, block }: ResumePoint) -> ProvenSet {
     ProvenSet { epoch: signed(epoch), hash: hash.to_string(), block: block.map(|block| block.to_string()) }
 }
 

@@ -50,7 +50,7 @@ async fn every_dashboard_panel_has_data_for_a_running_network() -> Result<(), Sc
     for name in ["network", "node", "operator"] {
         let dashboard = read(name, &scenario.namespace);
         let expressions = dashboard.panels.iter().flat_map(|panel| &panel.targets).map(|(expression, _)| expression);
-        let silent = expressions.filter(|expression| prometheus.ask_range(expression, SECONDS).1.is_empty());
+        let silent = expressions.filter(|expression| prometheus.query_range(expression, SECONDS).1.is_empty());
         empty.extend(silent.cloned());
         if let Some(directory) = &pictures {
             let picture = draw(&dashboard, &prometheus, SECONDS);

@@ -10,7 +10,7 @@ use bizra_operator::api::{BizraNode, Network, NodePool};
 use bizra_operator::plugin::Verdict;
 use bizra_operator::plugin::doctor::doctor;
 use bizra_operator::plugin::logs::{Line, Selection, logs};
-use bizra_operator::plugin::order::{OrderError, fence, restart, unfence};
+use bizra_operator::plugin::order::{CommandError, fence, restart, unfence};
 use bizra_operator::plugin::wait::{Goal, wait};
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
@@ -32,7 +32,7 @@ async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
     // One validator can be fenced. Fencing a second one would halt the chain.
     fence(client, (namespace, "demo-v3"), false, timeout).await.map_err(|error| failed(&error))?;
     let second = fence(client, (namespace, "demo-v2"), false, timeout).await;
-    assert!(matches!(&second, Err(OrderError::Refused(why)) if why.contains("the chain stops")), "{second:?}");
+    assert!(matches!(&second, Err(CommandError::Refused(why)) if why.contains("the chain stops")), "{second:?}");
     unfence(client, (namespace, "demo-v3"), timeout).await.map_err(|error| failed(&error))?;
 
     let mut steps = Vec::new();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bizra_driver::wire::PeerMessage;
 use bizra_hostile::Hostile;
-use bizra_hostile::frames::{forgeries, questions};
+use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE, frame};
 use bizra_node::p2p::NetworkEvent;
 use bizra_simplex::Message;
@@ -62,7 +62,7 @@ impl HostileValidator {
     }
 
     fn asks(&self) -> JoinSet<()> {
-        self.hostile.repeat(CONSENSUS_LANE, questions())
+        self.hostile.repeat(CONSENSUS_LANE, expensive_requests())
     }
 
     fn repeats(&self) -> JoinSet<()> {
