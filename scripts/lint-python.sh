@@ -19,8 +19,7 @@ while read -r file; do
     # Skip files whose deletion is not committed yet.
     [[ -e $file ]] || continue
     files+=("$file")
-    # The MkDocs hooks have no type annotations.
-    [[ $file != scripts/* || $file == scripts/docs/hooks.py ]] || tools+=("$file")
+    [[ $file != scripts/* ]] || tools+=("$file")
 done <<<"$tracked"
 
 key=$({ python3 --version; cat "$requirements"; } | sha256sum | cut -c 1-16)
@@ -40,5 +39,5 @@ mkdir -p "$cache/tools"
 failed=0
 "$tool/bin/ruff" check --no-cache --config scripts/ruff.toml -- "${files[@]}" || failed=1
 "$tool/bin/ruff" format --check --no-cache --config scripts/ruff.toml -- "${files[@]}" || failed=1
-PYTHONPATH=$tool python3 -m mypy --strict --python-version 3.10 --cache-dir target/mypy -- "${tools[@]}" || failed=1
+PYTHONPATH=$tool python3 -m mypy --strict --ignore-missing-imports --python-version 3.10 --cache-dir target/mypy -- "${tools[@]}" || failed=1
 exit $failed

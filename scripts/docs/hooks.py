@@ -13,7 +13,8 @@ from functools import cache
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from mkdocs.structure.files import File
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
 
 ROOT = Path(__file__).resolve().parents[2]
 # A larger directory is listed without links, so that one link cannot pull a whole crate into the site.
@@ -26,7 +27,7 @@ CODE_OR_LINK = re.compile(
 )
 
 
-def site_path(path):
+def site_path(path: str) -> str:
     """Returns the location in the site of a file or directory of the repository."""
     if (ROOT / path).is_dir():
         readme = posixpath.normpath(f"{path}/README.md")
@@ -38,7 +39,7 @@ def site_path(path):
     return f"repository/{visible}" if path.endswith((".md", *IMAGE_SUFFIXES)) else f"repository/{visible}.md"
 
 
-def resolve(page, target):
+def resolve(page: str, target: str) -> str | None:
     """Returns the repository path that a relative link in `page` refers to, or None for any other link."""
     url = urlsplit(target)
     if url.scheme or url.netloc or not url.path:
@@ -47,10 +48,10 @@ def resolve(page, target):
     return path if not path.startswith(("..", "/")) and (ROOT / path).exists() else None
 
 
-def rewrite_links(markdown, page, linked):
+def rewrite_links(markdown: str, page: str, linked: list[str]) -> str:
     """Points the links of `page` at their location in the site, and appends their targets to `linked`."""
 
-    def rewrite(match):
+    def rewrite(match: re.Match[str]) -> str:
         path = match["target"] and resolve(page, match["target"])
         if not path:
             # MkDocs reports the link if it is broken.
@@ -65,36 +66,37 @@ def rewrite_links(markdown, page, linked):
 
 
 @cache
-def tracked_files():
+def tracked_files() -> list[str]:
     return subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True).split("\0")
 
 
-def directory_page(path):
+def directory_page(path: str) -> str:
     names = [file.removeprefix(f"{path}/") for file in tracked_files() if file.startswith(f"{path}/")]
     items = (f"- [`{name}`]({name})" if len(names) <= LINKED_FILES_MAX else f"- `{name}`" for name in names)
     return f"# `{path}/`\n\n" + "\n".join(items) + "\n"
 
 
-def source_page(path):
+def source_page(path: str) -> str:
     text = (ROOT / path).read_text(encoding="utf-8", errors="replace")
     fence = "`" * max([3, *(len(run) + 1 for run in re.findall("`+", text))])
     return f"# `{path}`\n\n{fence}{Path(path).suffix[1:] or 'text'}\n{text.rstrip()}\n{fence}\n"
 
 
-def on_config(config):
+def on_config(config: MkDocsConfig) -> None:
     """Builds the navigation: a section for each heading of the index, and a page for each list item."""
     config.nav = [{"Overview": "README.md"}]
     for line in (ROOT / "docs/README.md").read_text(encoding="utf-8").splitlines():
         if line.startswith("## "):
-            section = []
+            section: list[dict[str, str]] = []
             config.nav.append({line.removeprefix("## "): section})
         elif item := re.match(r"- \[(.+?)\]\((.+?)\)", line):
             section.append({item[1]: site_path(posixpath.normpath(f"docs/{item[2]}"))})
 
 
-def on_files(files, config):
+def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Rewrites the links of every page, and adds the files that they refer to."""
-    linked = []
+    linked: list[str] = []
+    content: str | bytes
     for file in files.documentation_pages():
         file.content_string = rewrite_links(file.content_string, f"docs/{file.src_uri}", linked)
 

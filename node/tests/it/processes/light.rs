@@ -134,7 +134,7 @@ impl ByzantineProxy {
 
 type Answer<T> = Result<Response<T>, Status>;
 
-fn nothing<T>() -> Answer<T> {
+fn not_served<T>() -> Answer<T> {
     Err(Status::unimplemented("this proxy only serves light clients"))
 }
 

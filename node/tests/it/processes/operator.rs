@@ -19,11 +19,11 @@ fn an_operator_follows_the_chain_through_its_epochs_and_has_every_validator_prov
     let all = (0..4).map(|node| (node, (1, 4))).collect();
     let first = Operator::start(&devnet, &authority, &[0, 1, 2, 3], None);
     wait("every key to be proven", || (first.powers() == all).then_some(()));
-    let noted = wait("two epochs", || Some(first.mark()).filter(|mark| mark.epoch >= 2));
+    let noted = wait("two epochs", || Some(first.resume_point()).filter(|mark| mark.epoch >= 2));
     drop(first);
 
     let next = Operator::start(&devnet, &authority, &[0, 1, 2, 3], Some(noted));
-    wait("a later epoch", || (next.mark().epoch > noted.epoch && next.powers() == all).then_some(()));
+    wait("a later epoch", || (next.resume_point().epoch > noted.epoch && next.powers() == all).then_some(()));
     load.kill().unwrap();
     load.wait().unwrap();
 }
