@@ -60,10 +60,10 @@ spec:
         description: 'One node of a validator network: a pod with its volume.'
         properties:
           spec:
-            description: 'What a node is meant to be. Whether it validates is not said here: the chain knows.'
+            description: Desired state of a node. The chain, not this spec, determines whether the node is a validator.
             properties:
               affinity:
-                description: Scheduling constraints, besides the spread over hosts.
+                description: Scheduling constraints, in addition to `hostSpread`.
                 properties:
                   nodeAffinity:
                     properties:
@@ -561,7 +561,7 @@ spec:
                 type: object
               hostSpread:
                 default: Required
-                description: 'Whether two validators of a network may share a host, and two of its full nodes. `Required`: never, and a pod without a free host stays `Pending`. `Preferred`: only if there is no other host; one that is lost may then stop the chain.'
+                description: Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is available; losing one host may then halt the chain.
                 enum:
                 - Required
                 - Preferred
@@ -569,10 +569,10 @@ spec:
               image:
                 default:
                   pullPolicy: IfNotPresent
-                description: Container image of the node. Left out, the image that the network's nodes were first made with, which was the operator's then.
+                description: Container image of the node. Defaults to the image that the network's nodes were first created with, which was the operator's default at that time.
                 properties:
                   digest:
-                    description: Digest, such as `sha256:…`; either this or `tag`.
+                    description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                     maxLength: 135
                     pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                     type: string
@@ -591,16 +591,16 @@ spec:
                     pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                     type: string
                   tag:
-                    description: Tag; either this or `digest`.
+                    description: Image tag. Mutually exclusive with `digest`.
                     maxLength: 128
                     minLength: 1
                     pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                   rule: '!(has(self.tag) && has(self.digest))'
-                - message: an image needs a version; set image.tag or image.digest besides image.repository
+                - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                   rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
               imagePullSecrets:
                 description: Secrets with registry credentials, in the same namespace.
@@ -608,7 +608,7 @@ spec:
                   description: A Secret in the same namespace.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the Secret.
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -619,7 +619,7 @@ spec:
                 maxItems: 10
                 type: array
               log:
-                description: Filter of the node's log, such as `info` or `info,bizra_node::network=debug`. Left out, `info`.
+                description: Log filter of the node, such as `info` or `info,bizra_node::p2p=debug`. Defaults to `info`.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -627,7 +627,7 @@ spec:
                 description: The Network this node belongs to, in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the Network.
                     maxLength: 40
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -642,7 +642,7 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
-                description: Labels a host must have.
+                description: Labels that a host (Kubernetes node) must have to run the pod.
                 maxProperties: 32
                 type: object
               pod:
@@ -653,7 +653,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Annotations.
+                    description: Annotations to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -663,7 +663,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Labels.
+                    description: Labels to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -678,13 +678,13 @@ spec:
                 type: string
               reconciliation:
                 default: Active
-                description: Whether the operator works on this node. Paused, it changes nothing of it and goes on to report.
+                description: Whether the operator reconciles this node. If `Paused`, the operator makes no changes to the node but still updates its status.
                 enum:
                 - Active
                 - Paused
                 type: string
               resources:
-                description: Compute resources. Memory request and limit are always the same; left out, 1Gi and 250m of CPU.
+                description: Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
                 properties:
                   claims:
                     items:
@@ -714,15 +714,15 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: the memory request and limit of a node must be equal, so that it is not evicted when its host runs short; set only one of them
+                - message: the memory request and limit of a node must be equal, so that it is not evicted under memory pressure; set only one of them
                   rule: '!has(self.requests) || !has(self.limits) || !(''memory'' in self.requests) || !(''memory'' in self.limits) || quantity(string(self.requests[''memory''])).compareTo(quantity(string(self.limits[''memory'']))) == 0'
                 - message: resource claims are not supported; remove resources.claims
                   rule: '!has(self.claims) || size(self.claims) == 0'
               retention:
-                description: How much of the past is kept. Left out, everything, so that the volume grows with the chain.
+                description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: 'Blocks below the latest one that can still be asked for; three epochs are kept in any case. Balances and everything else that counts now stay. Somebody in the network should keep everything: a `NodePool` without `retention`.'
+                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -732,7 +732,7 @@ spec:
                 type: object
               signing:
                 default: Allowed
-                description: 'Whether the node may sign. A fenced node is up and in sync, and signs nothing: taken up within seconds, without a restart of its pod and without a permit.'
+                description: Whether the node may sign. A `Fenced` node keeps running and stays in sync, but signs nothing. A change takes effect within seconds and needs neither a pod restart nor a permit.
                 enum:
                 - Allowed
                 - Fenced
@@ -740,41 +740,41 @@ spec:
               storage:
                 default:
                   size: 10Gi
-                description: 'The node''s volume: keys, signing record and database.'
+                description: The node's volume, which holds its keys, signing record and database.
                 properties:
                   accessMode:
-                    description: How pods may use a volume.
+                    description: Access mode of a volume.
                     enum:
                     - ReadWriteOncePod
                     - ReadWriteOnce
                     type: string
                   autoGrow:
-                    description: Grow the volume by itself when it fills up, also when it is full already. Needs a storage class that allows expansion.
+                    description: Expands the volume automatically as it fills up, even if it is already full. Requires a storage class that allows expansion.
                     properties:
                       coolDownSeconds:
                         default: 21600
-                        description: Seconds from one growth to the next. Many providers refuse a second one within six hours.
+                        description: Minimum time between two expansions, in seconds. Many providers reject a second expansion within six hours.
                         format: int32
                         maximum: 604800.0
                         minimum: 10.0
                         type: integer
                       limit:
-                        description: It is never grown beyond this.
+                        description: Maximum size of the volume.
                         maxLength: 20
                         type: string
                         x-kubernetes-validations:
-                        - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                        - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                           rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                       stepPercent:
                         default: 20
-                        description: By how many percent of its size it is grown.
+                        description: Size of each expansion, in percent of the current size.
                         format: int32
                         maximum: 100.0
                         minimum: 1.0
                         type: integer
                       thresholdPercent:
                         default: 80
-                        description: Percent in use at which the volume is grown.
+                        description: Usage, in percent, at which the volume is expanded.
                         format: int32
                         maximum: 95.0
                         minimum: 10.0
@@ -783,25 +783,25 @@ spec:
                     - limit
                     type: object
                   className:
-                    description: Storage class of new volumes; those that are there keep theirs. Left out, the cluster's default class.
+                    description: Storage class of new volumes. Existing volumes keep their class. Defaults to the cluster's default class.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   size:
                     default: 10Gi
-                    description: 'Size of the volume. It can grow if the storage class allows expansion, and never shrinks: a smaller size takes back a growth that has not been done, and is otherwise one of new volumes.'
+                    description: Size of the volume. A volume can grow if its storage class allows expansion, but it never shrinks. A smaller size cancels a pending expansion, and otherwise applies only to new volumes.
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
-                    - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                    - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                       rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                 type: object
                 x-kubernetes-validations:
-                - message: a volume cannot grow to less than its size; set storage.autoGrow.limit to storage.size or more
+                - message: the growth limit is less than the volume size; set storage.autoGrow.limit to storage.size or more
                   rule: '!has(self.autoGrow) || !isQuantity(self.autoGrow.limit) || !isQuantity(self.size) || quantity(self.autoGrow.limit).compareTo(quantity(self.size)) >= 0'
               tolerations:
-                description: Taints the pod tolerates, besides not-ready and unreachable.
+                description: Taints that the pod tolerates, in addition to not-ready and unreachable.
                 items:
                   properties:
                     effect:
@@ -828,14 +828,14 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What a node is.
+            description: Observed state of a node.
             properties:
               certificateRequest:
-                description: The node's TLS signing request, PEM; kept so that certificates can be renewed while the pod runs.
+                description: The node's TLS certificate signing request (CSR), in PEM format. It is stored so that certificates can be renewed while the pod runs.
                 maxLength: 4096
                 type: string
               conditions:
-                description: 'Conditions, by type. True is as it should be, but for those that tell of something out of the ordinary: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -870,24 +870,24 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               genesisHash:
-                description: Genesis the node has pinned, lower-case hex.
+                description: Hash of the genesis that the node has pinned, in lowercase hex.
                 maxLength: 64
                 type: string
               height:
-                description: Highest block this node has finalised.
+                description: Height of the latest block that this node has finalized.
                 format: int64
                 type: integer
               lag:
-                description: Blocks by which it is behind the highest height it knows of.
+                description: Number of blocks by which the node is behind the highest height that it knows of.
                 format: int64
                 type: integer
               lastVotedHeight:
-                description: Height of the latest finalised block whose certificate carries this node's signature.
+                description: Height of the latest finalized block whose certificate includes this node's signature.
                 format: int64
                 type: integer
               observedGeneration:
                 default: -1
-                description: Generation of the spec this status is about.
+                description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
               peers:
@@ -895,18 +895,18 @@ spec:
                 format: int32
                 type: integer
               power:
-                description: Voting power, a decimal number; "0" for a full node.
+                description: Voting power as a decimal string; "0" for a full node.
                 maxLength: 20
                 type: string
               publicKey:
-                description: Consensus public key, lower-case hex.
+                description: Consensus public key, in lowercase hex.
                 maxLength: 64
                 type: string
               repair:
-                description: The latest repair; gone when the node has been well for a while. Remove it to have repairs counted anew.
+                description: The latest repair. It is cleared after the node has been healthy for some time. Remove it to reset the attempt counter.
                 properties:
                   action:
-                    description: What is done.
+                    description: The action that repairs the node.
                     enum:
                     - Restart
                     - Resync
@@ -914,11 +914,11 @@ spec:
                     - NewKeys
                     type: string
                   attempt:
-                    description: Number of this repair since the node was well.
+                    description: Attempt number, counted since the node was last healthy.
                     format: int32
                     type: integer
                   cause:
-                    description: What was wrong.
+                    description: The fault that caused the repair.
                     enum:
                     - DatabaseCorrupt
                     - Stuck
@@ -926,11 +926,11 @@ spec:
                     - KeyRefused
                     type: string
                   orderedAt:
-                    description: When it was decided.
+                    description: Time at which the operator decided on the repair.
                     format: date-time
                     type: string
                   podUid:
-                    description: Uid of the pod that is replaced.
+                    description: UID of the pod to replace.
                     maxLength: 64
                     type: string
                 required:
@@ -941,7 +941,7 @@ spec:
                 - podUid
                 type: object
               revision:
-                description: Revision the pod should have; what it has is its annotation `bizra.io/revision`.
+                description: Desired revision of the pod. The pod's `bizra.io/revision` annotation shows its actual revision.
                 maxLength: 64
                 type: string
               version:
@@ -949,14 +949,14 @@ spec:
                 maxLength: 64
                 type: string
               volume:
-                description: How full the volume is.
+                description: Capacity and free space of the volume.
                 properties:
                   freeBytes:
-                    description: Bytes that can still be written.
+                    description: Free space, in bytes.
                     format: int64
                     type: integer
                   totalBytes:
-                    description: Bytes of its file system.
+                    description: Size of the file system, in bytes.
                     format: int64
                     type: integer
                 required:
@@ -964,7 +964,7 @@ spec:
                 - totalBytes
                 type: object
               volumeId:
-                description: Uid of the volume claim in use.
+                description: UID of the PVC in use.
                 maxLength: 64
                 type: string
             type: object
@@ -975,9 +975,9 @@ spec:
         x-kubernetes-validations:
         - message: a BizraNode's name becomes part of host names and may have at most 63 characters; choose a shorter one
           rule: size(self.metadata.name) <= 63
-        - message: 'a BizraNode''s name becomes a host name: it starts with a letter and has only a-z, 0-9 and ''-''; choose another one'
+        - message: a BizraNode's name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: the certificates of authorities are called so; choose another name
+        - message: this name is reserved for CA certificates; choose another name
           rule: '!(self.metadata.name in [''ca'', ''operator-ca''])'
     served: true
     storage: true

@@ -44,10 +44,10 @@ spec:
         description: A set of full nodes of a validator network.
         properties:
           spec:
-            description: What a set of full nodes is meant to be. They follow the chain and serve clients; they hold no vote.
+            description: Desired state of a set of full nodes. Full nodes follow the chain and serve clients, but do not vote.
             properties:
               affinity:
-                description: Scheduling constraints, besides the spread over hosts.
+                description: Scheduling constraints, in addition to `hostSpread`.
                 properties:
                   nodeAffinity:
                     properties:
@@ -545,17 +545,17 @@ spec:
                 type: object
               hostGraceSeconds:
                 default: 300
-                description: For how long a host must have been out of reach, by Kubernetes and by the node's silence, until its node is made anew on another one, with another name and an empty volume. The node on the host is deleted, and ends when the host is back; its volume stays. At most `maxUnavailable` nodes that have not come up yet are made so at a time.
+                description: Time in seconds for which a host (Kubernetes node) must be unreachable, according to Kubernetes and with no response from the node, before the node is replaced. The replacement runs on another host with a new name and an empty volume. The old node is deleted and terminates when its host returns; its volume is kept. At most `maxUnavailable` replacements are starting at a time.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: a host may be out of reach for moments; set spec.hostGraceSeconds to 10 or more
+                - message: a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more
                   rule: self >= 10
-                - message: set spec.hostGraceSeconds to 604800, a week, or less
+                - message: set spec.hostGraceSeconds to 604800 (one week) or less
                   rule: self <= 604800
               hostSpread:
                 default: Required
-                description: 'Whether two validators of a network may share a host, and two of its full nodes. `Required`: never, and a pod without a free host stays `Pending`. `Preferred`: only if there is no other host; one that is lost may then stop the chain.'
+                description: Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is available; losing one host may then halt the chain.
                 enum:
                 - Required
                 - Preferred
@@ -563,10 +563,10 @@ spec:
               image:
                 default:
                   pullPolicy: IfNotPresent
-                description: Container image of the node. Left out, the image that the network's nodes were first made with, which was the operator's then.
+                description: Container image of the node. Defaults to the image that the network's nodes were first created with, which was the operator's default at that time.
                 properties:
                   digest:
-                    description: Digest, such as `sha256:…`; either this or `tag`.
+                    description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                     maxLength: 135
                     pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                     type: string
@@ -585,16 +585,16 @@ spec:
                     pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                     type: string
                   tag:
-                    description: Tag; either this or `digest`.
+                    description: Image tag. Mutually exclusive with `digest`.
                     maxLength: 128
                     minLength: 1
                     pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                   rule: '!(has(self.tag) && has(self.digest))'
-                - message: an image needs a version; set image.tag or image.digest besides image.repository
+                - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                   rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
               imagePullSecrets:
                 description: Secrets with registry credentials, in the same namespace.
@@ -602,7 +602,7 @@ spec:
                   description: A Secret in the same namespace.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the Secret.
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -613,17 +613,17 @@ spec:
                 maxItems: 10
                 type: array
               log:
-                description: Filter of the node's log, such as `info` or `info,bizra_node::network=debug`. Left out, `info`.
+                description: Log filter of the node, such as `info` or `info,bizra_node::p2p=debug`. Defaults to `info`.
                 maxLength: 512
                 minLength: 1
                 type: string
               maxUnavailable:
                 default: 1
-                description: How many nodes may be out of sync while the pool is changed to another revision. One that runs a revision it was never in sync with counts, so a revision that does not work reaches no more nodes than this. As many may be away at a time while hosts are drained.
+                description: Maximum number of nodes that may be out of sync during a rolling update. A node that has never been in sync with its current revision counts, so a broken revision reaches at most this many nodes. The same limit applies when hosts are drained.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: at least one node has to be out of sync while it is changed; set spec.maxUnavailable to 1 or more
+                - message: a rolling update takes at least one node out of sync; set spec.maxUnavailable to 1 or more
                   rule: self >= 1
                 - message: a pool has at most 100 nodes; set spec.maxUnavailable to 100 or less
                   rule: self <= 100
@@ -631,7 +631,7 @@ spec:
                 description: The Network these nodes follow, in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the Network.
                     maxLength: 40
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -646,7 +646,7 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
-                description: Labels a host must have.
+                description: Labels that a host (Kubernetes node) must have to run the pod.
                 maxProperties: 32
                 type: object
               pod:
@@ -657,7 +657,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Annotations.
+                    description: Annotations to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -667,7 +667,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Labels.
+                    description: Labels to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -682,23 +682,23 @@ spec:
                 type: string
               reconciliation:
                 default: Active
-                description: Whether the operator works on this pool. Paused, no node of it is made, changed or removed; it goes on to report, and each node is still looked after.
+                description: Whether the operator reconciles this pool. If `Paused`, the operator does not create, update or delete the pool's nodes. It still updates the status and reconciles each existing node.
                 enum:
                 - Active
                 - Paused
                 type: string
               replicas:
                 default: 1
-                description: Number of nodes, named `<pool>-<ordinal>`. The highest ordinal goes first. Volumes of nodes that go stay, also when the pool is deleted, and are used again by the next node of that name.
+                description: Number of nodes, named `<pool>-<ordinal>`. Scaling down removes the highest ordinal first. The volume of a removed node is kept, even if the pool is deleted, and is reused by the next node with that name.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: a pool cannot have less than no node; set spec.replicas to 0 or more
+                - message: the number of nodes cannot be negative; set spec.replicas to 0 or more
                   rule: self >= 0
                 - message: a pool has at most 100 nodes; set spec.replicas to 100 or less, or create another NodePool
                   rule: self <= 100
               resources:
-                description: Compute resources. Memory request and limit are always the same; left out, 1Gi and 250m of CPU.
+                description: Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
                 properties:
                   claims:
                     items:
@@ -728,15 +728,15 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: the memory request and limit of a node must be equal, so that it is not evicted when its host runs short; set only one of them
+                - message: the memory request and limit of a node must be equal, so that it is not evicted under memory pressure; set only one of them
                   rule: '!has(self.requests) || !has(self.limits) || !(''memory'' in self.requests) || !(''memory'' in self.limits) || quantity(string(self.requests[''memory''])).compareTo(quantity(string(self.limits[''memory'']))) == 0'
                 - message: resource claims are not supported; remove resources.claims
                   rule: '!has(self.claims) || size(self.claims) == 0'
               retention:
-                description: How much of the past is kept. Left out, everything, so that the volume grows with the chain.
+                description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: 'Blocks below the latest one that can still be asked for; three epochs are kept in any case. Balances and everything else that counts now stay. Somebody in the network should keep everything: a `NodePool` without `retention`.'
+                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -747,41 +747,41 @@ spec:
               storage:
                 default:
                   size: 10Gi
-                description: 'The node''s volume: keys, signing record and database.'
+                description: The node's volume, which holds its keys, signing record and database.
                 properties:
                   accessMode:
-                    description: How pods may use a volume.
+                    description: Access mode of a volume.
                     enum:
                     - ReadWriteOncePod
                     - ReadWriteOnce
                     type: string
                   autoGrow:
-                    description: Grow the volume by itself when it fills up, also when it is full already. Needs a storage class that allows expansion.
+                    description: Expands the volume automatically as it fills up, even if it is already full. Requires a storage class that allows expansion.
                     properties:
                       coolDownSeconds:
                         default: 21600
-                        description: Seconds from one growth to the next. Many providers refuse a second one within six hours.
+                        description: Minimum time between two expansions, in seconds. Many providers reject a second expansion within six hours.
                         format: int32
                         maximum: 604800.0
                         minimum: 10.0
                         type: integer
                       limit:
-                        description: It is never grown beyond this.
+                        description: Maximum size of the volume.
                         maxLength: 20
                         type: string
                         x-kubernetes-validations:
-                        - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                        - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                           rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                       stepPercent:
                         default: 20
-                        description: By how many percent of its size it is grown.
+                        description: Size of each expansion, in percent of the current size.
                         format: int32
                         maximum: 100.0
                         minimum: 1.0
                         type: integer
                       thresholdPercent:
                         default: 80
-                        description: Percent in use at which the volume is grown.
+                        description: Usage, in percent, at which the volume is expanded.
                         format: int32
                         maximum: 95.0
                         minimum: 10.0
@@ -790,25 +790,25 @@ spec:
                     - limit
                     type: object
                   className:
-                    description: Storage class of new volumes; those that are there keep theirs. Left out, the cluster's default class.
+                    description: Storage class of new volumes. Existing volumes keep their class. Defaults to the cluster's default class.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   size:
                     default: 10Gi
-                    description: 'Size of the volume. It can grow if the storage class allows expansion, and never shrinks: a smaller size takes back a growth that has not been done, and is otherwise one of new volumes.'
+                    description: Size of the volume. A volume can grow if its storage class allows expansion, but it never shrinks. A smaller size cancels a pending expansion, and otherwise applies only to new volumes.
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
-                    - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                    - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                       rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                 type: object
                 x-kubernetes-validations:
-                - message: a volume cannot grow to less than its size; set storage.autoGrow.limit to storage.size or more
+                - message: the growth limit is less than the volume size; set storage.autoGrow.limit to storage.size or more
                   rule: '!has(self.autoGrow) || !isQuantity(self.autoGrow.limit) || !isQuantity(self.size) || quantity(self.autoGrow.limit).compareTo(quantity(self.size)) >= 0'
               tolerations:
-                description: Taints the pod tolerates, besides not-ready and unreachable.
+                description: Taints that the pod tolerates, in addition to not-ready and unreachable.
                 items:
                   properties:
                     effect:
@@ -835,10 +835,10 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What a set of full nodes is.
+            description: Observed state of a set of full nodes.
             properties:
               conditions:
-                description: 'Conditions, by type. True is as it should be, but for those that tell of something out of the ordinary: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -874,30 +874,30 @@ spec:
                 x-kubernetes-list-type: map
               observedGeneration:
                 default: -1
-                description: Generation of the spec this status is about.
+                description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
               readyReplicas:
                 default: 0
-                description: Nodes in sync, by their own word.
+                description: Number of nodes that report being in sync.
                 format: int32
                 type: integer
               replicas:
                 default: 0
-                description: Nodes there are.
+                description: Number of existing nodes.
                 format: int32
                 type: integer
               revision:
-                description: Revision of the template the spec asks for.
+                description: Desired revision of the node template.
                 maxLength: 64
                 type: string
               selector:
-                description: Selects the pods, for autoscalers.
+                description: Label selector of the pods, for autoscalers.
                 maxLength: 128
                 type: string
               updatedReplicas:
                 default: 0
-                description: Nodes whose pods were made from the present spec.
+                description: Number of nodes whose pods match the current spec.
                 format: int32
                 type: integer
             type: object
@@ -908,7 +908,7 @@ spec:
         x-kubernetes-validations:
         - message: a NodePool's name becomes part of host names and may have at most 59 characters; choose a shorter one
           rule: size(self.metadata.name) <= 59
-        - message: 'a NodePool''s name becomes a host name: it starts with a letter and has only a-z, 0-9 and ''-''; choose another one'
+        - message: a NodePool's name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true

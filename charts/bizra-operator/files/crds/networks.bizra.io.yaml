@@ -44,10 +44,10 @@ spec:
         description: A network of Byzantine-fault-tolerant validators.
         properties:
           spec:
-            description: What a validator network is meant to be.
+            description: Desired state of a validator network.
             properties:
               acknowledgedJailings:
-                description: Jailings that somebody has looked into, by the `id` that `status.jailings` shows. Until all of them are named here the operator changes no validator of its own accord. Only one that the status knows can be added.
+                description: Jailings that an administrator has investigated, by their `id` in `status.jailings`. The operator makes no automatic changes to validators until every jailing is listed here. Only an ID that appears in the status can be added.
                 items:
                   maxLength: 84
                   pattern: ^[0-9a-f]{64}@[1-9][0-9]*$
@@ -57,13 +57,13 @@ spec:
                 x-kubernetes-list-type: set
               activity:
                 default: Running
-                description: Whether the network runs. Hibernated, all pods of its nodes are removed at once; volumes, keys and genesis stay.
+                description: Whether the network runs. `Hibernated` deletes the pods of all its nodes at once and keeps the volumes, keys and genesis.
                 enum:
                 - Running
                 - Hibernated
                 type: string
               affinity:
-                description: Scheduling constraints, besides the spread over hosts.
+                description: Scheduling constraints, in addition to `hostSpread`.
                 properties:
                   nodeAffinity:
                     properties:
@@ -560,24 +560,24 @@ spec:
                     type: object
                 type: object
               allowQuorumLossFor:
-                description: 'A revision, as `status.revision` shows it, that may be rolled out although no quorum remains while a node restarts: no block is finalised meanwhile. Needed if one validator holds a third of the power.'
+                description: A revision, as shown in `status.revision`, that may be rolled out even though restarting a node loses the quorum. No block is finalized during such a restart. Required if one validator holds at least a third of the voting power.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
-                - message: this is no revision; take the one of status.revision
+                - message: not a valid revision; use the value of status.revision
                   rule: self.matches('^[0-9a-f]{16}$')
               canary:
-                description: Full nodes that have a changed image before any validator has. Left out, validators get it at once, one after the other.
+                description: Full nodes that run a new image before any validator does. If unset, the validators are updated right away, one at a time.
                 properties:
                   pool:
-                    description: '`NodePool` whose full nodes get the image of the Network first, all of them. Other pools that name no image of their own have that of the validators. Nodes of it that validate wait as validators do.'
+                    description: Name of the `NodePool` whose full nodes all receive the Network's image first. Other pools that do not set an image use the validators' image. Nodes of this pool that are validators wait like other validators.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   soakSeconds:
                     default: 600
-                    description: Seconds that each of them has to run it, in sync and without a restart, before the first validator gets it.
+                    description: Time in seconds for which every canary node must run the image, in sync and without a restart, before the first validator is updated.
                     format: int32
                     maximum: 2592000.0
                     minimum: 1.0
@@ -590,55 +590,55 @@ spec:
                   authorityLifetimeSeconds: 315360000
                   nodeLifetimeSeconds: 7776000
                   rotation: 0
-                description: Lifetimes of the network's certificates and authorities.
+                description: Lifetimes of the network's certificates and certificate authorities (CAs).
                 properties:
                   authorityLifetimeSeconds:
                     default: 315360000
-                    description: How long an authority is valid.
+                    description: Lifetime of a CA certificate, in seconds.
                     format: int32
                     maximum: 630720000.0
                     minimum: 360.0
                     type: integer
                   nodeLifetimeSeconds:
                     default: 7776000
-                    description: How long a node's certificate is valid.
+                    description: Lifetime of a node certificate, in seconds.
                     format: int32
                     maximum: 31536000.0
                     minimum: 90.0
                     type: integer
                   rotation:
                     default: 0
-                    description: Raise it to have the authorities replaced now.
+                    description: Increase this number to rotate the CAs immediately.
                     format: int32
                     minimum: 0.0
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: an authority must outlive the certificates it signs and its own replacement; set certificates.authorityLifetimeSeconds to at least four times certificates.nodeLifetimeSeconds
+                - message: a CA must outlive the certificates that it signs and its own rotation; set certificates.authorityLifetimeSeconds to at least four times certificates.nodeLifetimeSeconds
                   rule: self.authorityLifetimeSeconds >= 4 * self.nodeLifetimeSeconds
               chainId:
-                description: Name of the chain, signed into every transaction and vote.
+                description: Identifier of the chain, included in the signature of every transaction and vote. Immutable.
                 maxLength: 32
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
-                - message: a chain id has only a-z, 0-9 and '-', and no '-' at an end
+                - message: a chain id may contain only a-z, 0-9 and '-', and must not start or end with '-'
                   rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               deletionPolicy:
                 default: Retain
-                description: What happens to volumes and genesis when the Network is deleted. `Retain` keeps them, and a Network of the same name and chain goes on with the chain; with `Delete` the chain is lost.
+                description: What happens to the volumes and the genesis when the Network is deleted. `Retain` keeps them, so that a new Network with the same name and chain ID resumes the chain. `Delete` removes them, and the chain is lost.
                 enum:
                 - Retain
                 - Delete
                 type: string
               gateway:
-                description: 'A gateway behind that Service, in front of the nodes: identity, limits, deadlines. Left out, clients talk to the nodes themselves.'
+                description: A gateway between the client Service and the nodes that enforces authentication, rate limits and timeouts. If unset, clients connect directly to the nodes.
                 properties:
                   authentication:
-                    description: Whose tokens clients need. Left out, nobody is asked who he is, and what is limited is an address.
+                    description: Token authentication of clients. If unset, requests are not authenticated and are rate-limited by client IP.
                     properties:
                       audiences:
-                        description: Audiences, of which a token must name one (`aud`).
+                        description: Accepted audiences. A token must name one of them in its `aud` claim.
                         items:
                           maxLength: 256
                           minLength: 1
@@ -647,18 +647,18 @@ spec:
                         minItems: 1
                         type: array
                       issuer:
-                        description: The issuer, as tokens name it (`iss`).
+                        description: Issuer that a token must name in its `iss` claim.
                         maxLength: 512
                         minLength: 1
                         type: string
                       jwksUri:
-                        description: 'Where the issuer publishes its keys: `jwks_uri` of its discovery document. A new key counts a minute later at the latest: issuers publish it before they sign with it.'
+                        description: 'URL of the issuer''s public keys: the `jwks_uri` of its discovery document. The gateway accepts a new key within one minute; issuers publish a key before they sign with it.'
                         maxLength: 512
                         pattern: ^https?://[a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?(:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?(/[!-~]*)?$
                         type: string
                       publicExplorer:
                         default: false
-                        description: Whether browsers see the explorer without a token. What it shows is then for everybody; its requests are counted by address.
+                        description: Whether the explorer is available without a token. If true, the data that it shows is public, and its requests are rate-limited by client IP.
                         type: boolean
                     required:
                     - audiences
@@ -668,10 +668,10 @@ spec:
                   image:
                     default:
                       pullPolicy: IfNotPresent
-                    description: Image of Envoy, 1.38 or later. Left out, the one that this operator was tested with.
+                    description: Envoy image, version 1.38 or later. Defaults to the image that this operator was tested with.
                     properties:
                       digest:
-                        description: Digest, such as `sha256:…`; either this or `tag`.
+                        description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                         maxLength: 135
                         pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                         type: string
@@ -690,19 +690,19 @@ spec:
                         pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                         type: string
                       tag:
-                        description: Tag; either this or `digest`.
+                        description: Image tag. Mutually exclusive with `digest`.
                         maxLength: 128
                         minLength: 1
                         pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                         type: string
                     type: object
                     x-kubernetes-validations:
-                    - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                    - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                       rule: '!(has(self.tag) && has(self.digest))'
-                    - message: an image needs a version; set image.tag or image.digest besides image.repository
+                    - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                       rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
                   maxReplicas:
-                    description: 'How many there may be when they are busy: a `HorizontalPodAutoscaler` follows their processor time. Left out, as many as `replicas`.'
+                    description: Maximum number of replicas. A `HorizontalPodAutoscaler` scales the gateway by CPU usage. Defaults to `replicas`.
                     format: int32
                     maximum: 100.0
                     minimum: 1.0
@@ -714,7 +714,7 @@ spec:
                       redisImage:
                         pullPolicy: IfNotPresent
                       requestsPerMinute: 1000
-                    description: How much each client may ask for.
+                    description: Request limit per client.
                     properties:
                       image:
                         default:
@@ -722,7 +722,7 @@ spec:
                         description: Image of Envoy's rate-limit service.
                         properties:
                           digest:
-                            description: Digest, such as `sha256:…`; either this or `tag`.
+                            description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                             maxLength: 135
                             pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                             type: string
@@ -741,29 +741,29 @@ spec:
                             pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                             type: string
                           tag:
-                            description: Tag; either this or `digest`.
+                            description: Image tag. Mutually exclusive with `digest`.
                             maxLength: 128
                             minLength: 1
                             pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                             type: string
                         type: object
                         x-kubernetes-validations:
-                        - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                        - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                           rule: '!(has(self.tag) && has(self.digest))'
-                        - message: an image needs a version; set image.tag or image.digest besides image.repository
+                        - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                           rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
                       redisAddress:
-                        description: Host and port of a Redis that keeps the counters. Left out, the operator runs one.
+                        description: Host and port of the Redis server that stores the counters. If unset, the operator deploys one.
                         maxLength: 259
                         pattern: ^[a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$
                         type: string
                       redisImage:
                         default:
                           pullPolicy: IfNotPresent
-                        description: Image of the Redis that the operator runs.
+                        description: Image of the Redis server that the operator deploys.
                         properties:
                           digest:
-                            description: Digest, such as `sha256:…`; either this or `tag`.
+                            description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                             maxLength: 135
                             pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                             type: string
@@ -782,20 +782,20 @@ spec:
                             pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                             type: string
                           tag:
-                            description: Tag; either this or `digest`.
+                            description: Image tag. Mutually exclusive with `digest`.
                             maxLength: 128
                             minLength: 1
                             pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                             type: string
                         type: object
                         x-kubernetes-validations:
-                        - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                        - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                           rule: '!(has(self.tag) && has(self.digest))'
-                        - message: an image needs a version; set image.tag or image.digest besides image.repository
+                        - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                           rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
                       requestsPerMinute:
                         default: 1000
-                        description: Requests a minute of one user, or of one address where nobody is asked who he is.
+                        description: Maximum requests per minute for each user, or for each client IP if requests are not authenticated.
                         format: int32
                         maximum: 100000000.0
                         minimum: 1.0
@@ -803,13 +803,13 @@ spec:
                     type: object
                   replicas:
                     default: 2
-                    description: How many gateways there are, or the fewest if `maxReplicas` allows more.
+                    description: Number of gateway replicas, or the minimum number if `maxReplicas` is higher.
                     format: int32
                     maximum: 100.0
                     minimum: 1.0
                     type: integer
                   resources:
-                    description: Compute resources of each gateway. Left out, 250m of CPU and 256Mi.
+                    description: Compute resources of each gateway replica. Defaults to 250m of CPU and 256Mi of memory.
                     properties:
                       claims:
                         items:
@@ -839,13 +839,13 @@ spec:
                         type: object
                     type: object
                   tls:
-                    description: Certificate of the gateway. Left out, it speaks plain text.
+                    description: TLS certificate of the gateway. If unset, the gateway serves plaintext.
                     properties:
                       secret:
-                        description: A Secret of the type `kubernetes.io/tls` in the same namespace. A renewed one is taken up without a restart.
+                        description: A Secret of type `kubernetes.io/tls` in the same namespace. A renewed certificate is loaded without a restart.
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the Secret.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -858,38 +858,38 @@ spec:
                     type: object
                   trustedProxies:
                     default: 0
-                    description: Proxies between clients and the gateway that write `X-Forwarded-For`, such as a load balancer of layer 7. The client's address is the one that the outermost of them has seen.
+                    description: Number of trusted proxies between clients and the gateway that set `X-Forwarded-For`, such as a layer 7 load balancer. The client IP is the address that the outermost of these proxies saw.
                     format: int32
                     maximum: 16.0
                     minimum: 0.0
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: gateway.maxReplicas is less than gateway.replicas; raise it, or leave it out for a fixed number
+                - message: gateway.maxReplicas is less than gateway.replicas; raise it, or omit it for a fixed number of replicas
                   rule: '!has(self.maxReplicas) || self.maxReplicas >= self.replicas'
               genesis:
                 default:
                   spareValidators: 16
-                description: What the chain starts from, besides the validators.
+                description: Initial state of the chain, apart from the validators. Immutable.
                 properties:
                   accounts:
-                    description: Accounts with money at height 0.
+                    description: Accounts that are funded at height 0.
                     items:
-                      description: An account of height 0.
+                      description: An account that is funded at height 0.
                       properties:
                         address:
-                          description: Ed25519 public key of the owner, 64 lower-case hex digits.
+                          description: Ed25519 public key of the owner, as 64 lowercase hex digits.
                           maxLength: 64
                           type: string
                           x-kubernetes-validations:
-                          - message: an address is 64 hex digits in lower case, as `bizra-node keygen` prints it
+                          - message: an address must be 64 lowercase hex digits, as printed by `bizra-node keygen`
                             rule: self.matches('^[0-9a-f]{64}$')
                         balance:
                           description: 'Balance in base units: a decimal number of at most 18 digits, as a string.'
                           maxLength: 18
                           type: string
                           x-kubernetes-validations:
-                          - message: a balance is a whole number of base units in quotes, such as "1000"
+                          - message: a balance must be a whole number of base units in quotes, such as "1000"
                             rule: self.matches('^(0|[1-9][0-9]*)$')
                       required:
                       - address
@@ -901,11 +901,11 @@ spec:
                     - address
                     x-kubernetes-list-type: map
                   parameters:
-                    description: Parameters of the ledger at height 0. But for the length of an epoch, owners of more than two thirds of the power can change them on the chain.
+                    description: Ledger parameters at height 0. Owners with more than two thirds of the voting power can change them on the chain, except for the epoch length.
                     properties:
                       epochBlocks:
                         default: 4096
-                        description: Blocks from one change of the validator set to the next. An idle chain has a block each second.
+                        description: Length of an epoch in blocks. The validator set changes only between epochs. An idle chain produces one block per second.
                         format: int32
                         maximum: 1048576.0
                         minimum: 32.0
@@ -913,21 +913,21 @@ spec:
                         type: integer
                       slashPerMille:
                         default: 50
-                        description: Thousandths of its stake that a validator loses which signs two conflicting votes.
+                        description: Share of its stake, in thousandths, that a validator loses for signing two conflicting votes.
                         format: int32
                         maximum: 1000.0
                         minimum: 0.0
                         type: integer
                       stakePerPower:
                         default: 1000
-                        description: Base units of stake for one unit of voting power. Each genesis validator begins with the stake for one unit.
+                        description: Base units of stake per unit of voting power. Each genesis validator starts with the stake for one unit.
                         format: int64
                         maximum: 1000000000000000.0
                         minimum: 1.0
                         type: integer
                       unbondingEpochs:
                         default: 64
-                        description: Epochs from the release of a stake to its payment, and how long evidence counts.
+                        description: Number of epochs between the release of stake and its payout. Evidence is accepted for the same period.
                         format: int32
                         maximum: 1024.0
                         minimum: 1.0
@@ -935,7 +935,7 @@ spec:
                     type: object
                   spareValidators:
                     default: 16
-                    description: 'Accounts with the stake of one validator each, besides those of the genesis validators: for validators that `spec.validators` adds later. The operator keeps their keys, as it keeps those of the genesis validators'' owners.'
+                    description: Number of extra owner accounts, each funded with the stake for one validator, for validators that are added later through `spec.validators`. The operator manages their keys, as it does for the owners of the genesis validators.
                     format: int32
                     maximum: 96.0
                     minimum: 0.0
@@ -943,7 +943,7 @@ spec:
                 type: object
               hostSpread:
                 default: Required
-                description: 'Whether two validators of a network may share a host, and two of its full nodes. `Required`: never, and a pod without a free host stays `Pending`. `Preferred`: only if there is no other host; one that is lost may then stop the chain.'
+                description: Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is available; losing one host may then halt the chain.
                 enum:
                 - Required
                 - Preferred
@@ -951,10 +951,10 @@ spec:
               image:
                 default:
                   pullPolicy: IfNotPresent
-                description: Container image of the node. Left out, the image that the network's nodes were first made with, which was the operator's then.
+                description: Container image of the node. Defaults to the image that the network's nodes were first created with, which was the operator's default at that time.
                 properties:
                   digest:
-                    description: Digest, such as `sha256:…`; either this or `tag`.
+                    description: Image digest, such as `sha256:…`. Mutually exclusive with `tag`.
                     maxLength: 135
                     pattern: ^sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})$
                     type: string
@@ -973,16 +973,16 @@ spec:
                     pattern: ^[a-zA-Z0-9][-a-zA-Z0-9._/:]*$
                     type: string
                   tag:
-                    description: Tag; either this or `digest`.
+                    description: Image tag. Mutually exclusive with `digest`.
                     maxLength: 128
                     minLength: 1
                     pattern: ^[a-zA-Z0-9_][-a-zA-Z0-9._]*$
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: name the image by tag or by digest, not by both; remove image.tag to pin the digest
+                - message: specify the image by tag or by digest, not by both; remove image.tag to pin the digest
                   rule: '!(has(self.tag) && has(self.digest))'
-                - message: an image needs a version; set image.tag or image.digest besides image.repository
+                - message: an image needs a version; set image.tag or image.digest in addition to image.repository
                   rule: '!(has(self.repository) && !has(self.tag) && !has(self.digest))'
               imagePullSecrets:
                 description: Secrets with registry credentials, in the same namespace.
@@ -990,7 +990,7 @@ spec:
                   description: A Secret in the same namespace.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the Secret.
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -1001,17 +1001,17 @@ spec:
                 maxItems: 10
                 type: array
               log:
-                description: Filter of the node's log, such as `info` or `info,bizra_node::network=debug`. Left out, `info`.
+                description: Log filter of the node, such as `info` or `info,bizra_node::p2p=debug`. Defaults to `info`.
                 maxLength: 512
                 minLength: 1
                 type: string
               networkPolicy:
                 default:
                   mode: DefaultDeny
-                description: Who may reach the nodes over the pod network.
+                description: Restricts access to the nodes over the pod network.
                 properties:
                   clients:
-                    description: 'Who may use the client ports, gRPC and HTTP: peers as in a `NetworkPolicy`. Left out, whoever reaches the Service if that is a `NodePort` or `LoadBalancer`, and otherwise the pods of this namespace. An empty list is nobody.'
+                    description: '`NetworkPolicy` peers that may use the gRPC and HTTP client ports. If unset, a `NodePort` or `LoadBalancer` Service admits every source, and any other Service admits the pods of this namespace. An empty list admits no clients.'
                     items:
                       properties:
                         ipBlock:
@@ -1093,13 +1093,13 @@ spec:
                     type: array
                   mode:
                     default: DefaultDeny
-                    description: Whether there is a `NetworkPolicy` that lets through what is named here, and nothing else.
+                    description: Whether the operator creates a `NetworkPolicy` that allows only the traffic listed here.
                     enum:
                     - DefaultDeny
                     - Disabled
                     type: string
                   monitoring:
-                    description: 'Who may read the metrics: peers as in a `NetworkPolicy`. Left out, pods of any namespace that are labelled `app.kubernetes.io/name: prometheus`. An empty list is nobody; the kubelet''s probes always come through.'
+                    description: '`NetworkPolicy` peers that may read the metrics. Defaults to pods in any namespace with the label `app.kubernetes.io/name: prometheus`. An empty list admits no peers. Kubelet probes are always allowed.'
                     items:
                       properties:
                         ipBlock:
@@ -1184,7 +1184,7 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
-                description: Labels a host must have.
+                description: Labels that a host (Kubernetes node) must have to run the pod.
                 maxProperties: 32
                 type: object
               pod:
@@ -1195,7 +1195,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Annotations.
+                    description: Annotations to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -1205,7 +1205,7 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Labels.
+                    description: Labels to add to the pod.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
@@ -1219,25 +1219,25 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
               projections:
-                description: 'Read models: databases that are kept at the end of the chain. They read from full nodes, so that the network needs a `NodePool`.'
+                description: Projections, which keep external databases (read models) up to date with the chain. They read from full nodes, so the network needs a `NodePool`.
                 items:
-                  description: 'A projection: a program that keeps a store at the end of the chain. It reads from full nodes.'
+                  description: 'A projection: a process that reads from full nodes and keeps an external database up to date with the chain.'
                   properties:
                     keepGib:
                       default: 50
-                      description: PostgreSQL drops the oldest transactions when all take more than this, in GiB; 0 keeps them for ever. Kafka keeps seven days.
+                      description: Size limit of the transactions in PostgreSQL, in GiB. Above it, the oldest transactions are deleted; 0 disables the limit. Kafka retains events for seven days.
                       format: int32
                       maximum: 1000000.0
                       minimum: 0.0
                       type: integer
                     name:
-                      description: Its name, of which a network has each only once.
+                      description: Name of the projection, unique within the network.
                       maxLength: 24
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     resources:
-                      description: Compute resources. Left out, 100m of CPU and 256Mi.
+                      description: Compute resources. Defaults to 100m of CPU and 256Mi of memory.
                       properties:
                         claims:
                           items:
@@ -1267,10 +1267,10 @@ spec:
                           type: object
                       type: object
                     secret:
-                      description: 'A Secret in the same namespace that says where the store is and who writes there: under the key `url`, such as `postgres://user:password@host/database?sslmode=require`; for Kafka under the key `client.properties`, with the settings of a client. The certificate of its authority may be beside it, under `ca.crt`: for Kafka that is `ssl.ca.location=/etc/bizra/store/ca.crt`.'
+                      description: A Secret in the same namespace with the address and credentials of the database. The key `url` holds a URL such as `postgres://user:password@host/database?sslmode=require`. For Kafka, the key `client.properties` holds the client settings instead. The optional key `ca.crt` holds the CA certificate; for Kafka, refer to it with `ssl.ca.location=/etc/bizra/store/ca.crt`.
                       properties:
                         name:
-                          description: Its name.
+                          description: Name of the Secret.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -1279,7 +1279,7 @@ spec:
                       - name
                       type: object
                     sink:
-                      description: What kind of store it is.
+                      description: Type of the database.
                       enum:
                       - PostgreSQL
                       - Kafka
@@ -1299,13 +1299,13 @@ spec:
                 x-kubernetes-list-type: map
               reconciliation:
                 default: Active
-                description: Whether the operator works on this network. Paused, it changes nothing of it and of the nodes it controls, and goes on to report.
+                description: Whether the operator reconciles this network. If `Paused`, the operator makes no changes to the network or the nodes that it controls, but still updates their status.
                 enum:
                 - Active
                 - Paused
                 type: string
               resources:
-                description: Compute resources. Memory request and limit are always the same; left out, 1Gi and 250m of CPU.
+                description: Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
                 properties:
                   claims:
                     items:
@@ -1335,12 +1335,12 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: the memory request and limit of a node must be equal, so that it is not evicted when its host runs short; set only one of them
+                - message: the memory request and limit of a node must be equal, so that it is not evicted under memory pressure; set only one of them
                   rule: '!has(self.requests) || !has(self.limits) || !(''memory'' in self.requests) || !(''memory'' in self.limits) || quantity(string(self.requests[''memory''])).compareTo(quantity(string(self.limits[''memory'']))) == 0'
                 - message: resource claims are not supported; remove resources.claims
                   rule: '!has(self.claims) || size(self.claims) == 0'
               restarts:
-                description: '`ConfigMap`s with the documents by which owners have restarted the chain, under `restart.json`, the oldest first. New pods apply them before their node starts: without them a node with an empty volume does not find the chain.'
+                description: Names of `ConfigMap` objects, oldest first, that hold the documents with which the owners restarted the chain, under the key `restart.json`. A new pod applies them before its node starts. Without them, a node with an empty volume cannot join the chain.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -1349,10 +1349,10 @@ spec:
                 maxItems: 16
                 type: array
               retention:
-                description: How much of the past is kept. Left out, everything, so that the volume grows with the chain.
+                description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: 'Blocks below the latest one that can still be asked for; three epochs are kept in any case. Balances and everything else that counts now stay. Somebody in the network should keep everything: a `NodePool` without `retention`.'
+                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -1367,7 +1367,7 @@ spec:
                 description: The Service for clients, `<network>-api`.
                 properties:
                   allowedOrigins:
-                    description: 'Web pages that browsers let use the REST interface: origins such as `https://wallet.example`, or `*` for all. Nodes restart, one after the other, when it changes; those of versions that do not know it refuse to start.'
+                    description: Origins from which browsers may call the REST API (CORS), such as `https://wallet.example`, or `*` for all. A change restarts the nodes one at a time. Node versions that do not support this setting fail to start.
                     items:
                       maxLength: 262
                       pattern: ^(\*|https?://[!-.0-~]+)$
@@ -1383,31 +1383,31 @@ spec:
                     type: object
                   backends:
                     default: AllNodes
-                    description: 'Which nodes stand behind the Service: all that are ready, or those of `NodePools` alone. Full nodes hand transactions to validators, from the operator''s own version on.'
+                    description: 'Nodes behind the Service: all ready nodes (`AllNodes`), or only those of `NodePool` objects (`FullNodes`). Full nodes forward transactions to validators if they run at least the operator''s version.'
                     enum:
                     - AllNodes
                     - FullNodes
                     type: string
                   externalTrafficPolicy:
-                    description: Where traffic from outside may go.
+                    description: How external traffic is routed.
                     enum:
                     - Cluster
                     - Local
                     type: string
                   ipFamilyPolicy:
-                    description: Of which families a Service has addresses.
+                    description: IP families of a Service.
                     enum:
                     - SingleStack
                     - PreferDualStack
                     - RequireDualStack
                     type: string
                   loadBalancerClass:
-                    description: Which load balancers serve a Service of type `LoadBalancer`. Left out, the cluster's own. It cannot change while the Service is there.
+                    description: Load balancer implementation for a Service of type `LoadBalancer`. Defaults to the cluster's default implementation. It cannot change while the Service exists.
                     maxLength: 316
                     minLength: 1
                     type: string
                   loadBalancerSourceRanges:
-                    description: Addresses that a load balancer lets in, as ranges such as `203.0.113.0/24`. Left out, all.
+                    description: Client CIDR ranges that the load balancer admits, such as `203.0.113.0/24`. If unset, all addresses are admitted.
                     items:
                       maxLength: 49
                       type: string
@@ -1415,7 +1415,7 @@ spec:
                     type: array
                   type:
                     default: ClusterIP
-                    description: How the Service is published.
+                    description: Type of the Service.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -1425,41 +1425,41 @@ spec:
               storage:
                 default:
                   size: 10Gi
-                description: 'The node''s volume: keys, signing record and database.'
+                description: The node's volume, which holds its keys, signing record and database.
                 properties:
                   accessMode:
-                    description: How pods may use a volume.
+                    description: Access mode of a volume.
                     enum:
                     - ReadWriteOncePod
                     - ReadWriteOnce
                     type: string
                   autoGrow:
-                    description: Grow the volume by itself when it fills up, also when it is full already. Needs a storage class that allows expansion.
+                    description: Expands the volume automatically as it fills up, even if it is already full. Requires a storage class that allows expansion.
                     properties:
                       coolDownSeconds:
                         default: 21600
-                        description: Seconds from one growth to the next. Many providers refuse a second one within six hours.
+                        description: Minimum time between two expansions, in seconds. Many providers reject a second expansion within six hours.
                         format: int32
                         maximum: 604800.0
                         minimum: 10.0
                         type: integer
                       limit:
-                        description: It is never grown beyond this.
+                        description: Maximum size of the volume.
                         maxLength: 20
                         type: string
                         x-kubernetes-validations:
-                        - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                        - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                           rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                       stepPercent:
                         default: 20
-                        description: By how many percent of its size it is grown.
+                        description: Size of each expansion, in percent of the current size.
                         format: int32
                         maximum: 100.0
                         minimum: 1.0
                         type: integer
                       thresholdPercent:
                         default: 80
-                        description: Percent in use at which the volume is grown.
+                        description: Usage, in percent, at which the volume is expanded.
                         format: int32
                         maximum: 95.0
                         minimum: 10.0
@@ -1468,25 +1468,25 @@ spec:
                     - limit
                     type: object
                   className:
-                    description: Storage class of new volumes; those that are there keep theirs. Left out, the cluster's default class.
+                    description: Storage class of new volumes. Existing volumes keep their class. Defaults to the cluster's default class.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   size:
                     default: 10Gi
-                    description: 'Size of the volume. It can grow if the storage class allows expansion, and never shrinks: a smaller size takes back a growth that has not been done, and is otherwise one of new volumes.'
+                    description: Size of the volume. A volume can grow if its storage class allows expansion, but it never shrinks. A smaller size cancels a pending expansion, and otherwise applies only to new volumes.
                     maxLength: 20
                     type: string
                     x-kubernetes-validations:
-                    - message: write a size as a whole number with its unit, such as 10Gi or 500Mi
+                    - message: a size must be a whole number with a unit, such as 10Gi or 500Mi
                       rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                 type: object
                 x-kubernetes-validations:
-                - message: a volume cannot grow to less than its size; set storage.autoGrow.limit to storage.size or more
+                - message: the growth limit is less than the volume size; set storage.autoGrow.limit to storage.size or more
                   rule: '!has(self.autoGrow) || !isQuantity(self.autoGrow.limit) || !isQuantity(self.size) || quantity(self.autoGrow.limit).compareTo(quantity(self.size)) >= 0'
               tolerations:
-                description: Taints the pod tolerates, besides not-ready and unreachable.
+                description: Taints that the pod tolerates, in addition to not-ready and unreachable.
                 items:
                   properties:
                     effect:
@@ -1508,27 +1508,27 @@ spec:
                 maxItems: 32
                 type: array
               tracesEndpoint:
-                description: OTLP address (gRPC) of a collector of traces, with its port, such as `http://collector.tracing:4317`. The network's nodes send it the spans of blocks, and of transactions whose clients record a trace. Left out, there are none.
+                description: OTLP/gRPC address of a trace collector, including the port, such as `http://collector.tracing:4317`. The nodes export spans for blocks, and for transactions whose clients record a trace. If unset, no spans are exported.
                 maxLength: 512
                 minLength: 1
                 pattern: ^https?://([^/ :]+|\[[0-9a-fA-F:.]+\]):[0-9]{1,5}$
                 type: string
               updateDeadlineSeconds:
                 default: 300
-                description: How long a restarted node has to be in sync again before a rolling change is stopped. A revision that never was in sync anywhere is then rolled back on that node.
+                description: Time in seconds within which a restarted node must be in sync again, or the rolling update stops. If the revision has never been in sync on any node, that node is then rolled back.
                 format: int32
                 maximum: 86400.0
                 minimum: 10.0
                 type: integer
               validators:
                 default: 4
-                description: Number of validators, each with the same power to begin with; 3f + 1 validators survive f faults. Once there is a chain, more join it and fewer leave it by transactions of their owners, one after the other, the highest ordinal first to go. `Validator`s that people make are not counted.
+                description: Number of validators, all with the same initial voting power. A network of 3f + 1 validators tolerates f faults. After genesis, validators join and leave one at a time through transactions from their owners, and the highest ordinal leaves first. `Validator` objects that users create are not counted.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: a network needs at least four validators, because four are the least that survive one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to have no pods for a while
+                - message: a network needs at least four validators to tolerate one fault; set spec.validators to 4 or more, or spec.activity to Hibernated to stop all pods temporarily
                   rule: self >= 4
-                - message: a network has at most 31 validators of its own; set spec.validators to 31 or less
+                - message: a Network manages at most 31 validators; set spec.validators to 31 or less
                   rule: self <= 31
             required:
             - chainId
@@ -1536,15 +1536,15 @@ spec:
             x-kubernetes-validations:
             - message: the chain id of a network cannot change; create a new Network for a new chain, or set spec.chainId back
               rule: self.chainId == oldSelf.chainId
-            - message: the genesis cannot change once the network exists; set spec.genesis back, and move money by transactions
+            - message: the genesis cannot change after the network is created; set spec.genesis back, and move funds with transactions
               rule: self.genesis == oldSelf.genesis
           status:
             default:
               observedGeneration: -1
-            description: What a validator network is.
+            description: Observed state of a validator network.
             properties:
               conditions:
-                description: 'Conditions, by type. True is as it should be, but for those that tell of something out of the ordinary: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1579,14 +1579,14 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endpoints:
-                description: Where clients reach the network.
+                description: URLs at which clients reach the network.
                 properties:
                   grpc:
-                    description: Of gRPC.
+                    description: URL of the gRPC API.
                     maxLength: 300
                     type: string
                   http:
-                    description: Of REST, and of the explorer.
+                    description: URL of the REST API and the explorer.
                     maxLength: 300
                     type: string
                 required:
@@ -1594,22 +1594,22 @@ spec:
                 - http
                 type: object
               failedRevision:
-                description: The revision whose roll-out was stopped, and why.
+                description: The revision whose rollout was stopped, and the cause.
                 properties:
                   message:
-                    description: What that node was last seen to be.
+                    description: Last observed state of that node.
                     maxLength: 512
                     type: string
                   node:
-                    description: The node that did not come back with it.
+                    description: The node that did not return to sync with this revision.
                     maxLength: 63
                     type: string
                   revision:
-                    description: The revision.
+                    description: The revision that failed.
                     maxLength: 64
                     type: string
                   rolledBackTo:
-                    description: The revision the node was rolled back to; none if the failed one had been in sync elsewhere.
+                    description: Revision that the node was rolled back to. Unset if the failed revision had been in sync on another node.
                     maxLength: 64
                     type: string
                 required:
@@ -1618,39 +1618,39 @@ spec:
                 - revision
                 type: object
               genesisHash:
-                description: SHA-256 of the genesis file, lower-case hex.
+                description: SHA-256 hash of the genesis file, in lowercase hex.
                 maxLength: 64
                 type: string
               goodRevision:
-                description: The latest revision that was in sync on a validator.
+                description: The latest revision with which a validator was in sync.
                 maxLength: 64
                 type: string
               height:
-                description: Highest finalised height any node reports.
+                description: Highest finalized height that any node reports.
                 format: int64
                 type: integer
               jailings:
-                description: Validators that the chain has jailed. One stays until it is acknowledged and no node has its key any more.
+                description: Validators that the chain has jailed. An entry remains until it is acknowledged and no node uses its key.
                 items:
                   description: A validator that signed two conflicting votes.
                   properties:
                     fenceWithheld:
-                      description: True if its node is not fenced, because too much of the power would sign nothing then. `spec.signing` of the `BizraNode` fences it.
+                      description: True if the operator has not fenced the node, because too much voting power would stop signing. To fence it anyway, set `spec.signing` on the `BizraNode`.
                       type: boolean
                     height:
-                      description: The block that jailed it.
+                      description: Height of the block that jailed the validator.
                       format: int64
                       type: integer
                     id:
-                      description: 'What `spec.acknowledgedJailings` calls it: the key and the height, which nobody knows before.'
+                      description: ID to list in `spec.acknowledgedJailings`. It consists of the key and the height, so it cannot be known in advance.
                       maxLength: 84
                       type: string
                     node:
-                      description: Name of the `BizraNode` it was of when it was found.
+                      description: Name of the validator's `BizraNode` when the jailing was detected.
                       maxLength: 63
                       type: string
                     publicKey:
-                      description: The consensus key, lower-case hex. It never votes again.
+                      description: The jailed consensus key, in lowercase hex. It can never vote again.
                       maxLength: 64
                       type: string
                     validator:
@@ -1667,21 +1667,21 @@ spec:
                 maxItems: 64
                 type: array
               lag:
-                description: Blocks by which the slowest reporting validator is behind.
+                description: Number of blocks by which the slowest reporting validator is behind.
                 format: int64
                 type: integer
               observedGeneration:
                 default: -1
-                description: Generation of the spec this status is about.
+                description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
               offenders:
-                description: Nodes that are not as they should be, at most ten.
+                description: Nodes that are not ready, at most ten.
                 items:
-                  description: A node that is not as it should be.
+                  description: A node that is not ready.
                   properties:
                     message:
-                      description: Message of its `Ready` condition, shortened.
+                      description: Message of its `Ready` condition, truncated.
                       maxLength: 256
                       type: string
                     name:
@@ -1700,18 +1700,18 @@ spec:
                 maxItems: 10
                 type: array
               operator:
-                description: Namespace of the operator that looks after the network. Others leave it alone.
+                description: Namespace of the operator that manages this network. Other operators ignore the network.
                 maxLength: 63
                 type: string
               permit:
-                description: The one node that may be down for a planned change.
+                description: Permit for the single node that may be down for a planned change.
                 properties:
                   deadlineAt:
-                    description: The node has to be in sync again until then.
+                    description: Time by which the node must be in sync again.
                     format: date-time
                     type: string
                   expiresAt:
-                    description: The pod may be evicted until then.
+                    description: Time until which the pod may be evicted.
                     format: date-time
                     type: string
                   node:
@@ -1719,12 +1719,12 @@ spec:
                     maxLength: 63
                     type: string
                   podUid:
-                    description: Uid of the pod that may be evicted; empty if the node had none.
+                    description: UID of the pod that may be evicted; empty if the node had no pod.
                     maxLength: 64
                     type: string
                   purpose:
                     default: Change
-                    description: What the node is taken down for.
+                    description: Why the node is taken down.
                     enum:
                     - Change
                     - Restart
@@ -1732,7 +1732,7 @@ spec:
                     - NewKeys
                     type: string
                   revision:
-                    description: Revision of the template the node is to have.
+                    description: Target revision of the node template.
                     maxLength: 64
                     type: string
                 required:
@@ -1751,7 +1751,7 @@ spec:
                 properties:
                   neededPower:
                     default: ''
-                    description: The least power that finalises a block.
+                    description: Minimum power required to finalize a block.
                     maxLength: 20
                     type: string
                   readyPower:
@@ -1766,22 +1766,22 @@ spec:
                     type: string
                 type: object
               revision:
-                description: Revision of the nodes' template that the spec asks for.
+                description: Desired revision of the node template.
                 maxLength: 64
                 type: string
               validatorSet:
-                description: The latest validator set that was proven from the genesis. Whoever looks after the network next goes on from there.
+                description: The latest validator set that the operator has verified, starting from the genesis. The next operator to manage the network resumes verification from it.
                 properties:
                   block:
-                    description: Hash of the block that the epoch begins on, lower-case hex.
+                    description: Hash of the block that the epoch builds on, in lowercase hex.
                     maxLength: 64
                     type: string
                   epoch:
-                    description: The epoch it validates.
+                    description: Epoch in which the set is active.
                     format: int64
                     type: integer
                   hash:
-                    description: The hash that the epoch before has signed, lower-case hex.
+                    description: Hash of the set, as signed in the previous epoch, in lowercase hex.
                     maxLength: 64
                     type: string
                 required:
@@ -1793,26 +1793,26 @@ spec:
                   desired: 0
                   ready: 0
                   voting: 0
-                description: How many validators are wanted, exist, and work.
+                description: Numbers of desired, ready and voting validators.
                 properties:
                   desired:
                     default: 0
-                    description: Wanted by the spec.
+                    description: Number of validators that the spec requests.
                     format: int32
                     type: integer
                   ready:
                     default: 0
-                    description: In sync and able to vote, by their own word.
+                    description: Number of validators that report being in sync and able to vote.
                     format: int32
                     type: integer
                   voting:
                     default: 0
-                    description: Whose signature is in a recent certificate.
+                    description: Number of validators whose signature is in a recent certificate.
                     format: int32
                     type: integer
                 type: object
               version:
-                description: Version of the running nodes; several, if they differ, separated by commas.
+                description: Version of the running nodes, or a comma-separated list if their versions differ.
                 maxLength: 256
                 type: string
             type: object
@@ -1823,9 +1823,9 @@ spec:
         x-kubernetes-validations:
         - message: a Network's name becomes part of host names and may have at most 40 characters; choose a shorter one
           rule: size(self.metadata.name) <= 40
-        - message: 'a Network''s name becomes a host name: it starts with a letter and has only a-z, 0-9 and ''-''; choose another one'
+        - message: a Network's name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: a jailing is acknowledged after it has happened; add only what status.jailings shows as id
+        - message: a jailing cannot be acknowledged in advance; add only IDs that are listed in status.jailings
           rule: '!has(self.spec.acknowledgedJailings) || self.spec.acknowledgedJailings.all(id, (has(oldSelf.spec.acknowledgedJailings) && id in oldSelf.spec.acknowledgedJailings) || (has(self.status) && has(self.status.jailings) && self.status.jailings.exists(jailing, jailing.id == id)))'
     served: true
     storage: true

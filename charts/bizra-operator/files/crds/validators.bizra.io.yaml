@@ -64,37 +64,37 @@ spec:
         description: 'A validator of a network: an owner account and its stake, tied to a node.'
         properties:
           spec:
-            description: What a validator of the chain is meant to be.
+            description: Desired state of a validator.
             properties:
               deletionPolicy:
                 default: Release
-                description: What happens on the chain when this object is deleted.
+                description: What happens on the chain when this object is deleted. `Release` removes the validator and returns its stake to the owner. `Abandon` leaves the chain unchanged.
                 enum:
                 - Release
                 - Abandon
                 type: string
               fee:
                 default: '0'
-                description: What the operator pays for each of the owner's transactions, in base units.
+                description: Fee for each transaction that the operator submits for the owner, in base units.
                 maxLength: 18
                 minLength: 1
                 pattern: ^(0|[1-9][0-9]*)$
                 type: string
               hostGraceSeconds:
                 default: 300
-                description: For how long the host of the validator's node must have been out of reach, by Kubernetes and by the node's silence, until another node takes its place, with another name and a new key. The node on the host ends when the host is back and the new key votes; its volume stays.
+                description: Time in seconds for which the host (Kubernetes node) of the validator's node must be unreachable, according to Kubernetes and with no response from the node, before a node with a new name and key replaces it. The old node terminates once its host has returned and the new key votes; its volume is kept.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: a host may be out of reach for moments; set spec.hostGraceSeconds to 10 or more
+                - message: a shorter grace period would treat brief outages as a lost host; set spec.hostGraceSeconds to 10 or more
                   rule: self >= 10
-                - message: set spec.hostGraceSeconds to 604800, a week, or less
+                - message: set spec.hostGraceSeconds to 604800 (one week) or less
                   rule: self <= 604800
               networkRef:
-                description: The Network it validates for, in the same namespace.
+                description: The Network that this validator belongs to, in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the Network.
                     maxLength: 40
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -106,10 +106,10 @@ spec:
                 - message: a validator cannot move to another network, because its stake is on one chain; set spec.networkRef.name back, or create a new Validator
                   rule: self.name == oldSelf.name
               nodeRef:
-                description: 'The `BizraNode` whose key votes. Another one is a move: the validator leaves the set with the one and joins it with the other.'
+                description: The `BizraNode` whose key votes. Changing it moves the validator, which leaves the validator set with the old node and rejoins with the new one.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the `BizraNode`.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -118,11 +118,11 @@ spec:
                 - name
                 type: object
               owner:
-                description: 'The account that owns the validator. Left out, it is one whose key the operator makes and keeps: see `status.address`, which needs the money for the stake.'
+                description: The account that owns the validator. If unset, the operator generates and manages the owner's key. Fund that account, shown in `status.address`, with the stake.
                 properties:
                   secretKey:
                     default: owner.key
-                    description: 'Key in the Secret: 64 lower-case hex digits, as `bizra-node keygen` writes them.'
+                    description: 'Entry of the Secret that holds the private key: 64 lowercase hex digits, as written by `bizra-node keygen`.'
                     maxLength: 253
                     minLength: 1
                     pattern: ^[-._a-zA-Z0-9]+$
@@ -137,7 +137,7 @@ spec:
                 - secretName
                 type: object
               stake:
-                description: 'Stake in base units: a decimal number of at most 18 digits, as a string. More is reserved from the owner''s balance at once; less unbonds with the network''s delay.'
+                description: Stake in base units, as a decimal string of at most 18 digits. An increase is reserved from the owner's balance immediately. A decrease is paid out after the network's unbonding period.
                 maxLength: 18
                 minLength: 1
                 pattern: ^[1-9][0-9]*$
@@ -150,18 +150,18 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What a validator is.
+            description: Observed state of a validator.
             properties:
               address:
-                description: 'The owner''s account: its Ed25519 public key, lower-case hex.'
+                description: 'Address of the owner''s account: its Ed25519 public key, in lowercase hex.'
                 maxLength: 64
                 type: string
               balance:
-                description: Balance of the owner's account in base units, a decimal number.
+                description: Balance of the owner's account in base units, as a decimal string.
                 maxLength: 20
                 type: string
               conditions:
-                description: 'Conditions, by type. True is as it should be, but for those that tell of something out of the ordinary: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
+                description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -196,24 +196,24 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               effectiveEpoch:
-                description: 'The epoch of that set: the running one, or the next.'
+                description: 'Epoch of that validator set: the current or the next epoch.'
                 format: int64
                 type: integer
               history:
-                description: The last transactions, oldest first.
+                description: The most recent transactions, oldest first.
                 items:
-                  description: What became of a transaction.
+                  description: The outcome of a transaction.
                   properties:
                     failure:
-                      description: Why it had no effect; none if it had.
+                      description: Why the transaction had no effect. Unset if it succeeded.
                       maxLength: 64
                       type: string
                     height:
-                      description: The block that holds it; none if it expired.
+                      description: Height of the block that includes the transaction. Unset if the transaction expired.
                       format: int64
                       type: integer
                     step:
-                      description: What it was to do.
+                      description: The step that the transaction was meant to perform.
                       enum:
                       - ReserveStake
                       - RegisterValidator
@@ -225,11 +225,11 @@ spec:
                       - CollectStake
                       type: string
                     time:
-                      description: When the operator learnt of it.
+                      description: Time at which the operator observed the outcome.
                       format: date-time
                       type: string
                     transactionId:
-                      description: Its id, lower-case hex.
+                      description: Transaction ID, in lowercase hex.
                       maxLength: 64
                       type: string
                   required:
@@ -240,31 +240,31 @@ spec:
                 maxItems: 64
                 type: array
               jailedAt:
-                description: The block that jailed it, for two conflicting votes.
+                description: Height of the block that jailed the validator for signing two conflicting votes.
                 format: int64
                 type: integer
               node:
-                description: The `BizraNode` that validates. It is another one than `spec.nodeRef` names after that one's host was lost.
+                description: The `BizraNode` that validates. It differs from `spec.nodeRef` after that node's host was lost.
                 maxLength: 63
                 type: string
               observedGeneration:
                 default: -1
-                description: Generation of the spec this status is about.
+                description: Generation of the spec that this status describes.
                 format: int64
                 type: integer
               power:
-                description: Voting power in the set computed last, a decimal number.
+                description: Voting power in the most recently computed validator set, as a decimal string.
                 maxLength: 20
                 type: string
               publicKey:
-                description: The registered consensus key, lower-case hex.
+                description: The registered consensus key, in lowercase hex.
                 maxLength: 64
                 type: string
               refusal:
-                description: 'What ended the saga of this generation: a step that the chain refused. What came before is undone.'
+                description: The step that the chain rejected, which ended the saga for this generation. Earlier steps are rolled back.
                 properties:
                   generation:
-                    description: Generation of the spec it was for; another one is tried anew.
+                    description: Generation of the spec that the step was for. The operator retries when the generation changes.
                     format: int64
                     type: integer
                   reason:
@@ -272,7 +272,7 @@ spec:
                     maxLength: 64
                     type: string
                   step:
-                    description: The step.
+                    description: The rejected step.
                     enum:
                     - ReserveStake
                     - RegisterValidator
@@ -289,15 +289,15 @@ spec:
                 - step
                 type: object
               replacement:
-                description: 'The `BizraNode` that is to take its place: it does once its key is the only one of the validator''s in the set.'
+                description: The `BizraNode` that will replace it. The replacement is complete once its key is the validator's only key in the set.
                 maxLength: 63
                 type: string
               stake:
-                description: Reserved stake in base units, a decimal number.
+                description: Reserved stake in base units, as a decimal string.
                 maxLength: 20
                 type: string
               step:
-                description: 'A step of the saga: one transaction of the owner''s account.'
+                description: 'A step of the saga: one transaction from the owner''s account.'
                 enum:
                 - ReserveStake
                 - RegisterValidator
@@ -309,30 +309,30 @@ spec:
                 - CollectStake
                 type: string
               transaction:
-                description: The transaction under way, signed. Written before it is submitted, so that whoever goes on submits the same one.
+                description: The pending signed transaction. It is stored before submission, so that a restarted operator resubmits the same transaction.
                 properties:
                   bytes:
-                    description: Its bytes, lower-case hex.
+                    description: The encoded transaction, in lowercase hex.
                     maxLength: 2048
                     type: string
                   expiryHeight:
-                    description: The last block that may hold it.
+                    description: Height of the last block that may include the transaction.
                     format: int64
                     type: integer
                   generation:
-                    description: Generation of the spec it serves.
+                    description: Generation of the spec that the transaction was created for.
                     format: int64
                     type: integer
                   id:
-                    description: Its id, lower-case hex.
+                    description: Transaction ID, in lowercase hex.
                     maxLength: 64
                     type: string
                   nonce:
-                    description: The owner's nonce in it.
+                    description: Nonce of the owner's account in the transaction.
                     format: int64
                     type: integer
                   step:
-                    description: What it does.
+                    description: The step that the transaction performs.
                     enum:
                     - ReserveStake
                     - RegisterValidator
@@ -352,20 +352,20 @@ spec:
                 - step
                 type: object
               turnsMissed:
-                description: Turns to lead since the last cut-off that came to nothing.
+                description: Number of the validator's turns as leader that produced no block since the last cut-off.
                 format: int64
                 type: integer
               unbonding:
-                description: Parts of the stake that unbond.
+                description: Amounts of stake that are unbonding.
                 items:
-                  description: A part of a stake that unbonds.
+                  description: An amount of stake that is unbonding.
                   properties:
                     amount:
-                      description: Base units, a decimal number.
+                      description: Amount in base units, as a decimal string.
                       maxLength: 20
                       type: string
                     epoch:
-                      description: Epoch from which it can be collected.
+                      description: First epoch in which the amount can be collected.
                       format: int64
                       type: integer
                   required:
@@ -382,7 +382,7 @@ spec:
         x-kubernetes-validations:
         - message: a Validator's name becomes part of host names and may have at most 63 characters; choose a shorter one
           rule: size(self.metadata.name) <= 63
-        - message: 'a Validator''s name becomes a host name: it starts with a letter and has only a-z, 0-9 and ''-''; choose another one'
+        - message: a Validator's name is used as a host name; choose one that starts with a letter and contains only a-z, 0-9 and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true
