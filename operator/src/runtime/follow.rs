@@ -65,9 +65,14 @@ pub async fn follow<K: Cached>(
     }
 }
 
-/// True if the server does not support `sendInitialEvents` or has disabled it.
+/// True if the server does not support `sendInitialEvents`, has disabled it, or cannot serve it.
 fn cannot_stream(error: &watcher::Error) -> bool {
-    matches!(error, watcher::Error::WatchStartFailed(kube::Error::Api(status)) if matches!(status.code, 400 | 422))
+    match error {
+        watcher::Error::WatchStartFailed(kube::Error::Api(status)) => matches!(status.code, 400 | 422),
+        // A server whose etcd is older than 3.4.31 or 3.5.13 accepts the watch and then sends an internal error.
+        watcher::Error::WatchError(status) => status.code == 500,
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -122,6 +127,43 @@ mod tests {
             let response = Response::new(Body::from(LIST.as_bytes().to_vec()));
             futures::future::ready(Ok(response)).boxed()
         }
+    }
+
+    /// Responds as Kubernetes 1.34 does if its etcd cannot report watch progress.
+    struct OldEtcd;
+
+    impl Service<Request<Body>> for OldEtcd {
+        type Response = Response<Body>;
+        type Error = Infallible;
+        type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, request: Request<Body>) -> Self::Future {
+            let query = request.uri().query().unwrap_or_default();
+            let body = if query.contains("sendInitialEvents") {
+                r#"{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"a watch stream was requested by the client but the required storage feature RequestWatchProgress is disabled","reason":"InternalError","code":500}}"#
+            } else if query.contains("watch=true") {
+                return futures::future::pending().boxed();
+            } else {
+                r#"{"metadata":{"resourceVersion":"3"},"items":[{"metadata":{"name":"listed","namespace":"n","resourceVersion":"2"}}]}"#
+            };
+            futures::future::ready(Ok(Response::new(Body::from(format!("{body}\n").into_bytes())))).boxed()
+        }
+    }
+
+    #[tokio::test]
+    async fn lists_are_paginated_if_the_server_fails_a_streaming_list() {
+        let cache = Cache::<ConfigMap>::default();
+        let listed = tokio::sync::Notify::new();
+        tokio::select! {
+            () = follow(Client::new(OldEtcd, "n"), None, &cache, |_| {}, || listed.notify_one()) => {}
+            () = listed.notified() => {}
+            () = tokio::time::sleep(std::time::Duration::from_mins(1)) => {}
+        }
+        assert!(matches!(cache.lookup(&("n".to_owned(), "listed".to_owned())), Lookup::Known(_)));
     }
 
     #[tokio::test]
