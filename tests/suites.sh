@@ -12,7 +12,7 @@ build_tools() {
 build_rust() {
     run build-binaries cargo build --release --locked --workspace --bin bizra-image --bin bizra-node --bin bizra-operator \
         --bin bizra-projection --bin kubectl-bizra --bin bizra-sim --bin bizra-faults &&
-        run build-tests $cargo_test --lib --bins --tests --no-run
+        run build-tests $cargo_test --tests --no-run
 }
 
 # The steps that both suites have. The arguments go to the Rust test programs.

@@ -13,17 +13,9 @@ fn start() -> Devnet {
     let mut devnet = Devnet::make(4, &["--accounts", "70000", "--epoch-blocks", "32"]);
     for node in 0..4 {
         let file = devnet.configuration_file(node);
-        let mut text = fs::read_to_string(&file).unwrap();
-        for (default, wanted) in [
-            ("archive = true", "archive = false"),
-            ("blocks = 100000", "blocks = 256"),
-            ("snapshot_behind_blocks = 8192", "snapshot_behind_blocks = 64"),
-            ("serve_bytes_per_second = 16777216", "serve_bytes_per_second = 262144"),
-        ] {
-            assert!(text.contains(default), "{text}");
-            text = text.replace(default, wanted);
-        }
-        fs::write(file, text).unwrap();
+        let sections = "[retention]\narchive = false\nblocks = 256\n\
+                        [sync]\nsnapshot_behind_blocks = 64\nserve_bytes_per_second = 262144\n";
+        fs::write(&file, fs::read_to_string(&file).unwrap() + sections).unwrap();
         devnet.run(node);
     }
     devnet

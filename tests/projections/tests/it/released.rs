@@ -37,6 +37,7 @@ async fn a_released_projection_keeps_its_rows_and_follows_its_chain() {
     let mut projection = Command::new(beside_node("bizra-projection"));
     projection.args(["postgres", "--database", &postgres.url(), "--node", &format!("http://127.0.0.1:{}", port + 1)]);
     projection.args(["--monitoring", &format!("127.0.0.1:{}", free_port())]);
+    projection.arg("--ca").arg(postgres.ca());
     projection.arg("--genesis").arg(folder.path().join("genesis.json"));
     let _projection = Process::start(&projection, &folder.path().join("projection.log"));
 

@@ -26,7 +26,7 @@ func TestFilesOfANode(t *testing.T) {
 	}{
 		"containerd": {node.Containerd, []string{
 			`root = "/state/nodes/node2/containerd"`, `restrict_oom_score_adj = true`, `sandbox_image = "localhost/pause:latest"`,
-			`bin_dirs = ["/bin-folder"]`, `BinaryName = "/usr/sbin/runc"`,
+			`bin_dir = "/bin-folder"`, `BinaryName = "/usr/sbin/runc"`,
 		}},
 		"kubelet": {node.Kubelet, []string{
 			`address: "10.89.0.12"`, `cgroupRoot: "/bizra/node2"`, `clusterDNS: ["10.89.0.1"]`, `cpu: "1000m", memory: "2048Mi"`,
