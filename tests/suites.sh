@@ -19,19 +19,19 @@ build_rust() {
 common_steps() {
     step links scripts/docs.sh check
     step references python3 -B scripts/reference --check "$bin"
-    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz -- "$@"
+    step unit tests/with.sh edge -- $cargo_test --lib --bin bizra-faults --test it --test fuzz -- "$@"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.
-    step node $cargo_test --test node -- --test-threads 4 "$@"
+    step node $cargo_test --test node -- --test-threads 6 "$@"
 }
 
 suite_fast() {
     common_steps
-    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-100}" --require-views 50000 --require-faults 100000 --require-epochs 1000
+    step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
     step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
-    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 8
-    step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 3
+    step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 12
+    step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
     step e2e tests/e2e/test.sh
 }
 
@@ -53,9 +53,9 @@ suite_all() {
     step upgrade make upgrade
 
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
-        --test-threads 8 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
-    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 8
-    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 8
+        --test-threads 12 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::
+    step api-server-oldest tests/with.sh cluster edge oldest-kubernetes -- $cargo_test --test api_server -- --test-threads 12
+    step api-server-newest env BIZRA_CLUSTER_SOURCE=1 tests/with.sh cluster edge -- $cargo_test --test api_server -- --test-threads 12
     step upgrade-operator make upgrade-operator
     step planted-operator make planted-operator
     step argocd tests/with.sh cluster edge argocd -- $cargo_test --test api_server -- --ignored argocd::

@@ -71,15 +71,24 @@ fi
 
 status=0
 export TEST_HANG_SECONDS=${TEST_HANG_SECONDS:-21600}
-if [[ $mode != pages ]]; then
-    arguments=("$@")
-    [[ $# -gt 0 ]] || arguments=("${modules[@]/%/::}")
-    [[ $mode == ordinary ]] || arguments+=(--include-ignored)
-    tests/with.sh ${tools[@]+"${tools[@]}"} -- tests/cargo-test.sh ${as_root[@]+"${as_root[@]}"} --test e2e -- \
-        --test-threads 1 --nocapture "${arguments[@]}" || status=$?
+# run_scenarios THREADS ARGUMENT...
+run_scenarios() {
+    tests/with.sh ${tools[@]+"${tools[@]}"} -- tests/cargo-test.sh ${as_root[@]+"${as_root[@]}"} --test e2e -- --test-threads "$@" || status=$?
+}
+filters=("$@")
+[[ $# -gt 0 ]] || filters=("${modules[@]/%/::}")
+if [[ $mode == ordinary && $# -eq 0 ]]; then
+    # Of the scenarios that are not ignored, only `resilience` disturbs hosts. The others mostly wait, each in its own namespace.
+    run_scenarios 4 "${filters[@]}" --skip resilience::
+    [[ ${filters[*]} != *resilience* ]] || run_scenarios 1 --nocapture resilience::
+elif [[ $mode == ordinary ]]; then
+    run_scenarios 1 --nocapture "${filters[@]}"
+elif [[ $mode != pages ]]; then
+    run_scenarios 1 --nocapture --include-ignored "${filters[@]}"
 fi
 # These uninstall the operator and remove the cluster, so they come last, and only on a cluster that was started for this run.
 if [[ $mode != alerts && $cluster == embedded && -z ${BIZRA_CLUSTER_FAMILY:-} && $ran_before == no && $# -eq 0 ]]; then
+    # The alert tests are ignored. They are named here so that the summary lists them as skipped.
     pages=(install_page:: readme:: alerts:: dashboards::)
     [[ $mode == ordinary ]] || pages=(install_page:: readme:: --include-ignored)
     tests/with.sh -- tests/cargo-test.sh --test e2e -- --test-threads 1 --nocapture "${pages[@]}" || status=$?

@@ -319,6 +319,7 @@ async fn manually_deleted_or_changed_objects_are_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for expansion retries; make test-all runs it"]
 async fn a_filling_volume_grows_in_steps_to_its_limit_and_a_failed_expansion_blocks_nothing() {
     let scenario = Scenario::new("growth").await;
     let class = |name: &str, expands: bool| -> StorageClass {

@@ -3,6 +3,7 @@
 use bizra_campaign::{Mode, Settings, run_campaign};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for quiet periods; make test-all runs it"]
 async fn the_operator_reaches_the_same_state_after_every_fault() {
     let workloads = ["network-creation", "pool-scale-down"].map(str::to_owned).to_vec();
     let summary = run_campaign(&Settings { limit: Some(20), only: None, workloads, jobs: 6, folder: None }).await;

@@ -12,6 +12,7 @@ fn until(shell: &mut Shell, command: &str) {
 }
 
 #[test]
+#[ignore = "reinstalls the operator; make test-all runs it"]
 fn every_command_of_the_installation_page_works_as_written() {
     let page = std::fs::read_to_string(from_root("docs/install.md")).unwrap();
     let page =

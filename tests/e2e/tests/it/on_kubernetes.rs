@@ -109,6 +109,7 @@ async fn four_validators_agree_on_every_block_and_survive_a_killed_one() -> Outc
 }
 
 #[tokio::test]
+#[ignore = "kills the operator that other scenarios share; make test-all runs it"]
 async fn a_network_is_created_although_the_operator_is_killed_repeatedly() -> Outcome {
     let scenario = Scenario::start("killed").await?;
     scenario.apply(&small_network("killed-1")?).await?;

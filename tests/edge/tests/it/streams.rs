@@ -94,6 +94,7 @@ async fn read_from_node(node: &str, last: Position) -> Vec<Position> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute; make test-all runs it"]
 async fn a_thousand_disconnects_neither_lose_nor_duplicate_events() {
     let node = named("BIZRA_NODE_BINARY");
     let stack = tokio::task::block_in_place(|| {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bizra_mutate_crs::mutate;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits for quiet periods; make test-all runs it"]
 async fn a_few_chains_of_edits_get_a_status_and_are_reverted() {
     // Only detects a hang, but ends before the periodic reconcile would hide a missed watch event.
     let outcome = mutate(0..2, 2, Duration::from_secs(55)).await;
