@@ -19,7 +19,7 @@ build_rust() {
 common_steps() {
     step links scripts/docs.sh check
     step references python3 -B scripts/reference --check "$bin"
-    step unit tests/with.sh edge -- $cargo_test --lib --bin bizra-faults --test it --test fuzz -- "$@"
+    step unit tests/with.sh edge -- $cargo_test --lib --bins --test it --test fuzz -- "$@"
     step cluster-unit tests/go-unit.sh tools/cluster ./cmd/cluster ./csi/... ./internal/... ./policy/...
     step scripts $cargo_test --as-root --test scripts -- "$@"
     # The remaining tests mostly wait for other processes, so they run more threads than there are cores.

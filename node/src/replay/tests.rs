@@ -170,6 +170,7 @@ fn kind_of(path: &Path) -> &'static str {
 }
 
 #[test]
+#[ignore = "opens hundreds of databases; make test-all runs it"]
 fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
     let mut chain = TestChain::new();
     // Each start turns the log into tables and blobs; the last blocks stay in the log.

@@ -3,6 +3,7 @@
 use bizra_simulator::model::{Bounds, check};
 
 #[test]
+#[ignore = "explores many states; make test-all runs it"]
 fn no_order_of_messages_timeouts_and_restarts_violates_an_invariant() {
     for (views, byzantine, crashes, depth) in [(2, 1, 0, 9), (2, 0, 1, 9)] {
         let summary = check(Bounds { views, byzantine, crashes, depth }, 2, None).unwrap();

@@ -3,7 +3,8 @@
 use bizra_simulator::{Behavior, pace};
 
 #[test]
-fn no_habit_of_a_liar_stops_the_others_or_makes_them_work_without_end() {
+#[ignore = "simulates every attack strategy; make test-all runs it"]
+fn no_byzantine_strategy_halts_the_chain_or_causes_unbounded_work() {
     std::thread::scope(|scope| {
         for first in 0..2 {
             scope.spawn(move || (first..Behavior::ALL.len() as u64).step_by(2).for_each(check));
