@@ -69,5 +69,5 @@ fn a_cycle_through_three_modules_is_found() {
         let code = format!("use crate::{imported}::Item;\nuse crate::below::Item;\n");
         fs::write(source.path().join(format!("{module}.rs")), code).unwrap();
     }
-    assert_eq!(Vec::from_iter(cycles(imports(source.path())).into_keys()), ["a", "b", "c"]);
+    assert_eq!(cycles(imports(source.path())).into_keys().collect::<Vec<_>>(), ["a", "b", "c"]);
 }

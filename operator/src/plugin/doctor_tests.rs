@@ -55,7 +55,7 @@ fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
         ("demo-v2 is Paused", |observed| observed.nodes[2].spec.reconciliation = Reconciliation::Paused),
         ("demo-v1 is fenced", |observed| observed.nodes[1].spec.signing = Signing::Fenced),
         ("stop the chain", |observed| {
-            observed.network.spec.allow_quorum_loss_for = Some("0123456789abcdef".to_owned())
+            observed.network.spec.allow_quorum_loss_for = Some("0123456789abcdef".to_owned());
         }),
         ("limits.cpu", |observed| {
             let resources = json!({"limits": {"cpu": "1"}});
@@ -77,7 +77,7 @@ fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
             observed.classes = Ok(vec![class("fast", false)]);
         }),
         ("no storage class slow", |observed| {
-            observed.network.spec.template.storage.class_name = Some("slow".to_owned())
+            observed.network.spec.template.storage.class_name = Some("slow".to_owned());
         }),
         ("host-2 is cordoned, so demo-v2", |observed| {
             observed.hosts.as_mut().unwrap()[2].spec.as_mut().unwrap().unschedulable = Some(true);
