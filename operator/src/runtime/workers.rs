@@ -76,8 +76,8 @@ mod tests {
         let first = workers.take().await;
         assert!(workers.take().now_or_never().is_none());
         let mut first = Box::pin(first.run(async {
-            let received = without_slot(receiver).await;
-            (received, workers.take().now_or_never().is_none())
+            let value = without_slot(receiver).await;
+            (value, workers.take().now_or_never().is_none())
         }));
         assert!(poll!(&mut first).is_pending());
         let second = workers.take().now_or_never();

@@ -98,8 +98,8 @@ impl Volume {
                 end += step;
             }
         }
-        let filled = if end > 0 { Ok(()) } else { Err(io::Error::other("the volume has no free space")) };
-        self.with_context("filling the volume", filled)
+        let outcome = if end > 0 { Ok(()) } else { Err(io::Error::other("the volume has no free space")) };
+        self.with_context("filling the volume", outcome)
     }
 
     /// Fills the volume until this percentage of its capacity is free.
