@@ -12,7 +12,7 @@ build_tools() {
 build_rust() {
     run build-binaries cargo build --release --locked --workspace --bin bizra-image --bin bizra-node --bin bizra-operator \
         --bin bizra-projection --bin kubectl-bizra --bin bizra-sim --bin bizra-faults &&
-        run build-tests $cargo_test --tests --no-run
+        run build-tests $cargo_test --lib --bins --tests --no-run
 }
 
 # The steps that both suites have. The arguments go to the Rust test programs.
@@ -41,7 +41,7 @@ suite_all() {
     step site make docs
     common_steps --include-ignored
     step doc-tests $cargo_test --doc
-    step benchmark-unit cargo test --release --locked --workspace --lib --bins
+    step benchmark-unit cargo test --release --locked --package 'bizra-bench*'
     step cometbft-unit tests/go-unit.sh bench/cometbft ./internal/...
 
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000

@@ -72,6 +72,8 @@ sources() {
 # The parts are cached separately, so that a change of our own code rebuilds only the last one.
 parts=()
 parts+=("$({ echo "${BIZRA_CLUSTER_SOURCE:-}"; conda_pins kubernetes; sources cmd/{kubeplane,coredns}; } | cached kubernetes kubernetes)")
+# The Kubernetes version in go.mod is too new for the containerd of some distributions.
+[[ ! -e ${parts[0]}/kubeplane ]] || BIZRA_CLUSTER_SOURCE=1
 parts+=("$({ echo "${BIZRA_CLUSTER_SOURCE:-}"; sources; } | cached containerd containerd)")
 parts+=("$(sources cmd/{cluster,agent,pause} csi internal policy | cached cluster-tools tools)")
 link() {
