@@ -62,3 +62,16 @@ fn every_command_of_the_readme_works_as_written() {
     let output = second.output();
     assert!(output.contains("Applied at height") && output.contains("none of these remain"), "{output}");
 }
+
+/// The test above therefore covers the quick start too.
+#[test]
+fn the_quick_start_uses_only_commands_of_the_readme() {
+    let commands_of = |page: &str| -> Vec<String> {
+        let blocks = commands(&std::fs::read_to_string(from_root(page)).unwrap());
+        blocks.concat().iter().map(|command| command.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    };
+    let (tested, mut others) = (commands_of("README.md"), commands_of("docs/quick-start.md"));
+    assert!(!others.is_empty());
+    others.retain(|command| !tested.contains(command));
+    assert_eq!(others, Vec::<String>::new());
+}
