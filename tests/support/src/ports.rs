@@ -17,7 +17,11 @@ const PORT_BLOCKS: std::ops::Range<u16> = 130..270;
 ///
 /// Panics if no block is free.
 pub fn hundred_ports() -> (u16, TcpListener) {
-    let take = |first: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, first + 99)).ok().map(|held| (first, held));
+    let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
+    // The servers of a test that has ended may still be shutting down in a block that is no longer reserved.
+    let take = |first: u16| {
+        bind(first + 99).filter(|_| (first..first + 99).all(|port| bind(port).is_some())).map(|held| (first, held))
+    };
     PORT_BLOCKS.into_iter().find_map(|hundred| take(hundred * 100)).expect("a hundred free ports")
 }
 
@@ -57,5 +61,14 @@ mod tests {
         ports.dedup();
         assert_eq!(ports.len(), 250);
         assert!(ports.iter().all(|port| *port < 32768), "ports must be below the ephemeral range");
+    }
+
+    #[test]
+    fn a_released_block_is_not_reused_while_a_server_listens_in_it() {
+        let (first, held) = hundred_ports();
+        let _server = std::net::TcpListener::bind(("127.0.0.1", first + 4)).expect("the block is reserved");
+        drop(held);
+        let blocks: Vec<_> = (0..8).map(|_| hundred_ports()).collect();
+        assert!(blocks.iter().all(|(other, _)| *other != first));
     }
 }

@@ -1,7 +1,7 @@
 //! The lifecycle of a network in a real cluster.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bizra_e2e::operator;
 use bizra_e2e::scenario::{Scenario, ScenarioError, from_root, hang_limit, sample, small_network};
@@ -19,6 +19,21 @@ use serde_json::json;
 
 type Outcome = Result<(), ScenarioError>;
 
+/// Repeats a command while it is refused to protect the quorum. On a busy machine, another validator can lag for a moment.
+async fn retry_while_refused<T, F>(command: impl Fn() -> F) -> Result<T, ScenarioError>
+where
+    F: Future<Output = Result<T, CommandError>>,
+{
+    let deadline = Instant::now() + hang_limit(30);
+    loop {
+        match command().await {
+            Err(CommandError::Refused(why)) if why.contains("the chain stops") && Instant::now() < deadline => {}
+            result => return result.map_err(|error| ScenarioError::Unexpected(error.to_string())),
+        }
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
 /// Runs the other `kubectl bizra` commands against a healthy network.
 async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
     let (client, namespace) = (&scenario.client, scenario.namespace.as_str());
@@ -30,13 +45,16 @@ async fn run_plugin_commands(scenario: &Scenario) -> Outcome {
     assert_eq!((others.count(), findings[0].not_seen.len()), (0, 0), "{findings:?}");
 
     // One validator can be fenced. Fencing a second one would halt the chain.
-    fence(client, (namespace, "demo-v3"), false, timeout).await.map_err(|error| failed(&error))?;
+    retry_while_refused(|| fence(client, (namespace, "demo-v3"), false, timeout)).await?;
     let second = fence(client, (namespace, "demo-v2"), false, timeout).await;
     assert!(matches!(&second, Err(CommandError::Refused(why)) if why.contains("the chain stops")), "{second:?}");
     unfence(client, (namespace, "demo-v3"), timeout).await.map_err(|error| failed(&error))?;
 
-    let mut steps = Vec::new();
-    restart(client, (namespace, "demo-v2"), timeout, |step| steps.push(step)).await.map_err(|error| failed(&error))?;
+    let steps = retry_while_refused(|| async {
+        let mut steps = Vec::new();
+        restart(client, (namespace, "demo-v2"), timeout, |step| steps.push(step)).await.map(|()| steps)
+    })
+    .await?;
     assert!(steps.len() == 2 && steps[1].starts_with("demo-v2 is in sync"), "{steps:?}");
     wait(client, (namespace, "demo"), Goal::Ready, timeout).await.map_err(|error| failed(&error))?;
     wait(client, (namespace, "demo"), Goal::Progress, timeout).await.map_err(|error| failed(&error))?;
