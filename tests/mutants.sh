@@ -9,7 +9,7 @@
 # "state.rs:279:9: replace State::in_window -> bool with true".
 set -uo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-cd "$root"
+cd "$root" || exit
 cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
 tool=$cache/tools/bin/cargo-mutants
 out=target/mutants
