@@ -50,11 +50,27 @@ pub fn check_quorum_without(health: &NetworkHealth, name: &str) -> Result<(), St
     match health.power {
         _ if own == 0 => Ok(()),
         Some(power) if power.is_quorum_without(own) => Ok(()),
-        Some(power) => Err(format!("without {name} the chain stops: {power}, more than two thirds are needed")),
+        Some(power) => Err(would_halt(name, power)),
         None => Err(format!(
             "the total voting power is not reported, so it is unknown whether the chain keeps its quorum without {name}"
         )),
     }
+}
+
+/// Checks that the chain has a quorum without this node, also if the node does not vote right now. Unlike a restart, a
+/// fence lasts, so it would turn a validator's brief lag into a halt.
+fn check_fence(health: &NetworkHealth, name: &str) -> Result<(), String> {
+    check_quorum_without(health, name)?;
+    let latest = health.nodes.iter().find(|node| node.name == name).and_then(|node| node.says.as_ref());
+    let may_have_power = latest.is_none_or(|sample| sample.power.unwrap_or(0) > 0);
+    match health.power {
+        Some(power) if may_have_power && !power.is_quorum_without(0) => Err(would_halt(name, power)),
+        _ => Ok(()),
+    }
+}
+
+fn would_halt(name: &str, power: impl std::fmt::Display) -> String {
+    format!("without {name} the chain stops: {power}, more than two thirds are needed")
 }
 
 /// Fences a node and waits until the node confirms it. `force` skips the quorum check.
@@ -67,7 +83,7 @@ pub async fn fence(
     let node = Api::<BizraNode>::namespaced(client.clone(), namespace).get(name).await?;
     if !force {
         let health = network_health(client, (namespace, &node.spec.network_ref.name)).await?;
-        check_quorum_without(&health, name)
+        check_fence(&health, name)
             .map_err(|why| CommandError::Refused(format!("{why}; use --force to fence it anyway")))?;
     }
     sign(client, (namespace, name), &json!("Fenced"), timeout, |state| state == "Fenced").await
@@ -228,6 +244,14 @@ mod tests {
         assert_eq!(check_quorum_without(&health_with(1), "demo-v0"), Ok(()), "it does not vote anyway");
         let silent = NetworkHealth { verdict: Verdict::Unknown, ..health_with(0) };
         assert!(check_quorum_without(&silent, "demo-v1").unwrap_err().contains("is unknown"));
+    }
+
+    #[test]
+    fn a_lagging_validator_is_not_fenced_if_the_others_have_no_quorum() {
+        assert_eq!(check_fence(&health_with(1), "demo-v0"), Ok(()));
+        let needed = check_fence(&health_with(2), "demo-v1").unwrap_err();
+        assert!(needed.starts_with("without demo-v1 the chain stops"), "{needed}");
+        assert_eq!(check_quorum_without(&health_with(2), "demo-v1"), Ok(()), "a restart may bring it back");
     }
 
     #[test]
