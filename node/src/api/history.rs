@@ -80,17 +80,27 @@ pub(super) struct HistoryBody {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct AccountTransactionBody {
+    /// ID of the transaction.
     id: String,
+    /// Height of the block that executed the transaction.
     height: u64,
+    /// Position among the transactions that the block executed.
     index: u32,
+    /// Block time, in milliseconds since the Unix epoch.
     time_milliseconds: u64,
+    /// Kind of the transaction, such as `Transfer` or `ReserveStake`.
     kind: String,
+    /// Address of the sender.
     sender: String,
+    /// Address of the recipient. Set only for a transfer.
     #[serde(skip_serializing_if = "Option::is_none")]
     recipient: Option<String>,
+    /// Requested amount, in base units. Omitted for kinds that have no amount.
     #[serde(skip_serializing_if = "Option::is_none")]
     amount: Option<String>,
+    /// Fee paid, in base units.
     fee: String,
+    /// Reason for the failure. Omitted if the transaction was applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<String>,
 }

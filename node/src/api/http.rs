@@ -32,11 +32,13 @@ const BLOCKS_DEFAULT: u64 = 20;
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SubmitBody {
+    /// The signed transaction, in hex.
     transaction: String,
 }
 
 #[derive(Serialize, ToSchema)]
 struct Submitted {
+    /// ID of the transaction.
     id: String,
 }
 
@@ -103,6 +105,7 @@ pub fn read_transaction(content_type: &[u8], body: Bytes) -> Result<Bytes, Strin
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct TransactionQuery {
+    /// Time to wait for the transaction to be finalized. Defaults to 0. Values above 30,000 count as 30,000.
     #[serde(default)]
     wait_milliseconds: u64,
 }
@@ -110,13 +113,19 @@ pub(super) struct TransactionQuery {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct TransactionBody {
+    /// ID of the transaction.
     id: String,
+    /// Height of the block that executed the transaction.
     height: u64,
+    /// Position among the transactions that the block executed.
     index: u32,
     /// `Applied` or `Failed`.
     status: &'static str,
+    /// Reason for the failure, such as `InsufficientBalance`. Null if the transaction was applied.
     failure: Option<&'static str>,
+    /// ID of the transaction's trace.
     trace_id: String,
+    /// The signed transaction, in hex. Null if this node does not store it.
     transaction: Option<String>,
 }
 
@@ -151,12 +160,16 @@ pub(super) async fn transaction(
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct AccountBody {
+    /// Address of the account.
     address: String,
+    /// Balance, in base units.
     balance: String,
+    /// Number of nonces that the account's transactions have consumed.
     nonce: u64,
     /// The nonce to use for the next transaction. Omitted if a height was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_nonce: Option<u64>,
+    /// Height that the response refers to.
     height: u64,
 }
 
@@ -165,6 +178,7 @@ pub(super) struct AccountBody {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HeightQuery {
+    /// Executed height to query. Defaults to the latest.
     height: Option<u64>,
 }
 
@@ -211,23 +225,37 @@ pub(super) async fn proof(
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ValidatorBody {
+    /// Address of the owner.
     owner: String,
+    /// Whether the account has registered a validator.
     registered: bool,
+    /// Name of the validator's node. Null if no validator is registered.
     node_name: Option<String>,
+    /// `Inactive`, `Active` or `Jailed`. Null if no validator is registered.
     status: Option<&'static str>,
+    /// Public consensus key. Null before the first activation.
     consensus_key: Option<String>,
+    /// Power granted by the genesis, in addition to the power from stake.
     granted_power: Option<String>,
+    /// Height of the last activation, deactivation, key rotation or jailing.
     queued_at: Option<u64>,
+    /// Reserved stake, in base units.
     reserved_stake: String,
+    /// Stake that was released but is not paid out yet.
     unbonding: Vec<UnbondingBody>,
+    /// Leader turns since the last cut-off that added a block to the chain.
     turns_led: u64,
+    /// Leader turns since the last cut-off that were missed.
     turns_missed: u64,
+    /// Height that the response refers to.
     height: u64,
 }
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct UnbondingBody {
+    /// Epoch from which the owner's next stake transaction pays out the amount.
     epoch: u64,
+    /// Amount, in base units.
     amount: String,
 }
 
@@ -265,24 +293,34 @@ pub(super) async fn validator(
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ValidatorSetBody {
+    /// Epoch in which this set validates.
     epoch: u64,
+    /// Height whose state determined the set.
     cutoff: u64,
+    /// Protocol version of the epoch.
     protocol_version: u32,
+    /// Hash of the set, as in `nextValidators` of the previous epoch's last block.
     hash: String,
+    /// The validators, in index order.
     members: Vec<MemberBody>,
 }
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MemberBody {
+    /// Address of the owner.
     pub(crate) owner: String,
+    /// Name of the validator's node.
     pub(crate) node_name: String,
+    /// Public consensus key.
     pub(crate) consensus_key: String,
+    /// Voting power.
     pub(crate) power: String,
-    // In units of 1/1024.
+    /// Reputation as a leader, in units of 1/1024.
     pub(crate) reputation: u32,
-    // Counted in the epoch before the set's cut-off.
+    /// Leader turns that added a block to the chain, in the epoch before the set's cut-off.
     pub(crate) turns_led: u64,
+    /// Leader turns that were missed, in the epoch before the set's cut-off.
     pub(crate) turns_missed: u64,
 }
 
@@ -329,8 +367,11 @@ pub(super) async fn validator_set(
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct CheckpointBody {
+    /// Height of the checkpoint, a multiple of 16.
     height: u64,
+    /// Commitment to the ledger state at this height.
     state: String,
+    /// Merkle root over the blocks since the previous checkpoint.
     receipts: String,
 }
 
@@ -362,25 +403,38 @@ pub(super) async fn checkpoint(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct BlocksQuery {
+    /// Height of the first block. If unset, the latest blocks are listed.
     from: Option<u64>,
+    /// Maximum number of blocks, from 1 to 100. Defaults to 20.
     limit: Option<u64>,
 }
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BlockBody {
+    /// Height of the block.
     height: u64,
+    /// Hash of the block's header.
     hash: String,
+    /// Hash of the previous block.
     parent_hash: String,
+    /// Block time, in milliseconds since the Unix epoch.
     time_milliseconds: u64,
+    /// Hashes of the transaction batches that the block orders.
     batches: Vec<String>,
+    /// Number of transactions that the block executed.
     transactions: u32,
+    /// View of the certificate that finalized this block or one of its descendants.
     view: u64,
+    /// Epoch of the block.
     epoch: u64,
+    /// The executed state that the header attests.
     checkpoint: CheckpointBody,
+    /// Hash of the next epoch's validator set. Null except in the last block of an epoch.
     next_validators: Option<String>,
     /// Index of the proposer in the epoch's validator set.
     proposer: u16,
+    /// View in which the block was proposed.
     proposed_view: u64,
 }
 
@@ -405,6 +459,7 @@ impl From<FinalizedBlock> for BlockBody {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct BlocksBody {
+    /// Consecutive finalized blocks.
     blocks: Vec<BlockBody>,
 }
 
@@ -446,22 +501,34 @@ pub(super) async fn block(
 #[schema(rename_all = "camelCase")]
 #[allow(dead_code, reason = "describes a type of a crate without this library")]
 struct ParametersBody {
+    /// Number of blocks from one cut-off to the next.
     epoch_blocks: u64,
+    /// Number of epochs from the release of stake to its payout.
     unbonding_epochs: u32,
+    /// Base units of reserved stake for one unit of voting power.
     stake_per_power: u64,
+    /// Thousandths of its stake that an equivocating validator loses.
     slash_per_mille: u16,
+    /// Newest protocol version that the validators have adopted. Each validator set states its epoch's version.
     protocol_version: u32,
 }
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ChainBody {
+    /// ID of the chain, which every transaction must name.
     chain_id: String,
+    /// Hash of the genesis.
     genesis_hash: String,
+    /// Height of the last finalized block on this node.
     finalized_height: u64,
+    /// Hash of that block.
     finalized_hash: String,
+    /// Number of transactions executed since the genesis, including failed ones.
     transactions: u64,
+    /// Oldest height that this node can serve.
     oldest_height: u64,
+    /// The ledger parameters currently in effect.
     #[schema(value_type = ParametersBody)]
     parameters: Parameters,
 }

@@ -68,9 +68,13 @@ impl Gateway {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LinkBody {
+    /// The epoch that ended.
     epoch: u64,
+    /// Height of the epoch's last block.
     height: u64,
+    /// Hash of that block.
     hash: String,
+    /// Number of validators in the next epoch.
     next_validators: usize,
     /// Canonical encoding, in hex.
     link: String,
@@ -78,14 +82,18 @@ pub(super) struct LinkBody {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct LinksBody {
+    /// Links of consecutive epochs. Empty if the first epoch has not ended.
     epochs: Vec<LinkBody>,
 }
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HeadersBody {
+    /// Height of the first header.
     from: u64,
+    /// Height of the last header, which the included certificate finalizes.
     to: u64,
+    /// Hash of the first header.
     hash: String,
     /// Canonical encoding, in hex.
     headers: String,
@@ -95,8 +103,10 @@ pub(super) struct HeadersBody {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PageQuery {
+    /// First epoch. Defaults to 0.
     #[serde(default)]
     from: u64,
+    /// Maximum number of links, from 1 to 32. Defaults to 32.
     limit: Option<usize>,
 }
 
@@ -116,7 +126,7 @@ fn link_body(bytes: Bytes) -> Result<LinkBody, Problem> {
 #[utoipa::path(
     get,
     path = "/v1/epochs/{epoch}",
-    params(("epoch" = u64, Path)),
+    params(("epoch" = u64, Path, description = "An epoch that has ended")),
     responses((status = 200, description = "The link between the two validator sets", body = LinkBody), Problem),
 )]
 pub(super) async fn epoch(
@@ -175,7 +185,7 @@ pub(super) async fn headers(
 #[utoipa::path(
     get,
     path = "/v1/checkpoints/{height}/headers",
-    params(("height" = u64, Path)),
+    params(("height" = u64, Path, description = "Height of the checkpoint")),
     responses((status = 200, description = "The headers that prove the requested one", body = HeadersBody), Problem),
 )]
 pub(super) async fn headers_naming(

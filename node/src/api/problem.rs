@@ -17,10 +17,12 @@ const CONTENT_TYPE: &str = "application/problem+json";
 /// An `application/problem+json` response.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Problem {
+    /// Always `about:blank`.
     #[serde(rename = "type")]
     kind: &'static str,
     /// Stable CamelCase reason.
     title: &'static str,
+    /// HTTP status code.
     status: u16,
     /// Human-readable explanation.
     detail: String,
