@@ -2,7 +2,7 @@
 //! finalized block is executed.
 
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
+use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
@@ -18,17 +18,17 @@ const AHEAD_MAX_MILLISECONDS: u64 = 3_600_000;
 
 /// A block that waits for its bodies.
 pub(crate) struct PendingBlock {
-    block: Block,
+    pub(crate) block: Block,
     leader: ValidatorIndex,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
     /// Selects the batches for a new block, and asks peers whether they hold those that may not be listed yet (D4).
-    pub(crate) fn select(&mut self, ancestors: &[Block]) -> Vec<Digest> {
+    pub(crate) fn select(&mut self, view: View, ancestors: &[Block]) -> Vec<Digest> {
         let Config { me: Some(me), validators, .. } = self.core.config() else { return Vec::new() };
         let (availability, mut unconfirmed) = (&self.availability, Unconfirmed::default());
         let may_name = |digest, batch: &Batch| availability.may_name(digest, batch, validators, &mut unconfirmed);
-        let chosen = self.data.select(self.now, ancestors, may_name);
+        let chosen = self.data.select(self.now, view, ancestors, may_name);
         let request = self.availability.next_request(&unconfirmed, *me);
         if !request.is_empty() {
             self.turn.send(Destination::All, PeerMessage::FetchHeld(request));
@@ -43,7 +43,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let height = self.core.anchor().height();
         self.undecided.retain(|_, awaited| awaited.block.height > height);
         self.execution.enqueue(&blocks);
-        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue()));
+        self.cancel_fetches();
         self.turn.finalize(blocks, certificate);
         // A peer cannot use anything from the next epoch until it has the end of this one.
         if self.core.is_over() {
@@ -51,6 +51,20 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         // More finalized blocks may be available.
         self.catch_up.expedite_range(self.now);
+    }
+
+    /// Cancels the requests for bodies that no block waits for.
+    fn cancel_fetches(&mut self) {
+        self.data.retain_fetches(self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue()));
+    }
+
+    /// D4: drops the bodies that were fetched beyond their origin's quota for blocks that can no longer become final.
+    /// All effects of the core must have been applied, so that the bodies of finalized blocks count as ordered.
+    pub(crate) fn drop_surplus(&mut self) {
+        let unused = self.data.drop_surplus(self.core.unfinalized_blocks());
+        if !unused.is_empty() {
+            self.turn.push_change(Change::Forget(unused));
+        }
     }
 
     /// Checks D3 and V7 against the finalized ancestors, then waits for the block's bodies. The core checks the
@@ -108,6 +122,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
         for (digest, verdict) in decided {
             self.undecided.remove(&digest);
+            if verdict == Verdict::Invalid {
+                self.cancel_fetches();
+            }
             self.turn.push_event(Event::Checked(digest, verdict));
         }
         Ok(())
@@ -176,7 +193,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// Drops the unordered batches that no block of this epoch may order, and resubmits the payloads of this node's
     /// own.
     pub(crate) fn drop_expired_batches(&mut self, epoch: Epoch) {
-        let mut forgotten = self.data.enter(epoch);
+        let mut forgotten = self.data.enter(epoch, |author| self.rosters.values().any(|roster| roster.has(*author)));
         if forgotten.is_empty() {
             return;
         }
@@ -209,7 +226,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let leader = self.core.suspected_leader().and_then(|leader| self.roster()?.node(leader));
         if let Some(leader) = leader {
             self.pacing.note_notified(view);
-            let digests = self.data.unordered_digests().take(HELD_MAX).collect();
+            let digests = self.data.queues().fronts(HELD_MAX);
             self.turn.send(Destination::One(leader), PeerMessage::FetchHeld(digests));
         }
     }
@@ -218,9 +235,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// it.
     pub(crate) fn push_own_batches(&mut self) {
         let Some(own) = self.keys.public_key() else { return };
-        let is_own = |batch: &&Batch| self.author(batch) == Some(own);
-        let batches: Vec<Batch> = self.data.unordered().filter(is_own).cloned().collect();
-        for batch in batches {
+        for batch in self.data.queues().digests_of(own).filter_map(|digest| self.data.get(digest).cloned()) {
             self.turn.send(Destination::All, PeerMessage::Batch(batch));
         }
     }
@@ -246,7 +261,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.keep(digest, batch);
         } else {
             // The batch was ordered and executed, or expired, while it was being verified.
-            self.data.check_passed(digest);
+            self.data.discard(digest);
         }
         Ok(())
     }

@@ -3,17 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bizra_simplex::Block;
-use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Millis, ValidatorIndex};
+use bizra_simplex::types::{Digest, Epoch, Millis, ValidatorIndex, View};
 
 use crate::batch::Batch;
 use crate::origin_queues::OriginQueues;
 use crate::ports::PublicKey;
-
-/// The maximum unordered bytes that are held or being verified for one origin (D4). A flooding validator fills only its
-/// own quota. An honest one stops admitting transactions long before it reaches the limit.
-pub const UNORDERED_BYTES_PER_ORIGIN_MAX: usize = 64 << 20;
+use crate::quotas::{Charge, Quotas};
+use crate::selection;
 
 /// The maximum bytes that one block may order. It limits what every validator must fetch and execute for a vote.
 pub const BLOCK_BYTES_MAX: usize = 8 << 20;
@@ -49,16 +46,14 @@ struct Fetch {
 #[derive(Debug, Default)]
 pub(crate) struct BatchStore {
     held: BTreeMap<Digest, Batch>,
-    /// Unordered batches in order of arrival.
-    unordered: BTreeMap<u64, Digest>,
     /// The unordered batches of each origin, in sequence order.
     queues: OriginQueues,
-    arrivals: u64,
     /// Increases whenever a body is added, removed, ordered or found invalid.
     version: u64,
-    /// The bytes that are held or being verified.
-    bytes_by_origin: BTreeMap<(Epoch, ValidatorIndex), usize>,
-    checking: BTreeMap<Digest, (Epoch, ValidatorIndex, usize)>,
+    quotas: Quotas,
+    /// The unordered batches that were accepted beyond their origin's quota, because a proposed block lists them.
+    surplus: BTreeSet<Digest>,
+    checking: BTreeMap<Digest, Charge>,
     invalid: BTreeSet<Digest>,
     invalid_order: VecDeque<Digest>,
     fetches: BTreeMap<Digest, Fetch>,
@@ -70,37 +65,46 @@ impl BatchStore {
         self.version
     }
 
-    /// Returns true if this batch should be verified: it is new, and either fits its origin's quota or is being
-    /// fetched.
-    pub(crate) fn wants(&self, digest: Digest, batch: &Batch) -> bool {
-        let used = self.bytes_by_origin.get(&(batch.epoch, batch.origin)).copied().unwrap_or_default();
-        let fits = used + batch.payload.len() <= UNORDERED_BYTES_PER_ORIGIN_MAX || self.fetches.contains_key(&digest);
-        fits && !self.held.contains_key(&digest)
-            && !self.checking.contains_key(&digest)
-            && !self.invalid.contains(&digest)
+    /// Returns true if this batch is new, and either fits its origin's quota or is needed for one of the `blocks`. A
+    /// block needs no further body once its bodies exceed [`BLOCK_BYTES_MAX`], because it is invalid then.
+    pub(crate) fn wants<'a>(&self, digest: Digest, batch: &Batch, mut blocks: impl Iterator<Item = &'a Block>) -> bool {
+        let is_known =
+            self.held.contains_key(&digest) || self.checking.contains_key(&digest) || self.invalid.contains(&digest);
+        let needs = |block: &Block| block.batches.contains(&digest) && self.bytes_of(block) <= BLOCK_BYTES_MAX;
+        !is_known
+            && (self.quotas.allows(Charge::of(batch)) || (self.fetches.contains_key(&digest) && blocks.any(needs)))
+    }
+
+    /// Returns the size of a block's bodies that are held or being verified.
+    fn bytes_of(&self, block: &Block) -> usize {
+        let charge = |digest| self.held.get(digest).map(Charge::of).or_else(|| self.checking.get(digest).copied());
+        block.batches.iter().filter_map(charge).map(|charge| charge.bytes).sum()
     }
 
     pub(crate) fn start_check(&mut self, digest: Digest, batch: &Batch) {
-        let Batch { epoch, origin, payload, .. } = batch;
-        if self.checking.insert(digest, (*epoch, *origin, payload.len())).is_none() {
-            *self.bytes_by_origin.entry((*epoch, *origin)).or_default() += payload.len();
+        let charge = Charge::of(batch);
+        if self.checking.insert(digest, charge).is_none() {
+            if !self.quotas.allows(charge) {
+                self.surplus.insert(digest);
+            }
+            self.quotas.charge(charge);
         }
     }
 
-    pub(crate) fn check_passed(&mut self, digest: Digest) {
-        if let Some((epoch, origin, bytes)) = self.checking.remove(&digest) {
-            self.release_quota((epoch, origin), bytes);
-        }
+    /// Ends the verification of a batch that will not be held.
+    pub(crate) fn discard(&mut self, digest: Digest) {
+        self.end_check(digest);
+        self.surplus.remove(&digest);
     }
 
-    fn release_quota(&mut self, origin: (Epoch, ValidatorIndex), bytes: usize) {
-        if let Some(used) = self.bytes_by_origin.get_mut(&origin) {
-            *used = used.saturating_sub(bytes);
+    fn end_check(&mut self, digest: Digest) {
+        if let Some(charge) = self.checking.remove(&digest) {
+            self.quotas.refund(charge);
         }
     }
 
     pub(crate) fn check_failed(&mut self, digest: Digest) {
-        self.check_passed(digest);
+        self.discard(digest);
         self.version += 1;
         if self.invalid.insert(digest) {
             self.invalid_order.push_back(digest);
@@ -112,18 +116,19 @@ impl BatchStore {
         }
     }
 
-    /// Stores a verified batch signed by `author`. Returns false if it was already held.
+    /// Stores a verified batch signed by `author`. Returns false if it was already held. A batch without a known
+    /// author is ordered or expired.
     pub(crate) fn hold(&mut self, now: Millis, digest: Digest, batch: Batch, author: Option<PublicKey>) -> bool {
-        self.check_passed(digest);
+        self.end_check(digest);
         self.fetches.remove(&digest);
         if self.held.contains_key(&digest) {
             return false;
         }
-        *self.bytes_by_origin.entry((batch.epoch, batch.origin)).or_default() += batch.payload.len();
-        self.arrivals += 1;
+        self.quotas.charge(Charge::of(&batch));
         self.version += 1;
-        self.unordered.insert(self.arrivals, digest);
-        self.queues.add(now, digest, batch.sequence, author);
+        // The placeholder keeps an expired batch in a queue until `enter` removes it.
+        let author = author.unwrap_or(PublicKey([0; 32]));
+        self.queues.add(now, (author, batch.sequence, digest), batch.payload.len());
         self.held.insert(digest, batch);
         true
     }
@@ -175,7 +180,7 @@ impl BatchStore {
 
     /// Cancels the requests for bodies that none of these blocks orders.
     pub(crate) fn retain_fetches<'a>(&mut self, blocks: impl IntoIterator<Item = &'a Block>) {
-        let needed: BTreeSet<&Digest> = blocks.into_iter().flat_map(|block| &block.batches).collect();
+        let needed = ordered_by(blocks);
         self.fetches.retain(|digest, _| needed.contains(digest));
     }
 
@@ -185,53 +190,46 @@ impl BatchStore {
         open.map(|(_, fetch)| fetch.due).min()
     }
 
-    /// Selects the batches for a new block, oldest first and in sequence order for each origin. It skips those that an
-    /// unfinalized ancestor orders (D3) and those that `may_name` rejects.
+    /// Selects the batches for the block of a view (D6). It skips those that an unfinalized ancestor orders (D3) and
+    /// those that `may_name` rejects.
     pub(crate) fn select(
         &self,
         now: Millis,
+        view: View,
         ancestors: &[Block],
         mut may_name: impl FnMut(Digest, &Batch) -> bool,
     ) -> Vec<Digest> {
-        let taken = ordered_by(ancestors);
-        let mut queue = self.queues.queue(now, &taken);
-        let mut bytes = 0;
-        self.unordered
-            .values()
-            .filter(|digest| !taken.contains(digest))
-            // Arrival order decides which origin is next, and that origin's sequence decides which batch.
-            .filter_map(|digest| {
-                queue.next(*digest, |digest| self.held.get(&digest).is_some_and(|batch| may_name(digest, batch)))
-            })
-            .take_while(|digest| {
-                bytes += self.held.get(digest).map_or(0, |batch| batch.payload.len());
-                bytes <= BLOCK_BYTES_MAX
-            })
-            .take(BATCHES_PER_BLOCK_MAX)
-            .collect()
+        let may = |digest| self.held.get(&digest).is_some_and(|batch| may_name(digest, batch));
+        selection::select(self.queues.candidates(now, &ordered_by(ancestors), may), view)
     }
 
     /// Returns the size in bytes of the held batches that these blocks do not order, or `None` if there are none.
     pub(crate) fn work(&self, best_chain: &[Block]) -> Option<usize> {
-        if self.unordered.is_empty() {
-            return None;
-        }
-        let taken = ordered_by(best_chain);
-        let waiting = self.unordered.values().filter(|digest| !taken.contains(digest));
-        waiting
-            .filter_map(|digest| self.held.get(digest))
-            .map(|batch| batch.payload.len())
-            .reduce(usize::saturating_add)
+        self.queues.bytes_without(&ordered_by(best_chain))
     }
 
     /// Marks the batches of finalized blocks as ordered. Their bodies are kept until execution.
     pub(crate) fn order(&mut self, blocks: &[Block]) {
         self.version += 1;
-        let ordered = ordered_by(blocks);
-        for digest in &ordered {
+        for digest in blocks.iter().flat_map(|block| &block.batches) {
             self.queues.order(digest);
+            self.surplus.remove(digest);
         }
-        self.unordered.retain(|_, digest| !ordered.contains(digest));
+    }
+
+    /// Removes and returns the batches beyond their origin's quota that none of the unfinalized `blocks` lists.
+    pub(crate) fn drop_surplus<'a>(&mut self, blocks: impl Iterator<Item = &'a Block>) -> Vec<Digest> {
+        if self.surplus.is_empty() {
+            return Vec::new();
+        }
+        let listed = ordered_by(blocks);
+        let is_unused = |digest: &&Digest| !listed.contains(digest) && self.held.contains_key(*digest);
+        let unused: Vec<Digest> = self.surplus.iter().filter(is_unused).copied().collect();
+        for digest in &unused {
+            self.version += 1;
+            self.forget(*digest);
+        }
+        unused
     }
 
     /// The bodies of a finalized block, if all are held.
@@ -248,48 +246,34 @@ impl BatchStore {
 
     fn forget(&mut self, digest: Digest) -> Option<Batch> {
         let batch = self.held.remove(&digest)?;
-        self.release_quota((batch.epoch, batch.origin), batch.payload.len());
+        self.quotas.refund(Charge::of(&batch));
+        self.queues.remove(&digest);
+        self.surplus.remove(&digest);
         Some(batch)
     }
 
-    /// Unordered batches, oldest first.
-    pub(crate) fn unordered(&self) -> impl Iterator<Item = &Batch> {
-        self.unordered.values().filter_map(|digest| self.held.get(digest))
-    }
-
-    /// Digests of unordered batches, oldest first.
-    pub(crate) fn unordered_digests(&self) -> impl Iterator<Item = Digest> {
-        self.unordered.values().copied()
-    }
-
     /// Returns the unordered batches of each origin, in sequence order.
-    pub(crate) fn queues(&mut self) -> &mut OriginQueues {
-        &mut self.queues
+    pub(crate) fn queues(&self) -> &OriginQueues {
+        &self.queues
     }
 
-    /// Enters an epoch. Removes and returns the unordered batches that its blocks may not order.
-    pub(crate) fn enter(&mut self, epoch: Epoch) -> Vec<(Digest, Batch)> {
+    /// Enters an epoch whose blocks may order batches of the `authors`. Removes and returns the unordered batches that
+    /// they may not order.
+    pub(crate) fn enter(&mut self, epoch: Epoch, authors: impl Fn(&PublicKey) -> bool) -> Vec<(Digest, Batch)> {
         self.version += 1;
-        let held = &self.held;
-        let stale = |digest: &Digest| held.get(digest).is_some_and(|batch| !batch.fits(epoch));
-        let forgotten: Vec<Digest> = self.unordered.values().filter(|digest| stale(digest)).copied().collect();
-        self.unordered.retain(|_, digest| !forgotten.contains(digest));
-        let forgotten = forgotten.into_iter().filter_map(|digest| {
-            self.queues.remove(&digest);
-            Some((digest, self.forget(digest)?))
-        });
-        let forgotten = forgotten.collect();
-        self.bytes_by_origin.retain(|_, bytes| *bytes > 0);
-        forgotten
+        self.queues.retain(authors);
+        let is_stale = |digest: &Digest| self.held.get(digest).is_some_and(|batch| !batch.fits(epoch));
+        let stale: Vec<Digest> = self.queues.all().filter(is_stale).collect();
+        stale.into_iter().filter_map(|digest| Some((digest, self.forget(digest)?))).collect()
     }
 
     pub(crate) fn unordered_count(&self) -> usize {
-        self.unordered.len()
+        self.queues.len()
     }
 }
 
-fn ordered_by(blocks: &[Block]) -> BTreeSet<&Digest> {
-    blocks.iter().flat_map(|block| &block.batches).collect()
+fn ordered_by<'a>(blocks: impl IntoIterator<Item = &'a Block>) -> BTreeSet<&'a Digest> {
+    blocks.into_iter().flat_map(|block| &block.batches).collect()
 }
 
 #[cfg(test)]

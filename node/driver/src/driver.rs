@@ -6,8 +6,8 @@ use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Signature, View};
 use bizra_simplex::{
-    Anchor, Block, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote, State, Timing, Version,
-    Vote, VoteKind, Want,
+    Anchor, Block, Certificate, Config, Contradiction, Effect, Event, Message, Protocol, Record, SignedVote, State,
+    Timing, Version, Vote, VoteKind, Want,
 };
 use bytes::Bytes;
 
@@ -335,11 +335,15 @@ impl<D: Disk, K: Keys> Driver<D, K> {
 
     /// Runs the core and processes batches until only the write remains.
     fn settle(&mut self) -> Result<(), Halt> {
+        let finalized = self.core.anchor().height();
         loop {
             while let Some(event) = self.turn.next_event() {
                 for effect in self.core.step(self.now, event) {
                     self.apply(effect)?;
                 }
+            }
+            if self.core.anchor().height() > finalized {
+                self.drop_surplus();
             }
             self.decide()?;
             self.execute();
@@ -417,6 +421,23 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
+    /// R1: sends a certificate to the leader of the following view without delay, unless that leader has proposed or
+    /// its view has ended. A leader that did not sign the certificate may also lack the block that it must build on.
+    fn send_to_next_leader(&mut self, certificate: &Certificate) {
+        let (view, Config { me, validators, .. }) = (certificate.view().next(), self.core.config());
+        let leader = validators.leader(view);
+        let waits = view == self.core.view() && self.core.proposed(view).is_none() && !self.core.is_over();
+        if !waits || me.is_none_or(|me| me == leader) {
+            return;
+        }
+        let Some(to) = self.roster().and_then(|roster| roster.node(leader)).map(Destination::One) else { return };
+        self.turn.send(to, PeerMessage::Consensus(Message::Certificate(certificate.clone())));
+        let has_signed = certificate.signatures.iter().any(|(signer, _)| *signer == leader);
+        if let Some(block) = self.core.block(certificate.vote.digest).filter(|_| !has_signed) {
+            self.turn.send(to, PeerMessage::Block(block.clone()));
+        }
+    }
+
     fn apply(&mut self, effect: Effect) -> Result<(), Halt> {
         match effect {
             Effect::Verify(token, votes) => {
@@ -434,6 +455,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 self.turn.persist(record);
             }
             Effect::Broadcast(Message::Certificate(certificate)) => {
+                if certificate.vote.kind != VoteKind::Nullify {
+                    self.send_to_next_leader(&certificate);
+                }
                 if let Some(certificate) = self.forwarding.defer(self.now, certificate) {
                     self.turn.send(Destination::All, PeerMessage::Consensus(Message::Certificate(certificate)));
                 }
@@ -441,7 +465,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             Effect::Broadcast(message) => self.turn.send(Destination::All, PeerMessage::Consensus(message)),
             // D3, D4, H1, E1, V7.
             Effect::Build { view, parent, ancestors } => {
-                let batches = self.select(&ancestors);
+                let batches = self.select(view, &ancestors);
                 let named = self.core.block(parent).map(|block| block.checkpoint.height).unwrap_or_default();
                 let next = Height(named.0.saturating_add(CHECKPOINT_INTERVAL));
                 let boundary = self.boundary()?;

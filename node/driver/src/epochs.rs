@@ -224,8 +224,6 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.forget_old_evidence();
         self.availability = Availability::default();
         self.drop_expired_batches(next);
-        let rosters = &self.rosters;
-        self.data.queues().retain(|author| rosters.values().any(|roster| roster.has(*author)));
         self.push_own_batches();
         // The following blocks can be verified now.
         self.catch_up.expedite_range(self.now);

@@ -2,7 +2,7 @@
 //!
 //! Votes are broadcast, so almost every node forms each certificate itself, and a proposal carries its parent's
 //! certificate. A node that still lacks one is served equally well by a later one. Certificates are therefore deferred
-//! briefly, and only the newest are sent.
+//! briefly, and only the newest are sent. The next leader cannot wait, so the driver sends it a copy immediately.
 
 use bizra_simplex::types::{Epoch, Millis, View};
 use bizra_simplex::{Certificate, VoteKind};

@@ -1,14 +1,19 @@
 //! Keeps each origin's batches in the order of their creation. An account's transactions follow that order, and a
 //! transaction that is ordered too early fails permanently. A leader therefore does not list a batch while an earlier
 //! batch of the same origin may still arrive.
+//!
+//! Apart from [`OriginQueues::all`], no method takes longer because one origin's queue is long.
 
 use std::collections::btree_map::{BTreeMap, Range};
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
 
+use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Millis};
 
 use crate::availability::HELD_MAX;
 use crate::ports::PublicKey;
+use crate::selection::{Candidate, LISTED_PER_ORIGIN_MAX};
 
 /// How long a batch waits for its predecessors, in milliseconds. An origin waits equally long before it announces its
 /// unordered batches.
@@ -21,30 +26,44 @@ const REMINDER_PAUSE_MAX: u64 = 8_000;
 /// A jump of this size in the sequence means that the origin has restarted.
 const RESTART_GAP: u64 = 1 << 20;
 
+/// The most batches of one origin that a leader examines for a block: those it lists and those it asks about (D4).
+const EXAMINED_PER_ORIGIN_MAX: usize = LISTED_PER_ORIGIN_MAX + HELD_MAX;
+
 type Place = (PublicKey, u64, Digest);
+
+/// A batch in its queue.
+#[derive(Clone, Copy, Debug)]
+struct Waiting {
+    since: Millis,
+    arrival: u64,
+    bytes: usize,
+}
 
 /// The unordered batches of all origins, by author and sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct OriginQueues {
-    /// The arrival time of each batch.
-    waiting: BTreeMap<Place, Millis>,
+    waiting: BTreeMap<Place, Waiting>,
     places: HashMap<Digest, (PublicKey, u64)>,
     /// The highest sequence of each origin that a final block orders.
     ordered: BTreeMap<PublicKey, u64>,
+    arrivals: u64,
+    /// The payload bytes of all queues.
+    bytes: usize,
 }
 
 impl OriginQueues {
-    pub(crate) fn add(&mut self, now: Millis, digest: Digest, sequence: u64, author: Option<PublicKey>) {
-        if let Some(author) = author {
-            self.places.insert(digest, (author, sequence));
-            self.waiting.insert((author, sequence, digest), now);
-        }
+    /// Adds a batch that is not queued yet.
+    pub(crate) fn add(&mut self, now: Millis, place @ (author, sequence, digest): Place, bytes: usize) {
+        self.arrivals += 1;
+        self.bytes += bytes;
+        self.places.insert(digest, (author, sequence));
+        self.waiting.insert(place, Waiting { since: now, arrival: self.arrivals, bytes });
     }
 
     /// Removes a batch from its queue.
     pub(crate) fn remove(&mut self, digest: &Digest) -> Option<(PublicKey, u64)> {
         let (author, sequence) = self.places.remove(digest)?;
-        self.waiting.remove(&(author, sequence, *digest));
+        self.bytes -= self.waiting.remove(&(author, sequence, *digest))?.bytes;
         Some((author, sequence))
     }
 
@@ -61,57 +80,88 @@ impl OriginQueues {
         self.ordered.retain(|author, _| matters(author));
     }
 
-    fn of(&self, author: PublicKey) -> Range<'_, Place, Millis> {
-        self.waiting.range((author, 0, Digest([0; 32]))..=(author, u64::MAX, Digest([u8::MAX; 32])))
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
     }
 
-    /// Returns the queue from which one block's batches are selected. `taken` holds the batches that its ancestors
-    /// order.
-    pub(crate) fn queue<'a>(&'a self, now: Millis, taken: &'a BTreeSet<&'a Digest>) -> Queue<'a> {
-        Queue { queues: self, now, taken, heads: BTreeMap::new() }
+    /// Returns the size in bytes of the batches that are not `taken`, or `None` if there are none.
+    pub(crate) fn bytes_without(&self, taken: &BTreeSet<&Digest>) -> Option<usize> {
+        let waiting = |digest: &&Digest| {
+            let (author, sequence) = self.places.get(*digest)?;
+            self.waiting.get(&(*author, *sequence, **digest))
+        };
+        let (count, bytes) =
+            taken.iter().filter_map(waiting).fold((0, 0), |(count, bytes), batch| (count + 1, bytes + batch.bytes));
+        (count < self.len()).then(|| self.bytes - bytes)
     }
-}
 
-struct Head<'a> {
-    rest: Range<'a, Place, Millis>,
-    /// The sequence number that was listed last.
-    last: Option<u64>,
-    /// An earlier batch is held but may not be listed.
-    skipped: bool,
-}
+    /// Returns every queued batch.
+    pub(crate) fn all(&self) -> impl Iterator<Item = Digest> {
+        self.waiting.keys().map(|(_, _, digest)| *digest)
+    }
 
-/// A cursor over the origins' batches during the selection for one block.
-pub(crate) struct Queue<'a> {
-    queues: &'a OriginQueues,
-    now: Millis,
-    taken: &'a BTreeSet<&'a Digest>,
-    heads: BTreeMap<PublicKey, Head<'a>>,
-}
+    /// Returns one origin's batches in sequence order.
+    pub(crate) fn digests_of(&self, author: PublicKey) -> impl Iterator<Item = Digest> {
+        self.of(author).map(|((_, _, digest), _)| *digest)
+    }
 
-impl Queue<'_> {
-    /// Returns the next batch to list from the origin of batch `of`. `may` decides for each candidate whether it can be
-    /// listed.
-    pub(crate) fn next(&mut self, of: Digest, mut may: impl FnMut(Digest) -> bool) -> Option<Digest> {
-        let queues = self.queues;
-        let Some((author, _)) = queues.places.get(&of) else { return may(of).then_some(of) };
-        let first = || Head { rest: queues.of(*author), last: queues.ordered.get(author).copied(), skipped: false };
-        let head = self.heads.entry(*author).or_insert_with(first);
-        for ((_, sequence, digest), since) in head.rest.by_ref() {
-            if self.taken.contains(digest) {
-                head.last = Some(*sequence);
-                continue;
+    /// Returns at most `count` batches from the fronts of the queues, taken from the origins in turn.
+    pub(crate) fn fronts(&self, count: usize) -> Vec<Digest> {
+        let mut fronts: Vec<(usize, Digest)> =
+            self.authors().flat_map(|author| self.digests_of(author).take(count).enumerate()).collect();
+        fronts.sort_by_key(|(position, _)| *position);
+        fronts.into_iter().take(count).map(|(_, digest)| digest).collect()
+    }
+
+    /// Returns the batches of each origin that a block may list, in sequence order. `taken` holds the batches that the
+    /// block's ancestors order, and `may` decides for each other one whether it can be listed.
+    pub(crate) fn candidates(
+        &self,
+        now: Millis,
+        taken: &BTreeSet<&Digest>,
+        mut may: impl FnMut(Digest) -> bool,
+    ) -> Vec<Vec<Candidate>> {
+        let of_origin = |author: PublicKey| {
+            let (mut last, mut skipped) = (self.ordered.get(&author).copied(), 0);
+            let mut candidates = Vec::new();
+            for (&(_, sequence, digest), &Waiting { since, arrival, bytes }) in self.of(author) {
+                if taken.contains(&digest) {
+                    last = Some(sequence);
+                    continue;
+                }
+                let follows = |last: u64| sequence <= last.saturating_add(1) || sequence - last > RESTART_GAP;
+                let has_turn = skipped == 0 && last.is_none_or(follows);
+                if may(digest) && (has_turn || now >= since.plus(GAP_TIMEOUT)) {
+                    last = Some(sequence);
+                    candidates.push(Candidate { digest, bytes, arrival });
+                } else {
+                    skipped += 1;
+                }
+                let is_enough =
+                    candidates.len() == LISTED_PER_ORIGIN_MAX || candidates.len() + skipped == EXAMINED_PER_ORIGIN_MAX;
+                if is_enough && !planted(Bug::OldestBatchesFirst) {
+                    break;
+                }
             }
-            let follows = |last: u64| *sequence <= last.saturating_add(1) || *sequence - last > RESTART_GAP;
-            let has_turn = !head.skipped && head.last.is_none_or(follows);
-            let has_waited = self.now.0 >= since.plus(GAP_TIMEOUT).0;
-            if may(*digest) && (has_turn || has_waited) {
-                head.last = Some(*sequence);
-                return Some(*digest);
-            }
-            head.skipped = true;
-        }
-        None
+            candidates
+        };
+        self.authors().map(of_origin).collect()
     }
+
+    /// Returns the origins that have a queue.
+    fn authors(&self) -> impl Iterator<Item = PublicKey> {
+        let first_after = |bound| self.waiting.range((bound, Bound::Unbounded)).next().map(|((author, ..), _)| *author);
+        std::iter::successors(first_after(Bound::Unbounded), move |author| first_after(Bound::Excluded(end(*author))))
+    }
+
+    fn of(&self, author: PublicKey) -> Range<'_, Place, Waiting> {
+        self.waiting.range((author, 0, Digest([0; 32]))..=end(author))
+    }
+}
+
+/// Returns the last possible place in an origin's queue.
+fn end(author: PublicKey) -> Place {
+    (author, u64::MAX, Digest([u8::MAX; 32]))
 }
 
 /// Schedules an origin's announcements of its own unordered batches, so that peers that lack one fetch it. The original
@@ -126,7 +176,7 @@ pub(crate) struct Reminder {
 impl Reminder {
     /// Returns the batches to announce now, oldest first.
     pub(crate) fn take(&mut self, now: Millis, queues: &OriginQueues, own: PublicKey) -> Vec<Digest> {
-        let Some(((_, _, first), since)) = queues.of(own).next() else {
+        let Some(((_, _, first), Waiting { since, .. })) = queues.of(own).next() else {
             self.first = None;
             return Vec::new();
         };
@@ -140,7 +190,7 @@ impl Reminder {
         }
         self.due = now.plus(self.pause);
         self.pause = (self.pause * 2).min(REMINDER_PAUSE_MAX);
-        let late = queues.of(own).take_while(|(_, since)| since.plus(GAP_TIMEOUT) <= now);
+        let late = queues.of(own).take_while(|(_, batch)| batch.since.plus(GAP_TIMEOUT) <= now);
         late.map(|((_, _, digest), _)| *digest).take(HELD_MAX).collect()
     }
 
@@ -163,23 +213,16 @@ mod tests {
     fn queues(sequences: &[u64]) -> OriginQueues {
         let mut queues = OriginQueues::default();
         for sequence in sequences {
-            queues.add(Millis(0), digest(*sequence), *sequence, Some(ORIGIN));
+            queues.add(Millis(0), (ORIGIN, *sequence, digest(*sequence)), 1);
         }
         queues
     }
 
-    /// Returns the batches that a leader lists if they arrived in the order of `came`.
-    fn named(
-        queues: &OriginQueues,
-        now: u64,
-        came: &[u64],
-        taken: &[u64],
-        may: impl Fn(Digest) -> bool,
-    ) -> Vec<Digest> {
-        let taken: Vec<Digest> = taken.iter().map(|sequence| digest(*sequence)).collect();
-        let taken = taken.iter().collect();
-        let mut queue = queues.queue(Millis(now), &taken);
-        came.iter().filter_map(|sequence| queue.next(digest(*sequence), &may)).collect()
+    /// Returns the batches that a leader may list.
+    fn named(queues: &OriginQueues, now: u64, taken: &[u64], may: impl FnMut(Digest) -> bool) -> Vec<Digest> {
+        let taken = digests(taken);
+        let candidates = queues.candidates(Millis(now), &taken.iter().collect(), may);
+        candidates.concat().iter().map(|candidate| candidate.digest).collect()
     }
 
     fn digests(sequences: &[u64]) -> Vec<Digest> {
@@ -189,30 +232,52 @@ mod tests {
     #[test]
     fn batches_are_listed_in_sequence_order_regardless_of_arrival() {
         let queues = queues(&[7, 5, 6]);
-        assert_eq!(named(&queues, 0, &[7, 5, 6], &[], |_| true), digests(&[5, 6, 7]));
-        assert_eq!(named(&queues, 0, &[7, 6], &[5], |_| true), digests(&[6, 7]));
+        assert_eq!(named(&queues, 0, &[], |_| true), digests(&[5, 6, 7]));
+        assert_eq!(named(&queues, 0, &[5], |_| true), digests(&[6, 7]));
     }
 
     #[test]
     fn no_batch_is_listed_before_a_predecessor_that_may_still_arrive() {
         let mut queues = queues(&[4, 6, 7]);
         queues.order(&digest(4));
-        assert_eq!(named(&queues, GAP_TIMEOUT - 1, &[6, 7], &[], |_| true), []);
-        assert_eq!(named(&queues, GAP_TIMEOUT, &[6, 7], &[], |_| true), digests(&[6, 7]));
-        queues.add(Millis(9), digest(5), 5, Some(ORIGIN));
-        assert_eq!(named(&queues, 9, &[6, 7, 5], &[], |_| true), digests(&[5, 6, 7]));
+        assert_eq!(named(&queues, GAP_TIMEOUT - 1, &[], |_| true), []);
+        assert_eq!(named(&queues, GAP_TIMEOUT, &[], |_| true), digests(&[6, 7]));
+        queues.add(Millis(9), (ORIGIN, 5, digest(5)), 1);
+        assert_eq!(named(&queues, 9, &[], |_| true), digests(&[5, 6, 7]));
         // An origin that has restarted numbers its batches by the clock.
         let restarted = 7 + RESTART_GAP + 1;
-        queues.add(Millis(9), digest(restarted), restarted, Some(ORIGIN));
-        assert_eq!(named(&queues, 9, &[6, 7, 5, restarted], &[], |_| true), digests(&[5, 6, 7, restarted]));
+        queues.add(Millis(9), (ORIGIN, restarted, digest(restarted)), 1);
+        assert_eq!(named(&queues, 9, &[], |_| true), digests(&[5, 6, 7, restarted]));
     }
 
     #[test]
     fn an_unconfirmed_batch_briefly_delays_its_successors() {
         let queues = queues(&[1, 2, 3]);
         let lacking = |lacking| move |asked| asked != digest(lacking);
-        assert_eq!(named(&queues, 0, &[1, 2, 3], &[], lacking(2)), digests(&[1]));
-        assert_eq!(named(&queues, GAP_TIMEOUT, &[1, 2, 3], &[], lacking(2)), digests(&[1, 3]));
+        assert_eq!(named(&queues, 0, &[], lacking(2)), digests(&[1]));
+        assert_eq!(named(&queues, GAP_TIMEOUT, &[], lacking(2)), digests(&[1, 3]));
+    }
+
+    #[test]
+    fn only_the_front_of_a_long_queue_is_examined() {
+        let mut queues = queues(&(0..250).collect::<Vec<_>>());
+        assert_eq!(named(&queues, 0, &[], |_| true).len(), LISTED_PER_ORIGIN_MAX);
+        let mut examined = 0;
+        named(&queues, 0, &[], |_| {
+            examined += 1;
+            false
+        });
+        assert_eq!(examined, EXAMINED_PER_ORIGIN_MAX);
+        queues.add(Millis(1), (PublicKey([2; 32]), 1, digest(250)), 1);
+        assert_eq!(queues.fronts(3), digests(&[0, 250, 1]));
+    }
+
+    #[test]
+    fn the_waiting_bytes_exclude_ordered_and_taken_batches() {
+        let mut queues = queues(&[1, 2, 3]);
+        queues.order(&digest(1));
+        let without = |taken: &[u64]| queues.bytes_without(&digests(taken).iter().collect());
+        assert_eq!([without(&[]), without(&[1, 2, 9]), without(&[2, 3])], [Some(2), Some(1), None]);
     }
 
     #[test]
@@ -222,7 +287,7 @@ mod tests {
         let asked: Vec<u64> =
             (0..4_000).filter(|now| !reminder.take(Millis(*now), &queues, ORIGIN).is_empty()).collect();
         assert_eq!(asked, [250, 500, 1_000, 2_000]);
-        queues.add(Millis(4_000), digest(3), 3, Some(ORIGIN));
+        queues.add(Millis(4_000), (ORIGIN, 3, digest(3)), 1);
         assert_eq!(
             reminder.take(Millis(4_000), &queues, ORIGIN),
             digests(&[1, 2]),

@@ -38,7 +38,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             return Ok(());
         };
         let digest = self.digest_of(&batch);
-        if !self.data.wants(digest, &batch) {
+        let waiting = self.undecided.values().map(|awaited| &awaited.block).chain(self.execution.queue());
+        if !self.data.wants(digest, &batch, waiting) {
             return Ok(());
         }
         if !planted(Bug::BatchSignatureUnchecked) && !self.keys.verify(&[(origin, digest.0.to_vec(), batch.signature)])

@@ -116,6 +116,10 @@ bugs! {
     BatchNotServed = "batch_not_served",
     /// D4: the origin of a batch in a nullified view stays suspected until the epoch ends.
     SuspectedForGood = "suspected_for_good",
+    /// D6: a leader lists the oldest batches first, whichever origin they come from.
+    OldestBatchesFirst = "oldest_batches_first",
+    /// D4: an origin's quota counts only bytes, not batches.
+    BatchesUncapped = "batches_uncapped",
     /// R4: blocks of any height are kept.
     BranchesUnbounded = "branches_unbounded",
     /// R4: every copy of a certificate is verified until the first result is processed.

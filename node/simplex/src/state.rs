@@ -213,6 +213,11 @@ impl State {
         self.tree.get(digest)
     }
 
+    /// Returns all known blocks above the last finalized one.
+    pub fn unfinalized_blocks(&self) -> impl Iterator<Item = &Block> {
+        self.tree.blocks()
+    }
+
     /// The block proposed in a view above the last finalized one, if it is known.
     pub fn proposed(&self, view: View) -> Option<&Block> {
         self.rounds.get(&view).and_then(|round| round.proposal.as_ref()).map(|proposal| &proposal.block)

@@ -106,6 +106,11 @@ impl Tree {
         self.entries.contains_key(&digest)
     }
 
+    /// Returns the blocks above the anchor.
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = &Block> {
+        self.entries.values().map(|entry| &entry.block)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }

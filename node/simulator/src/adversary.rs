@@ -66,6 +66,8 @@ pub enum Behavior {
     InventBranches,
     /// Sends small batches to all validators but one, which then does not know that there is work when it leads.
     Tease,
+    /// Sends bursts of tiny valid batches, enough to fill many blocks.
+    Flood,
 }
 
 impl Behavior {
@@ -94,6 +96,7 @@ impl Behavior {
         Self::InventBatches,
         Self::InventBranches,
         Self::Tease,
+        Self::Flood,
     ];
 }
 
@@ -110,6 +113,10 @@ const SPAM_MESSAGES: usize = 40;
 const COPIES: usize = 24;
 const INVENTED_REQUESTS: usize = 16;
 const INVENTED_BRANCHES: u64 = 40;
+
+/// The batches in one burst of a flood, and the bursts in a run. More would only make the run slower.
+const FLOOD_BATCHES: usize = 4_000;
+const FLOOD_BURSTS: u32 = 3;
 
 /// Frames remembered for replays.
 const ARCHIVE_MAX: usize = 400;
@@ -145,6 +152,7 @@ pub(crate) struct Adversary {
     /// forever.
     sent_on: Option<(Epoch, View)>,
     sequence: u64,
+    floods: u32,
 }
 
 impl Adversary {
@@ -174,6 +182,7 @@ impl Adversary {
             archive: VecDeque::new(),
             sent_on: None,
             sequence: 1,
+            floods: 0,
         }
     }
 
@@ -613,6 +622,14 @@ impl Adversary {
             for _ in 0..INVENTED_REQUESTS {
                 let invented = (0..HELD_MAX).map(|_| Digest(std::array::from_fn(|_| random.number() as u8))).collect();
                 self.to_all(&PeerMessage::FetchHeld(invented), &mut sends);
+            }
+        }
+        if self.floods < FLOOD_BURSTS && !self.proposed.is_empty() && self.does(random, Behavior::Flood, 300) {
+            faults.count(Fault::BatchFlood);
+            self.floods += 1;
+            for _ in 0..FLOOD_BATCHES {
+                let message = PeerMessage::Batch(self.batch(vec![VALID_PAYLOAD]));
+                self.to_all(&message, &mut sends);
             }
         }
         if self.does(random, Behavior::Noise, 600) {

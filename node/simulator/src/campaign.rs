@@ -88,6 +88,8 @@ pub fn run_scenario(scenario: Scenario, trace: Trace) -> Report {
         exposed: false,
         checks: 0,
         blocks_kept: 0,
+        longest_wait_blocks: 0,
+        batches_kept: 0,
         turns: Vec::new(),
         payload_milliseconds: 0.0,
         reported: 0,

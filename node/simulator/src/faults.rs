@@ -119,6 +119,8 @@ faults! {
     InventedBatch = "invented_batch",
     /// A Byzantine validator sent a batch to all validators but one.
     TeasingBatch = "teasing_batch",
+    /// A Byzantine validator sent thousands of tiny valid batches at once.
+    BatchFlood = "batch_flood",
     /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
     /// A Byzantine leader proposed many blocks at heights that no node has reached.

@@ -66,9 +66,13 @@ struct Injected {
     origin: usize,
     /// The time at which its origin received it.
     since: u64,
+    /// The height of the chain at that time.
+    height: u64,
     /// Its origin holds it, so it must eventually be executed.
     owed: bool,
     executed_at: Option<u64>,
+    /// The number of blocks from its arrival to the one that orders it.
+    waited_blocks: u64,
 }
 
 /// Checks the invariants of one run.
@@ -545,7 +549,10 @@ impl Oracle {
         }
         match self.payloads.get_mut(&batch.payload[..]) {
             Some(injected) if injected.origin == origin => {
-                injected.executed_at.get_or_insert(time);
+                if injected.executed_at.is_none() {
+                    injected.executed_at = Some(time);
+                    injected.waited_blocks = height.saturating_sub(injected.height);
+                }
             }
             _ => self.accuse(time, node, format!("executed a payload at {height} that no client gave to {origin}")),
         }
@@ -553,7 +560,9 @@ impl Oracle {
 
     /// Records that a client submitted a payload to a node.
     pub fn injected(&mut self, time: u64, payload: Vec<u8>, origin: usize) {
-        self.payloads.insert(payload, Injected { origin, since: time, owed: true, executed_at: None });
+        let height = self.height();
+        let injected = Injected { origin, since: time, height, owed: true, executed_at: None, waited_blocks: 0 };
+        self.payloads.insert(payload, injected);
     }
 
     /// Records which payloads `origin` still holds after a crash. Its other payloads no longer have to be executed.
@@ -673,6 +682,11 @@ impl Oracle {
         let executed = self.payloads.values().filter_map(|payload| Some((payload.since, payload.executed_at?)));
         let waits: Vec<u64> = executed.filter(|(since, _)| *since >= from).map(|(since, at)| at - since).collect();
         waits.iter().sum::<u64>() as f64 / waits.len().max(1) as f64
+    }
+
+    /// D6: returns the largest number of blocks from an honest payload's arrival to the block that orders it.
+    pub fn longest_wait_blocks(&self) -> u64 {
+        self.payloads.values().map(|payload| payload.waited_blocks).max().unwrap_or_default()
     }
 
     /// Returns the honest nodes that have not executed up to `height`, and the number of required payloads that no node

@@ -1,6 +1,7 @@
 //! Measures what a Byzantine validator costs the others. A fault-free network of four runs with the same seed, with and
 //! without one Byzantine validator. The chain must keep a fifth of its block rate, and the extra messages, signature
-//! checks and memory of the honest validators must stay within limits.
+//! checks and memory of the honest validators must stay within limits. Honest batches must be ordered within a few
+//! blocks.
 
 use crate::adversary::Behavior;
 use crate::campaign::run_scenario;
@@ -34,6 +35,13 @@ const WAIT_MAX: f64 = 1.5;
 /// The maximum number of unfinalized blocks that an honest node may hold at the end, which covers a few views.
 const BLOCKS_KEPT_MAX: u64 = 64;
 
+/// The maximum number of blocks from an honest payload's arrival to the block that orders it, during a flood (D6).
+pub const WAIT_BLOCKS_MAX: u64 = 6;
+
+/// The maximum number of unordered batches that an honest node may hold. It covers one origin's quota of 2,048 (D4),
+/// what was fetched for unfinalized blocks, and the honest batches.
+pub const BATCHES_KEPT_MAX: usize = 2_560;
+
 /// One comparison.
 #[derive(Clone, Debug)]
 pub struct Pace {
@@ -50,7 +58,7 @@ pub struct Pace {
 }
 
 /// Returns the scenario of a seed, including its adversary.
-fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
+pub fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
     let random = &mut Random::new(seed ^ 0x09ac_e000);
     let teases = behaviors.contains(&Behavior::Tease);
     let delay_max = random.between(2, 30);
@@ -169,6 +177,12 @@ impl Pace {
         }
         if self.waits > WAIT_MAX {
             report_violation(format!("liveness: after the attack, payloads wait {:.1} times as long", self.waits));
+        }
+        if self.behaviors.contains(&Behavior::Flood) && self.attacked.longest_wait_blocks > WAIT_BLOCKS_MAX {
+            report_violation(format!("D6: an honest payload waits for {} blocks", self.attacked.longest_wait_blocks));
+        }
+        if self.attacked.batches_kept > BATCHES_KEPT_MAX {
+            report_violation(format!("D4: an honest node holds {} unordered batches", self.attacked.batches_kept));
         }
         if self.attacked.blocks_kept > BLOCKS_KEPT_MAX {
             report_violation(format!("R4: {} blocks above the last final one", self.attacked.blocks_kept));

@@ -248,6 +248,7 @@ fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Ve
     // Use separate generators, so that the seeds that tests refer to keep their meaning.
     let later = &mut Random::new(seed ^ 0x57a2_7e00);
     let latest = &mut Random::new(seed ^ 0x1a7e_5700);
+    let floods = &mut Random::new(seed ^ 0x0f10_0d00);
     let mut power = 0;
     let first = random.index(powers.len());
     for step in 0..powers.len() {
@@ -264,6 +265,7 @@ fn byzantine(random: &mut Random, seed: u64, powers: &[u64], steady: bool) -> Ve
                     // These strategies send so many messages that a long run would take too long.
                     !steady && latest.chance(100)
                 }
+                Behavior::Flood => !steady && floods.chance(100),
                 _ => random.chance(450),
             };
             chosen.push((node, Behavior::ALL.iter().copied().filter(|behavior| has(behavior)).collect()));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{Change, Destination, DiskError, Driver, Halt, Input, Output, Signing};
+use bizra_driver::{Change, Destination, DiskError, Halt, Input, Output, Signing};
 use bizra_simplex::block::CHECKPOINT_LAG_MAX;
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Message, Protocol, Record, VoteKind};
@@ -92,6 +92,10 @@ pub struct Report {
     pub turns: Vec<Turns>,
     /// Mean virtual milliseconds from a payload's arrival until it was executed.
     pub payload_milliseconds: f64,
+    /// The largest number of blocks from an honest payload's arrival to the block that orders it.
+    pub longest_wait_blocks: u64,
+    /// The largest number of unordered batches that an honest node held.
+    pub batches_kept: usize,
     /// Faults injected.
     pub faults: Faults,
 }
@@ -111,6 +115,7 @@ pub struct World {
     pub(crate) steps: u64,
     pub(crate) evidence: u64,
     frames: u64,
+    batches_kept: usize,
     exposed: bool,
     pub(crate) payloads: u64,
     /// Whether clients are currently sending. They alternate between sending and pausing.
@@ -174,6 +179,7 @@ impl World {
             steps: 0,
             evidence: 0,
             frames: 0,
+            batches_kept: 0,
             exposed: false,
             payloads: 0,
             clients_busy: true,
@@ -234,6 +240,8 @@ impl World {
             blocks_kept: kept.max().unwrap_or_default(),
             turns: self.oracle.turns(),
             payload_milliseconds: self.oracle.payload_milliseconds(self.scenario.honest_from),
+            longest_wait_blocks: self.oracle.longest_wait_blocks(),
+            batches_kept: self.batches_kept,
             seed: self.scenario.seed,
             violations: self.oracle.violations().to_vec(),
             hash: fold(self.hash, self.oracle.height()),
@@ -622,10 +630,11 @@ impl World {
         }
     }
 
-    /// R4: checks that a node keeps votes only for a bounded number of future views.
+    /// R4: checks that a node keeps votes only for a bounded number of future views, and records its batches.
     fn check_bounds(&mut self, node: usize) {
-        let Some(core) = self.nodes[node].driver.as_ref().map(Driver::core) else { return };
-        let (view, kept) = (core.view().0, core.highest_view_kept().0);
+        let Some(driver) = &self.nodes[node].driver else { return };
+        self.batches_kept = self.batches_kept.max(driver.unordered_batches());
+        let (view, kept) = (driver.core().view().0, driver.core().highest_view_kept().0);
         if kept > view + FUTURE_VIEWS_KEPT {
             self.oracle.accuse(self.now, node, format!("R4: keeps votes of view {kept} in view {view}"));
         }

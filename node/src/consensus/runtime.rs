@@ -8,9 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bizra_driver::signing_record::{Binding, SigningRecord};
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{
-    Destination, DiskError, Driver, Fence, Halt, Input, Output, PublicKey, Restarts, Settings, Signing,
-};
+use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, PublicKey, Restarts, Settings, Signing};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress, SyncState};
 use bizra_simplex::types::{Digest, Epoch, Millis};
@@ -382,14 +380,7 @@ fn wall_clock() -> u64 {
 fn dispatch(output: Output, network: &NetworkHandle, verifier: &Verifier, metrics: &ConsensusMetrics) {
     let peers = network.senders();
     for (destination, message) in output.sends {
-        let frame = message.encode();
-        match destination {
-            Destination::All if matches!(message, PeerMessage::Batch(_)) => peers.broadcast_batch(frame),
-            Destination::All => peers.broadcast(frame),
-            Destination::One(node) if message.is_question() => peers.send(PeerId(node), frame),
-            // Only requests and responses are sent to a single node.
-            Destination::One(node) => peers.answer(PeerId(node), frame),
-        }
+        peers.send_message(destination, &message);
     }
     for batch in output.verify {
         if !verifier.check(batch) {

@@ -136,6 +136,18 @@ impl Senders {
         }
     }
 
+    /// Queues a request in the sync lane. A peer can make this node send many requests, which must not delay its votes.
+    pub fn request(&self, to: PeerId, frame: Bytes) {
+        if let Some(peer) = find(&self.table, to) {
+            self.enqueue(peer, Lane::Sync, frame);
+        }
+    }
+
+    /// Queues a request for every peer in the sync lane.
+    pub fn broadcast_request(&self, frame: Bytes) {
+        self.spread(Lane::Sync, frame);
+    }
+
     /// Queues a frame for every peer; the bytes are shared, not copied.
     pub fn broadcast(&self, frame: Bytes) {
         self.spread(Lane::of(&frame), frame);

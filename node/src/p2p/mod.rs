@@ -2,8 +2,9 @@
 //!
 //! Every node dials all its configured peers. It sends only on outbound connections and reads only on inbound ones. A
 //! pair of nodes has one connection per direction for each class of traffic, called a *lane*: consensus messages, new
-//! batches, and responses to requests. A vote therefore never waits behind a batch, and a batch never waits behind
-//! catch-up responses, in a queue or in a socket. A frame's length selects between the first two lanes.
+//! batches, and requests with their responses. A vote therefore never waits behind a batch or a request, and a batch
+//! never waits behind catch-up responses, in a queue or in a socket. A frame's length selects between the first two
+//! lanes.
 //!
 //! Delivery is not guaranteed. A frame may be lost to a queue overflow or a broken connection, but it is never altered
 //! and its sender is authenticated. Consensus retransmits what it needs. Sending never blocks.
@@ -31,6 +32,7 @@ mod peer;
 mod queue;
 mod receiver;
 mod reload;
+mod routing;
 mod throttle;
 pub mod tls;
 

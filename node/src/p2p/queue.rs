@@ -52,11 +52,11 @@ const FRAME_OVERHEAD_BYTES: usize = 64;
 /// A class of traffic. Each has its own connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// Votes, proposals, certificates and requests.
+    /// Votes, proposals, blocks and certificates.
     Consensus,
     /// New batches.
     Data,
-    /// Responses to requests.
+    /// Requests and their responses.
     Sync,
 }
 
@@ -64,7 +64,7 @@ impl Lane {
     pub(super) const COUNT: usize = 3;
     pub(super) const ALL: [Self; Self::COUNT] = [Self::Consensus, Self::Data, Self::Sync];
 
-    /// The lane of a frame that is not a response, selected by its length.
+    /// The lane of a frame that is neither a request nor a response, selected by its length.
     pub(super) fn of(frame: &Bytes) -> Self {
         if frame.len() > CONSENSUS_FRAME_MAX_BYTES { Self::Data } else { Self::Consensus }
     }

@@ -206,7 +206,7 @@ impl Worker {
             let Some(joiner) = &mut self.joiner else { continue };
             joiner.tick(now, &status)?;
             for (to, message) in joiner.take_sends() {
-                self.setup.network.send(to, message.encode());
+                self.setup.network.senders().request(to, message.encode());
             }
             let (progress, wants_range) = (joiner.progress(), joiner.wants_range());
             let mut shared = lock(&self.shared);

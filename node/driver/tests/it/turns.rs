@@ -6,13 +6,14 @@ use bizra_driver::batch::BATCH_PAYLOAD_MAX_BYTES;
 use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord, VOTES_PER_SLOT_MAX};
 use bizra_driver::wire::PeerMessage;
 use bizra_driver::{
-    Batch, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys, Member, NodeIndex, PublicKey,
-    Recovered, Restarts, Settings, Signing, UNORDERED_BYTES_PER_ORIGIN_MAX, stamp,
+    BLOCK_BYTES_MAX, Batch, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys, Member, NodeIndex,
+    PublicKey, Recovered, Restarts, Settings, Signing, UNORDERED_BATCHES_PER_ORIGIN_MAX,
+    UNORDERED_BYTES_PER_ORIGIN_MAX, stamp,
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
-    Anchor, Block, Certificate, Checkpoint, Contradiction, Message, Protocol, Record, Reputation, SignedVote, Timing,
-    Version, Vote, VoteKind,
+    Anchor, Block, Certificate, Checkpoint, Contradiction, Message, Proposal, Protocol, Record, Reputation, SignedVote,
+    Timing, Version, Vote, VoteKind,
 };
 use bytes::Bytes;
 
@@ -247,6 +248,107 @@ fn an_origin_cannot_exceed_its_quota() {
     driver.turn(Millis(2), 0, [Input::BatchVerified(batches[0].digest(GENESIS), batches[0].clone(), true)]).unwrap();
     let last = || Input::Message(2, PeerMessage::Batch(batches[full].clone()));
     assert!(driver.turn(Millis(3), 0, [last()]).unwrap().verify.is_empty());
+}
+
+/// Sends batches of validator 2 to the driver, and reports those that it wants verified as valid. Returns their number.
+fn offer(driver: &mut Driver<FixedDisk, IndexKeys>, batches: &[Batch]) -> usize {
+    let pushes = batches.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
+    let verify = driver.turn(Millis(1), 0, pushes).unwrap().verify;
+    let count = verify.len();
+    driver
+        .turn(Millis(1), 0, verify.into_iter().map(|(digest, batch)| Input::BatchVerified(digest, batch, true)))
+        .unwrap();
+    count
+}
+
+/// Returns a driver in which validator 2 has filled its quota with tiny batches.
+fn flooded() -> Driver<FixedDisk, IndexKeys> {
+    let mut driver = validator(Vec::new());
+    let tiny = (0..=UNORDERED_BATCHES_PER_ORIGIN_MAX as u64).map(|sequence| batch(sequence, Bytes::from_static(b"x")));
+    assert_eq!(offer(&mut driver, &tiny.collect::<Vec<_>>()), UNORDERED_BATCHES_PER_ORIGIN_MAX);
+    driver
+}
+
+/// The first block, as the leader of a view proposes it.
+fn first_block(driver: &Driver<FixedDisk, IndexKeys>, view: u64, batches: &[Batch]) -> Block {
+    let genesis = Block::genesis(GENESIS, 0);
+    Block {
+        height: Height(1),
+        parent: genesis.digest(),
+        view: View(view),
+        proposer: driver.core().config().validators.leader(View(view)),
+        signals: Protocol::LATEST.version(),
+        batches: batches.iter().map(|batch| batch.digest(GENESIS)).collect(),
+        ..genesis
+    }
+}
+
+fn proposal(block: &Block) -> Input {
+    let signature = Signature([block.proposer.0 as u8; 64]);
+    let proposal =
+        Proposal { view: block.view, parent_view: View(0), justification: None, block: block.clone(), signature };
+    Input::Message(block.proposer.0, PeerMessage::Consensus(Message::Proposal(proposal)))
+}
+
+/// A certificate for a block.
+fn certificate_of(block: &Block, kind: VoteKind, signers: [u16; 3]) -> PeerMessage {
+    let vote = Vote { epoch: Epoch(0), view: block.view, kind, digest: block.digest() };
+    let signatures = signers.map(|signer| (ValidatorIndex(signer), Signature([signer as u8; 64]))).to_vec();
+    PeerMessage::Consensus(Message::Certificate(Certificate { vote, signatures }))
+}
+
+/// D4: a leader lists four times as many bytes as a block may order, from an origin whose quota is full.
+#[test]
+fn fetched_batches_exceed_a_quota_by_one_block_and_only_while_it_may_become_final() {
+    let mut driver = flooded();
+    let payload = Bytes::from(vec![0; BATCH_PAYLOAD_MAX_BYTES]);
+    let fitting = BLOCK_BYTES_MAX / BATCH_PAYLOAD_MAX_BYTES;
+    let large: Vec<Batch> = (0..4 * fitting as u64).map(|number| batch(1 << 30 | number, payload.clone())).collect();
+    let oversized = first_block(&driver, 1, &large);
+    driver.turn(Millis(1), 0, [proposal(&oversized)]).unwrap();
+    assert_eq!(offer(&mut driver, &large), fitting + 1, "the last one proves that the block is invalid");
+    assert_eq!(offer(&mut driver, &large), 0);
+    let sends = driver.turn(Millis(100), 0, [Input::Tick]).unwrap().sends;
+    assert!(!sends.iter().any(|(_, message)| matches!(message, PeerMessage::FetchBatch(_))), "{sends:?}");
+
+    // Another block becomes final at the same height, and its child lists one of the fetched batches.
+    let rival = first_block(&driver, 2, &[]);
+    let child = Block { height: Height(2), parent: rival.digest(), ..first_block(&driver, 3, &large[..1]) };
+    let finalization = Input::Message(1, certificate_of(&rival, VoteKind::Finalize, [1, 2, 3]));
+    let notarization = Input::Message(1, certificate_of(&child, VoteKind::Notarize, [1, 2, 3]));
+    let blocks = [child, rival].map(|block| Input::Message(1, PeerMessage::Block(block)));
+    driver.turn(Millis(101), 0, [finalization, notarization].into_iter().chain(blocks)).unwrap();
+    assert_eq!(driver.executed(), Height(1));
+    assert_eq!(driver.unordered_batches(), UNORDERED_BATCHES_PER_ORIGIN_MAX + 1);
+}
+
+/// D2, D4: an origin cannot stop a node's execution by filling its quota there.
+#[test]
+fn the_bodies_of_a_finalized_block_are_accepted_beyond_the_quota() {
+    let mut driver = flooded();
+    let body = [batch(1 << 30, Bytes::from_static(b"y"))];
+    let block = first_block(&driver, 1, &body);
+    let finalization = Input::Message(1, certificate_of(&block, VoteKind::Finalize, [1, 2, 3]));
+    driver.turn(Millis(1), 0, [proposal(&block), finalization]).unwrap();
+    offer(&mut driver, &body);
+    assert_eq!(driver.executed(), Height(1));
+}
+
+/// R1, T3: the previous leader may have sent its block and its votes to everyone but the next leader, whose timeout
+/// can be shorter than the forwarding delay.
+#[test]
+fn the_next_leader_gets_a_certificate_at_once_and_the_block_unless_it_signed() {
+    for signers in [[0, 1, 3], [1, 2, 3]] {
+        let mut driver = validator(Vec::new());
+        let block = first_block(&driver, 1, &[]);
+        assert_eq!(driver.core().config().validators.leader(View(2)), ValidatorIndex(2));
+        let notarization = certificate_of(&block, VoteKind::Notarize, signers);
+        let output = driver.turn(Millis(1), 0, [proposal(&block), Input::Message(1, notarization.clone())]).unwrap();
+        let sent: Vec<_> =
+            output.sends.into_iter().filter(|(to, _)| *to == Destination::One(2)).map(|sent| sent.1).collect();
+        let expected = [notarization, PeerMessage::Block(block)];
+        assert_eq!(sent, expected[..if signers.contains(&2) { 1 } else { 2 }]);
+    }
 }
 
 /// D3: a frame may be lost together with its connection.

@@ -4,6 +4,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bizra_driver::Destination;
+use bizra_driver::wire::PeerMessage;
 use bizra_monitoring::Registry;
 use bizra_node::api::admin::{AdminEndpoint, on_demand_fields};
 use bizra_node::identity::ConsensusKey;
@@ -12,6 +14,7 @@ use bizra_node::p2p::{FRAME_MAX_BYTES, Network, NetworkConfig, NetworkError, Net
 use bizra_proto::v1::admin_client::AdminClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
 use bizra_proto::v1::{GetChainRequest, GetStatusRequest, NodeStatus, ProveKeyRequest, SigningState, SyncState};
+use bizra_simplex::Block;
 use bizra_simplex::types::{Digest, Signature};
 use bizra_transaction::{Address, KeyProof};
 use bytes::Bytes;
@@ -55,6 +58,24 @@ async fn frames_of_every_lane_arrive_whole_and_in_order() {
     }
     alpha.network.shutdown().await;
     beta.network.shutdown().await;
+}
+
+/// A leader can make a node request hundreds of batches, and any peer can announce batches that do not exist.
+#[tokio::test]
+async fn requests_do_not_share_the_lane_of_votes() {
+    let world = World::new();
+    let (mut alpha, mut beta) = Node::pair(&world).await;
+    alpha.connected(0).await;
+    let peers = alpha.network.handle().senders();
+    peers.send_message(Destination::One(0), &PeerMessage::FetchBatch(GENESIS));
+    peers.send_message(Destination::All, &PeerMessage::FetchHeld(vec![GENESIS]));
+    peers.send_message(Destination::One(0), &PeerMessage::Block(Block::genesis(GENESIS, 0)));
+    for _ in 0..3 {
+        beta.next_frame().await;
+    }
+    for (lane, frames) in [("consensus", 1), ("data", 0), ("sync", 2)] {
+        assert_eq!(alpha.count("bizra_network_frames_total", &["sent", lane]), frames, "{lane}");
+    }
 }
 
 #[tokio::test]
