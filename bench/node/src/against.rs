@@ -31,7 +31,7 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         print_run("this", &pair[1]);
         if !pair.iter().all(Run::all_applied) {
             return Err(BenchError::Load(
-                "this machine cannot carry two networks at this rate; lower --rate".to_owned(),
+                "this machine cannot run two networks at this rate; lower --rate".to_owned(),
             ));
         }
         pairs.push(pair);
@@ -40,7 +40,7 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         let results: Vec<_> = pairs.iter().map(|pair| pair.each_ref().map(figure)).collect();
         println!("  {what}: {}", difference(&results));
     };
-    line("processor time of validators", Run::cpu_per_transaction);
+    line("validator CPU time", Run::cpu_per_transaction);
     line("bytes written", Run::bytes_per_transaction);
     line("p50", |run| run.number("/latencyMilliseconds/p50"));
     Ok(())

@@ -140,7 +140,7 @@ fn main() -> ExitCode {
 
 fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     println!(
-        "{}: {} validators on loopback; per transaction figures are of one validator",
+        "{}: {} validators on loopback; per-transaction figures are for one validator",
         mode.name(),
         devnet::VALIDATORS
     );
@@ -166,7 +166,7 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     }
     let check = mean(&checks);
     if let Some(CheckCost { node, zebra }) = check {
-        println!("  a bare batch check on all cores: {node:.1} us of CPU (ed25519-zebra {zebra:.1} us)");
+        println!("  batch signature check alone, on all cores: {node:.1} us of CPU (ed25519-zebra {zebra:.1} us)");
     }
     print_verdicts(&runs, check);
     let all = || steps.iter().chain(&runs);
@@ -177,8 +177,8 @@ fn bench(arguments: &Arguments, mode: Mode) -> Result<(), BenchError> {
     }
     let held = fullest.map(|run| run.rate);
     match held {
-        Some(held) => println!("  saturation: kept up at {held} a second, finalised {most:.0} a second at most"),
-        None => println!("  saturation: below {} a second; finalised {most:.0} a second at most", arguments.rate),
+        Some(held) => println!("  saturation: sustained {held} per second, peak {most:.0} finalized per second"),
+        None => println!("  saturation: below {} per second, peak {most:.0} finalized per second", arguments.rate),
     }
     let document = json!({
         "mode": mode.name(),

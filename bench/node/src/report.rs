@@ -50,20 +50,20 @@ pub(crate) fn spread(runs: &[Run], figure: impl Fn(&Run) -> f64) -> (f64, f64) {
 /// Compares the worst run with the targets. `check` is `None` if signatures are not verified.
 pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
     let line = |met: bool, what: &str, (least, most): (f64, f64), unit: &str, aim: &str| {
-        println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, aim {aim}", label(met), runs.len());
+        println!("  {} {what}: {least:.1} to {most:.1}{unit} in {} runs, target {aim}", label(met), runs.len());
     };
     let share = spread(runs, |run| run.applied_share() * 100.0);
-    line(share.0 >= APPLIED_SHARE_MIN * 100.0, "finalised", share, " %", "at least 99.9 %");
+    line(share.0 >= APPLIED_SHARE_MIN * 100.0, "finalized", share, " %", "at least 99.9 %");
     let p95 = spread(runs, |run| run.number("/latencyMilliseconds/p95"));
     line(p95.1 < P95_MAX, "P95", p95, " ms", "below 200 ms");
     let p99 = spread(runs, |run| run.number("/latencyMilliseconds/p99"));
     line(p99.1 < P99_MAX, "P99", p99, " ms", "below 500 ms");
     let (least, most) = spread(runs, |run| run.number("/finalisedPerSecond"));
-    println!("         finalised a second: {least:.0} to {most:.0}");
+    println!("         finalized per second: {least:.0} to {most:.0}");
     let (least, most) = spread(runs, |run| run.syncs_per_transaction().unwrap_or_default());
-    println!("         syncs a transaction: {least:.4} to {most:.4}");
+    println!("         syncs per transaction: {least:.4} to {most:.4}");
     let bytes = spread(runs, Run::bytes_per_transaction);
-    line(bytes.1 <= BYTES_MAX, "written a transaction", bytes, " B", "at most 600 B");
+    line(bytes.1 <= BYTES_MAX, "written per transaction", bytes, " B", "at most 600 B");
     let (least, most) = spread(runs, |run| run.usage.resident_bytes_max / f64::from(1 << 20));
     println!("         memory of the largest validator: {least:.0} to {most:.0} MiB");
     if let Some(run) = runs.last() {
@@ -71,15 +71,15 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
         let threads = threads.map(|(name, time)| (name, time.as_f64().unwrap_or_default()));
         let threads = threads.filter(|(_, time)| *time >= THREAD_SHOWN_MIN);
         let threads: Vec<_> = threads.map(|(name, time)| format!("{name} {time:.1}")).collect();
-        println!("         us of CPU a transaction by thread, last run: {}", threads.join(", "));
+        println!("         us of CPU per transaction by thread, last run: {}", threads.join(", "));
     }
     let (least, most) = spread(runs, |run| run.load_cpu_per_transaction().unwrap_or_default());
-    println!("         the load, on the same processors: {least:.1} to {most:.1} us of CPU a transaction");
+    println!("         load generator, on the same CPUs: {least:.1} to {most:.1} us of CPU per transaction");
     if let Some(CheckCost { node, zebra }) = check {
         let checks = spread(runs, |run| run.cpu_per_transaction() / zebra);
-        line(checks.1 <= CHECKS_MAX, "CPU a transaction, in checks of ed25519-zebra", checks, "", "at most 2");
+        line(checks.1 <= CHECKS_MAX, "CPU per transaction, in ed25519-zebra signature checks", checks, "", "at most 2");
         let (least, most) = spread(runs, |run| run.cpu_per_transaction() / node);
-        println!("         in the node's own checks: {least:.1} to {most:.1}");
+        println!("         in the node's signature checks: {least:.1} to {most:.1}");
     }
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn print_verdicts(runs: &[Run], check: Option<CheckCost>) {
 pub(crate) fn print_cost_near_saturation(run: &Run, check: CheckCost) {
     let [checks, own] = [check.zebra, check.node].map(|unit| run.cpu_per_transaction() / unit);
     println!(
-        "  {} the same at {} a second: {checks:.2}, aim at most {CHECKS_NEAR_SATURATION_MAX}; in the node's own checks {own:.2}",
+        "  {} the same at {} per second: {checks:.2}, target at most {CHECKS_NEAR_SATURATION_MAX}; in the node's signature checks {own:.2}",
         label(checks <= CHECKS_NEAR_SATURATION_MAX),
         run.rate
     );

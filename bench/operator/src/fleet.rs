@@ -58,14 +58,14 @@ impl Progress {
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
         let ready = Arc::new(Mutex::new(HashMap::new()));
-        let told = Arc::clone(&ready);
+        let watched = Arc::clone(&ready);
         tokio::spawn(async move {
             let events = watcher(api, watcher::Config::default()).default_backoff().applied_objects();
             pin_mut!(events);
             while let Some(event) = events.next().await {
                 if let Ok(object) = event {
                     let name = format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any());
-                    told.lock().unwrap().insert(name, is_ready(&object));
+                    watched.lock().unwrap().insert(name, is_ready(&object));
                 }
             }
         });
@@ -80,7 +80,7 @@ impl Progress {
     pub(crate) async fn all_ready(&self, mut check: impl FnMut()) -> Duration {
         let started = Instant::now();
         let timeout = Duration::from_mins(2) + TIMEOUT_PER_NODE * u32::try_from(self.wanted).unwrap();
-        let mut told = Instant::now();
+        let mut last_report = Instant::now();
         loop {
             let ready = self.ready();
             if ready >= self.wanted {
@@ -93,9 +93,9 @@ impl Progress {
                 started.elapsed().as_secs()
             );
             check();
-            if told.elapsed() > Duration::from_secs(30) {
+            if last_report.elapsed() > Duration::from_secs(30) {
                 eprintln!("  {ready} of {} ready after {:.0} s", self.wanted, started.elapsed().as_secs_f64());
-                told = Instant::now();
+                last_report = Instant::now();
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

@@ -98,9 +98,9 @@ pub(crate) fn print(outcomes: &[Outcome]) {
         "writes/node",
         "ceiling %",
         "MiB",
-        "rest wr/s",
-        "rest rd/s",
-        "rest cores",
+        "idle wr/s",
+        "idle rd/s",
+        "idle cores",
     ]));
     for outcome in outcomes {
         let rest = &outcome.rest;
@@ -131,9 +131,9 @@ fn details(outcome: &Outcome) {
     let Outcome { nodes, ramp, rest, ceiling: (before, after), .. } = outcome;
     let name = if outcome.is_ours { "bizra" } else { "Go, same shape" };
     println!("{name}, {nodes} nodes:");
-    println!("  the API server took at most {before:.0} writes a second before and {after:.0} after");
+    println!("  API server capacity: {before:.0} writes per second before the run, {after:.0} after it");
     println!(
-        "  ramp: {:.0} writes a second ({:.1} Events a node among {:.1} writes), {:.1} reads a node, {:.0} reconciliations a second, {:.1} ms of CPU a write",
+        "  ramp: {:.0} writes per second ({:.1} Events among {:.1} writes per node), {:.1} reads per node, {:.0} reconciles per second, {:.1} ms of CPU per write",
         ramp.writes() as f64 / outcome.ready_seconds,
         ramp.requests.events() as f64 / *nodes as f64,
         writes_per_node(outcome),
@@ -142,17 +142,17 @@ fn details(outcome: &Outcome) {
         ramp.cpu_seconds * 1000.0 / ramp.writes().max(1) as f64,
     );
     println!(
-        "  processor time a node: {:.1} ms of the operator, {:.1} ms of the API server",
+        "  CPU time per node: {:.1} ms in the operator, {:.1} ms in the API server",
         ramp.cpu_seconds * 1000.0 / *nodes as f64,
         outcome.api_server_seconds * 1000.0 / *nodes as f64,
     );
     println!(
-        "  99 of 100 reconciliations took at most {:.0} ms of a node, {:.0} ms of its owner",
+        "  P99 reconcile time: {:.0} ms for a node, {:.0} ms for its owner",
         outcome.node_p99 * 1000.0,
         outcome.network_p99 * 1000.0
     );
     println!(
-        "  at rest for {:.0} s: {} writes ({} renewals of the lease aside), {} reads, {:.3} cores, {:.0} questions to nodes a second",
+        "  idle for {:.0} s: {} writes (excluding {} lease renewals), {} reads, {:.3} cores, {:.0} node status requests per second",
         rest.seconds,
         rest.writes(),
         rest.requests.lease_writes(),
@@ -162,18 +162,18 @@ fn details(outcome: &Outcome) {
     );
     if let Some(moving) = &outcome.moving {
         println!(
-            "  with chains that grow: {:.1} writes a second, {:.1} reads a second, {:.3} cores",
+            "  with growing chains: {:.1} writes per second, {:.1} reads per second, {:.3} cores",
             moving.writes() as f64 / moving.seconds,
             moving.requests.reads() as f64 / moving.seconds,
             moving.cpu_seconds / moving.seconds,
         );
     }
     println!(
-        "  memory: {:.0} MiB idle, {:.0} when ready, {:.0} at rest, {:.0} at most",
+        "  memory: {:.0} MiB without nodes, {:.0} when ready, {:.0} idle, {:.0} at peak",
         outcome.resident_idle, ramp.resident, rest.resident, outcome.resident_peak
     );
     println!(
-        "  killed and started again: as many looks at nodes as there are nodes after {:.1} s, deleted pods running after {:.1} s",
+        "  after an operator crash: one reconcile per node after {:.1} s, deleted pods running after {:.1} s",
         outcome.reconciled_seconds, outcome.recovered_seconds
     );
 }
@@ -181,16 +181,16 @@ fn details(outcome: &Outcome) {
 /// Compares a BIZRA run with the targets, and with the Go operator's run of the same size if there is one.
 fn verdicts(ours: &Outcome, peer: Option<&Outcome>) {
     let Outcome { nodes, ramp, rest, .. } = ours;
-    println!("aims with {nodes} nodes:");
+    println!("targets with {nodes} nodes:");
     let time = peer.map(|peer| ("times the Go operator's time", ours.ready_seconds / peer.ready_seconds, 1.2));
     let others = [
-        ("writes a node", writes_per_node(ours), 6.0),
-        ("reads a node", ramp.requests.reads() as f64 / *nodes as f64, 1.0),
+        ("writes per node", writes_per_node(ours), 6.0),
+        ("reads per node", ramp.requests.reads() as f64 / *nodes as f64, 1.0),
         ("MiB", ours.resident_peak, 150.0),
-        ("cores at rest", rest.cpu_seconds / rest.seconds, 0.05),
-        ("writes at rest", rest.writes() as f64, 0.0),
+        ("cores while idle", rest.cpu_seconds / rest.seconds, 0.05),
+        ("writes while idle", rest.writes() as f64, 0.0),
     ];
     for (what, figure, aim) in time.into_iter().chain(others) {
-        println!("  {} {figure:.3} {what}, aim at most {aim}", if figure <= aim { "met   " } else { "missed" });
+        println!("  {} {figure:.3} {what}, target at most {aim}", if figure <= aim { "met   " } else { "missed" });
     }
 }

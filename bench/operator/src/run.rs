@@ -155,8 +155,8 @@ impl<'a> Bench<'a> {
 
     async fn run(mut self) -> Outcome {
         let Size { nodes, of_network, rest, moving, ceiling, .. } = self.size;
-        let word = if self.is_ours() { "ours" } else { "Go peer" };
-        eprintln!("{word}, {nodes} nodes: the ceiling");
+        let label = if self.is_ours() { "bizra" } else { "Go peer" };
+        eprintln!("{label}, {nodes} nodes: measuring the API server's capacity");
         let window = Duration::from_secs(ceiling);
         let ceiling_before = ceiling::measure(|| self.cluster.admin(), "before", window).await;
         if !self.is_ours() {
@@ -167,7 +167,7 @@ impl<'a> Bench<'a> {
         operator.check();
         let resident_idle = operator.resident();
 
-        eprintln!("{word}, {nodes} nodes: the ramp");
+        eprintln!("{label}, {nodes} nodes: creating the nodes");
         let before = self.mark(&operator);
         let api_server_before = self.api_server_seconds().await;
         let started = Instant::now();
@@ -197,12 +197,12 @@ impl<'a> Bench<'a> {
         };
         let (node_p99, network_p99) = (p99("BizraNode", "member"), p99("Network", "fleet"));
 
-        eprintln!("{word}, {nodes} nodes: at rest");
+        eprintln!("{label}, {nodes} nodes: idle");
         let before = self.mark(&operator);
         tokio::time::sleep(Duration::from_secs(rest)).await;
         let rest = self.interval(&operator, &before);
         let moving = if moving > 0 && self.is_ours() {
-            eprintln!("{word}, {nodes} nodes: chains grow");
+            eprintln!("{label}, {nodes} nodes: growing the chains");
             self.nodes.moving.store(true, Ordering::Relaxed);
             let before = self.mark(&operator);
             tokio::time::sleep(Duration::from_secs(moving)).await;
@@ -215,7 +215,7 @@ impl<'a> Bench<'a> {
         operator.check();
         let resident_peak = operator.resident_peak();
 
-        eprintln!("{word}, {nodes} nodes: a new operator");
+        eprintln!("{label}, {nodes} nodes: restarting the operator");
         // Kill the operator instead of stopping it, so that its lease has to expire.
         drop(operator);
         let infix = if self.is_ours() { "-f" } else { "p" };

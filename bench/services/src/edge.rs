@@ -71,7 +71,7 @@ fn main() -> ExitCode {
     let tokens = tempfile::NamedTempFile::new().unwrap();
 
     println!(
-        "{:>12} {:>11} {:>8} {:>8} {:>8}   processor us/transaction: {:>10} {:>10} {:>8} {:>8}",
+        "{:>12} {:>11} {:>8} {:>8} {:>8}   CPU us per transaction: {:>10} {:>10} {:>8} {:>8}",
         "", "applied/s", "p50 ms", "p95 ms", "p99 ms", "validators", "full nodes", "gateways", "counters"
     );
     let mut runs = Vec::new();

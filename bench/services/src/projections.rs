@@ -185,7 +185,7 @@ fn pages(chain: &Chain) -> Vec<(String, [f64; 3])> {
 async fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let chain = Chain::start_opaque();
-    println!("making a chain of {} transactions", arguments.transactions);
+    println!("creating a chain of {} transactions", arguments.transactions);
     let seconds = arguments.transactions.div_ceil(arguments.rate);
     chain.run_load(arguments.rate, seconds);
     let (height, count) = (chain.height().await, f64::from(arguments.rate * seconds));

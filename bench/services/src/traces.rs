@@ -122,10 +122,10 @@ fn main() {
             if collector.is_some() {
                 bizra_test_support::wait("spans in Jaeger", || (!jaeger.spans(&trace).is_empty()).then_some(()));
             }
-            println!("{:.0} a second without traces, {:.0} on the other chain", pair[0], pair[1]);
+            println!("{:.0} per second without traces, {:.0} on the other chain", pair[0], pair[1]);
             pairs.push(pair);
         }
     }
     let other = if collector.is_some() { "with traces" } else { "of the control" };
-    println!("throughput {other}: {}; aim: within 2 %", difference(&pairs));
+    println!("throughput {other}: {}; target: within 2 %", difference(&pairs));
 }

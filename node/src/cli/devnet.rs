@@ -118,10 +118,10 @@ impl Devnet {
         print_line(format_args!("  logs and databases in {}", layout.dir.display()));
         let account = layout.dir.join(layout::ACCOUNT_FILE);
         if account.exists() {
-            print_line(format_args!("  an account with money: --key {}", account.display()));
+            print_line(format_args!("  a funded account: --key {}", account.display()));
         }
         if self.duration.is_none() {
-            print_line("  Ctrl-C stops them");
+            print_line("  press Ctrl-C to stop");
         }
 
         let load = self.rate.map(|rate| Load::start(layout, rate, self.duration)).transpose()?;

@@ -212,7 +212,7 @@ impl ReportArgs {
         });
         self.output.print(&document, |_| {
             format!(
-                "{} vouches for height {}; final here is height {}. The report is in {}.",
+                "{} vouches for height {} and has finalized height {}. The report is in {}.",
                 report.node_name,
                 report.height,
                 report.finalized_height,
@@ -230,7 +230,7 @@ impl DraftArgs {
         for text in &self.validators {
             let (report, mut validator) = read_key_report(text)?;
             if report.genesis_hash.is_some_and(|pinned| pinned != genesis.hash.to_string()) {
-                return Err(CliError::Failed(format!("--validator {text}: its volume has pinned another genesis")));
+                return Err(CliError::Failed(format!("--validator {text}: its volume has pinned a different genesis")));
             }
             let known = reports.iter().flat_map(|report| &report.validators).find(|known| known.name == validator.name);
             validator.owner = known.map(|known| known.owner.clone());
@@ -319,17 +319,17 @@ impl ApplyArgs {
         let document = json!({ "restart": number, "epoch": epoch, "applied": format!("{applied:?}") });
         self.output.print(&document, |_| match applied {
             Applied::Confirmed => format!(
-                "restart {number} is pinned, and right by the chain of {node}; with the next start it goes on in epoch {epoch}"
+                "restart {number} is pinned and matches the chain of {node}; at its next start, the node resumes in epoch {epoch}"
             ),
             Applied::Unconfirmed => format!(
-                "restart {number} is pinned; {node} does not hold its last block, and will check signatures and state when it \
-                 executes that, before it votes. If it joins at a later snapshot it trusts the document, as the genesis: \
-                 compare the hash of `recover show` with the owners'"
+                "restart {number} is pinned; {node} does not hold its last block, so it will check the signatures and \
+                 the state when it executes that block, before it votes. If it joins from a later snapshot, it trusts the \
+                 document as it trusts the genesis, so compare the hash from `recover show` with the owners' hash"
             ),
             Applied::Signed => {
-                format!("restart {number} was pinned before; the signatures of more owners are kept with it now")
+                format!("restart {number} was pinned before; the signatures of more owners were added to it")
             }
-            Applied::Before => format!("restart {number} was pinned before; nothing was to be done"),
+            Applied::Before => format!("restart {number} was pinned before; nothing was changed"),
         })
     }
 }

@@ -38,7 +38,7 @@ impl ReplayCommand {
         self.output.print(&document, |_| {
             format!(
                 "replayed {blocks} blocks from height {base} to {height} in {seconds:.1} s: {transactions} transactions, {events} \
-                 events; {checkpoints} checkpoints and {entries} entries of the ledger are alike"
+                 events; {checkpoints} checkpoints and {entries} ledger entries match"
             )
         })
     }

@@ -45,25 +45,25 @@ impl ResetDatabaseCommand {
         }
         if let Some(order) = &self.order {
             let when = if self.if_corrupt { ResetWhen::FoundCorrupt } else { ResetWhen::Always };
-            let obeyed = folders.reset_once(order, when).map_err(storage)?;
-            let said = match obeyed {
-                ResetOutcome::Now => "the database is set aside; the next start makes it anew from peers",
-                ResetOutcome::Before => "this order was obeyed before; the database stays",
-                ResetOutcome::NotNeeded => "there is no database that was found damaged; nothing is done",
+            let outcome = folders.reset_once(order, when).map_err(storage)?;
+            let summary = match outcome {
+                ResetOutcome::Now => "the database is set aside; the next start rebuilds it from peers",
+                ResetOutcome::Before => "a reset with this --order has already run; the database is unchanged",
+                ResetOutcome::NotNeeded => "the node has not found the database corrupt; nothing was changed",
             };
-            let document = json!({ "order": order, "obeyed": format!("{obeyed:?}") });
-            return self.output.print(&document, |_| format!("{said}; `signer/` is untouched."));
+            let document = json!({ "order": order, "obeyed": format!("{outcome:?}") });
+            return self.output.print(&document, |_| format!("{summary}; `signer/` is untouched."));
         }
         let aside = folders.reset(self.remove).map_err(storage)?;
         let document = json!({ "aside": aside });
         let what = match aside {
             Some(path) => {
-                format!("the database is in {} now; remove it when it is not needed any more", path.display())
+                format!("the database is in {} now; delete it when you no longer need it", path.display())
             }
-            None => "there is no database any more".to_owned(),
+            None => "the data directory no longer contains a database".to_owned(),
         };
         self.output
-            .print(&document, |_| format!("{what}. The next start makes it anew from peers; `signer/` is untouched."))
+            .print(&document, |_| format!("{what}. The next start rebuilds it from peers; `signer/` is untouched."))
     }
 }
 

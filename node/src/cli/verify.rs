@@ -120,7 +120,7 @@ impl VerifyCommand {
         let files = check_files(&directory).map_err(CliError::stopped)?;
         let report = self.database.replay(&directory, Depth::Everything)?;
         let database = Database::open_read_only(&directory).map_err(CliError::stopped)?;
-        let money = verify_conservation(&database).map_err(|error| match error {
+        let funds = verify_conservation(&database).map_err(|error| match error {
             ConservationError::Storage(error) => CliError::stopped(error),
             error @ ConservationError::NotConserved(_) => stopped(ExitReason::DatabaseCorrupt, &error),
         })?;
@@ -138,23 +138,23 @@ impl VerifyCommand {
             "ledgerEntries": report.entries,
             "storedEntries": files.entries,
             "logRecords": files.records,
-            "accounts": money.accounts,
-            "balances": money.balances.to_string(),
-            "fees": money.totals.fees.to_string(),
-            "supply": money.totals.supply.to_string(),
+            "accounts": funds.accounts,
+            "balances": funds.balances.to_string(),
+            "fees": funds.totals.fees.to_string(),
+            "supply": funds.totals.supply.to_string(),
             "seconds": start.elapsed().as_secs_f64(),
         });
         self.output.print(&document, |_| {
             let from = match (report.oldest, report.base) {
                 (0, _) => "from the genesis".to_owned(),
                 (oldest, base) => format!(
-                    "from height {oldest}, below which this node keeps nothing; the state from height {base}, where it has \
-                     the commitment that headers name"
+                    "from height {oldest}, the oldest that this node keeps; the state was verified from height {base}, \
+                     where it matches the commitment in the headers"
                 ),
             };
             format!(
-                "verified {from}\n{} blocks, {} certificates, {} batches; {} transactions executed again with {} events, {} \
-                 checkpoints; {} stored entries\n{} accounts hold {} and fees {} of a supply of {}",
+                "verified {from}\n{} blocks, {} certificates, {} batches; {} transactions re-executed with {} events, {} \
+                 checkpoints; {} stored entries\n{} accounts hold {} and the fee pool holds {} of a supply of {}",
                 chain.blocks,
                 chain.certificates,
                 chain.batches,
@@ -162,10 +162,10 @@ impl VerifyCommand {
                 report.events,
                 report.checkpoints,
                 files.entries,
-                money.accounts,
-                money.balances,
-                money.totals.fees,
-                money.totals.supply
+                funds.accounts,
+                funds.balances,
+                funds.totals.fees,
+                funds.totals.supply
             )
         })
     }

@@ -114,7 +114,7 @@ impl fmt::Display for Summary {
             }
         }
         for plan in &self.flaky {
-            writeln!(formatter, "UNSTEADY {plan}: failed once, and converged later; its line is in results.jsonl")?;
+            writeln!(formatter, "UNSTEADY {plan}: failed once, and converged on a retry; see results.jsonl")?;
         }
         let mut sorted = self.recoveries.clone();
         sorted.sort_unstable();

@@ -72,7 +72,7 @@ pub async fn mutate(seeds: Range<u64>, at_once: usize, response_limit: Duration)
         let endings: Vec<String> =
             record.endings.iter().map(|(ending, count)| format!("{count} {}", ending.trim_end())).collect();
         eprintln!(
-            "{}/{count} chain {} {}: {}; {} failures; back in {:.1} s, {:.1} s in all",
+            "{}/{count} chain {} {}: {}; {} failures; recovered in {:.1} s, {:.1} s in total",
             records.len() + 1,
             record.seed,
             record.kind,

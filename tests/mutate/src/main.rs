@@ -42,14 +42,14 @@ async fn main() -> ExitCode {
     }
     std::fs::write(&arguments.out, format!("{:#}\n", outcome.results)).expect("the results can be written");
     let field = |key: &str| outcome.results[key].to_string();
-    println!("transitions {}, endings {:#}", outcome.transitions, outcome.results["endings"]);
+    println!("transitions {}, outcomes {:#}", outcome.transitions, outcome.results["endings"]);
     println!(
-        "longest way back {} s, longest wait of the untouched network {} s",
+        "longest recovery {} s, longest wait of the unedited network {} s",
         field("longestWayBackSeconds"),
         field("longestCanarySeconds")
     );
     println!(
-        "leaves {} of {}, each with {} sorts of values or more, {} on average",
+        "{} of {} fields edited, each with at least {} kinds of values, {} on average",
         field("leavesTouched"),
         field("leaves"),
         field("fewestSortsOfALeaf"),

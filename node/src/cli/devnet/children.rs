@@ -155,7 +155,7 @@ impl Node {
 
 /// Returns the funded accounts that `load` sends from. Runs `load accounts`, because only that command knows the keys.
 pub(super) async fn load_accounts(count: u32) -> Result<Vec<GenesisAccount>, CliError> {
-    let failed = |error: &dyn Display| CliError::Failed(format!("cannot list the accounts of the load: {error}"));
+    let failed = |error: &dyn Display| CliError::Failed(format!("cannot list the load generator's accounts: {error}"));
     let executable = std::env::current_exe().map_err(|error| failed(&error))?;
     let output = Command::new(executable)
         .args(["load", "accounts", "--count", &count.to_string(), "--balance", LOAD_BALANCE])
@@ -176,7 +176,7 @@ pub(super) struct Load(Child);
 impl Load {
     /// Starts the load against all nodes. Its summary goes to this process's standard output.
     pub(super) fn start(layout: &Layout, rate: NonZeroU32, seconds: Option<NonZeroU32>) -> Result<Self, CliError> {
-        let failed = |error: std::io::Error| CliError::Failed(format!("cannot start the load: {error}"));
+        let failed = |error: std::io::Error| CliError::Failed(format!("cannot start the load generator: {error}"));
         let mut command = Command::new(std::env::current_exe().map_err(failed)?);
         command.args([
             "load",
@@ -198,7 +198,7 @@ impl Load {
     /// Waits until the load process exits.
     pub(super) async fn finish(mut self) -> Result<(), CliError> {
         let status = self.0.wait().await.map_err(CliError::failed)?;
-        if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load exited with {status}"))) }
+        if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load generator exited with {status}"))) }
     }
 }
 

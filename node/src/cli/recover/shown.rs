@@ -68,9 +68,9 @@ pub(super) fn text(shown: &Shown) -> String {
     ];
     let is_quorum = |part: u64, total: u64| 3 * u128::from(part) > 2 * u128::from(total);
     if let Some((reporting, total)) = shown.reporting_power {
-        lines.push(format!("reported by validators with {reporting} of a power of {total}"));
+        lines.push(format!("reported by validators with {reporting} of {total} voting power"));
         if is_quorum(reporting, total) {
-            lines.push("THAT IS A QUORUM: start these nodes, and the chain goes on without a restart".to_owned());
+            lines.push("THAT IS A QUORUM: start these nodes, and the chain resumes without a restart".to_owned());
         }
     }
     if shown.may_lose_finality {
@@ -82,7 +82,7 @@ pub(super) fn text(shown: &Shown) -> String {
     lines.extend(shown.signers.iter().map(|signer| format!("signed by {signer}")));
     if let Some((signed, total)) = shown.signed_power {
         let enough = if is_quorum(signed, total) { "enough" } else { "not enough: more than two thirds must sign" };
-        lines.push(format!("signed by owners of {signed} of a power of {total}: {enough}"));
+        lines.push(format!("signed by owners of {signed} of {total} voting power: {enough}"));
     }
     lines.join("\n")
 }

@@ -137,7 +137,7 @@ fn print(verdict: &Verdict) {
         line(grant, format!("REFUSED {times} times"));
     }
     println!(
-        "{} rights: {} used, {} needed by admission or without streaming lists, {} unused, {} of a forbidden kind; {} asked for in vain",
+        "{} permissions: {} used, {} needed by admission or without streaming lists, {} unused, {} of a forbidden kind; {} requests denied",
         verdict.used.len() + verdict.needed.len() + verdict.unused.len(),
         verdict.used.len(),
         verdict.needed.len(),

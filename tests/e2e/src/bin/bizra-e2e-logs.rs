@@ -108,6 +108,6 @@ async fn main() -> ExitCode {
             rejected += count;
         }
     }
-    println!("OpenSearch took {accepted} lines and refused {rejected}");
+    println!("OpenSearch accepted {accepted} lines and rejected {rejected}");
     ExitCode::from(u8::from(rejected > 0 || accepted == 0))
 }
