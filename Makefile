@@ -101,7 +101,7 @@ e2e-long: ## Run every end-to-end scenario, with faults that last five minutes
 
 .PHONY: e2e-ipv6
 e2e-ipv6: ## Run the end-to-end tests of networks and gateways on an IPv6-only cluster
-	@BIZRA_CLUSTER_FAMILY=ipv6 tests/e2e/test.sh all on_kubernetes:: platforms:: gateway::payments security::strangers
+	@BIZRA_CLUSTER_FAMILY=ipv6 tests/e2e/test.sh all on_kubernetes:: platforms:: gateway::payments security::unrelated_pods
 
 .PHONY: e2e-alerts
 e2e-alerts: ## Test the alerts with a real Prometheus and Alertmanager: none for QUIET=60 minutes, then one for each fault

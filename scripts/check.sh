@@ -19,15 +19,15 @@ said=0
 . "$root/scripts/download.sh"
 
 has() { command -v "$1" >/dev/null 2>&1; }
-tell() { # tell MARK PROBLEM REMEDY
+print_problem() { # print_problem MARK PROBLEM REMEDY
     printf '%s %s\n    %s\n' "$1" "$2" "$3" >&2
     said=1
 }
 # A build problem blocks every target. A cluster problem does not block the devnet.
-stops_builds() { tell "✗" "$1" "$2"; builds_blocked=1; }
-stops_cluster() { [[ $goal == devnet ]] || { tell "✗" "$1" "$2"; cluster_blocked=1; }; }
-stops_tests() { tell "✗" "$1" "$2"; tests_blocked=1; }
-note() { tell "•" "$1" "$2"; }
+stops_builds() { print_problem "✗" "$1" "$2"; builds_blocked=1; }
+stops_cluster() { [[ $goal == devnet ]] || { print_problem "✗" "$1" "$2"; cluster_blocked=1; }; }
+stops_tests() { print_problem "✗" "$1" "$2"; tests_blocked=1; }
+note() { print_problem "•" "$1" "$2"; }
 cluster_note() { [[ $goal == devnet ]] || note "$1" "$2"; }
 
 # older VERSION THAN: succeeds if the first dotted version number is lower than the second.
@@ -94,14 +94,14 @@ test_prerequisites() {
             stops_tests "no PostgreSQL, and no apt to download it" "install it, then: export BIZRA_POSTGRES=/directory/of/initdb"
         has promtool && has prometheus || stops_tests "no Prometheus, and no apt to download it" "put prometheus and promtool in PATH"
     fi
-    room "$cache" 8 stops_tests "the test cache" BIZRA_CACHE
+    check_space "$cache" 8 stops_tests "the test cache" BIZRA_CACHE
     [[ $goal == test-all ]] || return 0
     programs stops_tests "$root/tests/packages-all.txt"
     can_download_conda || stops_tests "no micromamba on x86-64: it downloads MongoDB and the oldest supported Kubernetes" \
         "install micromamba: https://mamba.readthedocs.io"
     git -C "$root" cat-file -e 'ea1cc75^{commit}' 2>/dev/null ||
         stops_tests "this clone lacks the released commits, which the upgrade tests build" "git fetch --unshallow"
-    room "$target" 20 stops_tests "make test-all" CARGO_TARGET_DIR
+    check_space "$target" 20 stops_tests "make test-all" CARGO_TARGET_DIR
 }
 
 tools() {
@@ -136,7 +136,7 @@ tools() {
     fi
 }
 
-room() { # room DIRECTORY GIBIBYTES stops_builds|stops_cluster PURPOSE VARIABLE: checks free disk space
+check_space() { # check_space DIRECTORY GIBIBYTES stops_builds|stops_cluster PURPOSE VARIABLE: checks free disk space
     local place free
     place=$(existing "$1")
     free=$(df -Pk "$place" | awk 'NR == 2 {print int($4 / 1048576)}')
@@ -262,7 +262,7 @@ embedded() {
     if [[ -n $owner && $owner != "$state" && -e $owner/state.json ]]; then
         stops_cluster "another embedded Kubernetes is running on this machine, with its state in $owner" "make demo-down BIZRA_CLUSTER_DIR=$owner"
     fi
-    room "$state" 6 stops_cluster "the embedded Kubernetes" BIZRA_CLUSTER_DIR
+    check_space "$state" 6 stops_cluster "the embedded Kubernetes" BIZRA_CLUSTER_DIR
 }
 
 case "$root$target$cache" in
@@ -275,7 +275,7 @@ privileges
 tools
 programs stops_builds "$root/scripts/packages.txt"
 [[ $kernel != Linux ]] || memory
-room "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
+check_space "$target" 3 stops_builds "a build" CARGO_TARGET_DIR
 if [[ $goal != devnet ]]; then
     if [[ -n ${SHELL_KUBECONFIG:-} ]]; then
         note "KUBECONFIG is set ($SHELL_KUBECONFIG) but ignored: the demo and the tests create their own cluster" \

@@ -370,12 +370,12 @@ impl TestChain {
         let public_key = PublicKey(self.ledger.validators_of_epoch(epoch.0).unwrap().members[0].consensus_key);
         let other = Vote { digest: Digest([1; 32]), ..vote.vote };
         let signature = Signature(self.signer(epoch, 0).sign(&other.signed_bytes(GENESIS_HASH)).into());
-        let told = Contradiction::new(vote, SignedVote { vote: other, signer, signature });
+        let evidence = Contradiction::new(vote, SignedVote { vote: other, signer, signature });
         let mut writes = self.database.writes();
         self.blocks.put_record(&mut writes, &Record::Block(block)).unwrap();
         self.blocks.put_record(&mut writes, &Record::Certificate(certificate)).unwrap();
         self.blocks.put_vote(&mut writes, public_key, &vote).unwrap();
-        self.blocks.put_evidence(&mut writes, public_key, &told.first, &told.second).unwrap();
+        self.blocks.put_evidence(&mut writes, public_key, &evidence.first, &evidence.second).unwrap();
         self.blocks.put_batch(&mut writes, batch.digest(GENESIS_HASH), &batch).unwrap();
         writes.commit_unsynced().unwrap();
     }

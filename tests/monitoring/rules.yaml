@@ -1,9 +1,9 @@
-# Tests of the chart's alerts, for `promtool test rules`. Each says which alerts fire at a time, all others being quiet. A series is a sample each
-# half minute.
+# Tests of the chart's alerts, for `promtool test rules`. Each test lists all alerts that fire at a given time.
+# Each series has one sample every 30 seconds.
 rule_files: [../../charts/bizra-operator/files/monitoring/rules.yaml]
 evaluation_interval: 30s
 tests:
-  - name: the chain stands still; a node that is cut off alone is no reason
+  - name: a halted chain fires an alert, but a single partitioned node does not
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x200}
@@ -18,7 +18,7 @@ tests:
         eval_time: 22m
         exp_samples: [{labels: '{alertname="BizraChainUnavailable"}', value: 1}]
 
-  - name: the chain stands still because two validators are gone, and nothing is left of them
+  - name: the chain halts because two validators are down and their series have disappeared
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x200}
@@ -28,10 +28,10 @@ tests:
       - expr: *firing
         eval_time: 22m
         exp_samples: [{labels: '{alertname="BizraChainUnavailable"}', value: 1}]
-      # Five minutes after it went on.
+      # Five minutes after the chain resumed.
       - {expr: 'ALERTS{alertname="BizraChainUnavailable"}', eval_time: 36m, exp_samples: []}
 
-  - name: pauses that are short and many use up the budget more slowly
+  - name: many short stalls consume the error budget more slowly
     interval: 5m
     input_series:
       - {series: 'bizra_operator_leader', values: 1x900}
@@ -41,7 +41,7 @@ tests:
         eval_time: 25h
         exp_samples: [{labels: '{alertname="BizraChainErrorBudget"}', value: 1}]
 
-  - name: three of four validators are enough, but not with one less
+  - name: three of four validators are a quorum without a margin
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -73,7 +73,7 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{alertname="BizraSlowFinality"}', value: 1}]
 
-  - name: a key that signs in two places is told at once
+  - name: a key that signs in two places fires an alert immediately
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -88,7 +88,7 @@ tests:
         eval_time: 11m
         exp_samples: [{labels: '{alertname="BizraEvidence"}', value: 2}]
 
-  - name: a node out of sync wakes somebody, unless it is fenced
+  - name: a node that is out of sync fires an alert, unless it is fenced
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -101,7 +101,7 @@ tests:
         eval_time: 16m
         exp_samples: [{labels: '{alertname="BizraNodeNotReady"}', value: 1}]
 
-  - name: a node without metrics; all of them without are an outage
+  - name: one node has no metrics; no metrics from any node is an outage
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -134,13 +134,13 @@ tests:
           - {labels: '{alertname="BizraVolumeFilling",pod="n-v1"}', value: 1}
           - {labels: '{alertname="BizraVolumeFilling",pod="n-v2"}', value: 1}
 
-  - name: a certificate that nobody renews
+  - name: a certificate that is not renewed
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
       - {series: 'bizra_certificate_not_after_seconds{namespace="a",network="n",pod="n-v0"}', values: 604800x100}
       - {series: 'bizra_certificate_not_after_seconds{namespace="a",network="n",pod="n-v1"}', values: 7776000x100}
-      # A node that has not said it yet.
+      # A node that has not reported its expiry time yet.
       - {series: 'bizra_certificate_not_after_seconds{namespace="a",network="n",pod="n-v2"}', values: 0x100}
     promql_expr_test:
       - expr: *firing
@@ -169,7 +169,7 @@ tests:
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}
           - {labels: '{alertname="BizraProjectionDiffers"}', value: 1}
 
-  - name: what the operator says of its objects
+  - name: faults that the operator reports
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -185,7 +185,7 @@ tests:
           - {labels: '{alertname="BizraQuorumLost"}', value: 1}
           - {labels: '{alertname="BizraTrouble"}', value: 1}
 
-  - name: nobody leads
+  - name: no operator replica is the leader
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader{pod="one"}', values: 1x10 0x90}
@@ -196,7 +196,7 @@ tests:
         eval_time: 21m
         exp_samples: [{labels: '{alertname="BizraOperatorAbsent"}', value: 1}]
 
-  - name: what a transaction costs
+  - name: the cost of a transaction
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x100}
@@ -208,7 +208,7 @@ tests:
       - {series: 'bizra_volume_total_bytes{namespace="a",network="n",pod="n-v0"}', values: 1073741824x100}
       - {series: 'bizra_ledger_receipts_total{namespace="a",network="n",pod="n-v0",outcome="Applied"}', values: 0+300x100}
     promql_expr_test:
-      # A processor for a second and a GiB for a second, for ten transactions.
+      # Ten transactions use one CPU-second and one GiB-second.
       - expr: 'round(bizra:transaction_cost:rate5m * 1e9)'
         eval_time: 20m
         exp_samples: [{labels: '{namespace="a",network="n"}', value: 1100}]

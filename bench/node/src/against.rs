@@ -30,9 +30,7 @@ pub(crate) fn compare(arguments: &Arguments, mode: Mode, other: &Path) -> Result
         print_run("other", &pair[0]);
         print_run("this", &pair[1]);
         if !pair.iter().all(Run::all_applied) {
-            return Err(BenchError::Load(
-                "this machine cannot run two networks at this rate; lower --rate".to_owned(),
-            ));
+            return Err(BenchError::Load("this machine cannot run two networks at this rate; lower --rate".to_owned()));
         }
         pairs.push(pair);
     }

@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use bizra_test_support::processor::cpu_seconds;
+use bizra_test_support::cpu::cpu_seconds;
 use serde_json::{Map, Value, json};
 
 use crate::BenchError;

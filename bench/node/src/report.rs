@@ -23,7 +23,7 @@ const THREAD_SHOWN_MIN: f64 = 0.1;
 pub(crate) fn print_header() {
     println!(
         "{:>12} {:>9} {:>11} {:>8} {:>8} {:>8} {:>12} {:>9} {:>8} {:>8}",
-        "", "offered/s", "finalised/s", "p50 ms", "p95 ms", "p99 ms", "CPU us/tx", "syncs/tx", "B/tx", "MiB"
+        "", "offered/s", "finalized/s", "p50 ms", "p95 ms", "p99 ms", "CPU us/tx", "syncs/tx", "B/tx", "MiB"
     );
 }
 

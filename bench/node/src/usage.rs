@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bizra_test_support::processor::{cpu_seconds, name_and_cpu_seconds};
+use bizra_test_support::cpu::{cpu_seconds, name_and_cpu_seconds};
 
 use crate::BenchError;
 
@@ -109,8 +109,7 @@ impl Totals {
 
 /// Returns the child processes of `process`.
 pub(crate) fn children(process: u32) -> Result<Vec<u32>, BenchError> {
-    bizra_test_support::processor::children(process)
-        .map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
+    bizra_test_support::cpu::children(process).map_err(|error| BenchError::Io(format!("/proc/{process}/task"), error))
 }
 
 /// Adds each thread's CPU time to the total for its name. Numeric suffixes of names are ignored.

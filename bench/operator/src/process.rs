@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_test_support::{KillOnDrop, Metrics, free_port, processor};
+use bizra_test_support::{KillOnDrop, Metrics, cpu, free_port};
 
 /// A running operator. It is killed when dropped.
 pub(crate) struct Operator {
@@ -65,7 +65,7 @@ impl Operator {
 
     /// CPU seconds since the start.
     pub(crate) fn cpu_seconds(&self) -> f64 {
-        processor::cpu_seconds(self.child.0.id()).unwrap()
+        cpu::cpu_seconds(self.child.0.id()).unwrap()
     }
 
     /// Current resident memory, in MiB.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 use bizra_edge::{Issuer, Key, Settings, Stack, claims};
-use bizra_test_support::processor::cpu_seconds;
+use bizra_test_support::cpu::cpu_seconds;
 use clap::Parser;
 use serde_json::{Value, json};
 
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
             std::fs::write(tokens.path(), users.collect::<Vec<_>>().join("\n")).unwrap();
             let run = measure(&arguments, &stack, way, targets, tokens.path());
             println!(
-                "{way:>12} {:>11.0} {:>8.1} {:>8.1} {:>8.1}   {:>25} {:>10.1} {:>10.1} {:>8.1} {:>8.1}",
+                "{way:>12} {:>11.0} {:>8.1} {:>8.1} {:>8.1}   {:>23} {:>10.1} {:>10.1} {:>8.1} {:>8.1}",
                 run["appliedPerSecond"].as_f64().unwrap(),
                 run["p50"].as_f64().unwrap(),
                 run["p95"].as_f64().unwrap(),

@@ -70,14 +70,14 @@ mod tests {
 
     #[test]
     fn a_token_may_have_whitespace_or_a_bearer_prefix() {
-        let told = |token: &str| {
+        let header_for = |token: &str| {
             let request = Credentials::with_token(token)?.call(Request::new(())).unwrap();
             Ok::<_, String>(request.metadata().get("authorization").map(|value| value.to_str().unwrap().to_owned()))
         };
         for token in ["a.b.c", " a.b.c\n", "Bearer a.b.c"] {
-            assert_eq!(told(token).unwrap().as_deref(), Some("Bearer a.b.c"), "{token:?}");
+            assert_eq!(header_for(token).unwrap().as_deref(), Some("Bearer a.b.c"), "{token:?}");
         }
-        assert_eq!(told("").unwrap(), None);
-        assert!(told("a\nb").unwrap_err().contains("BIZRA_TOKEN"));
+        assert_eq!(header_for("").unwrap(), None);
+        assert!(header_for("a\nb").unwrap_err().contains("BIZRA_TOKEN"));
     }
 }

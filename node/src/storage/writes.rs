@@ -57,7 +57,7 @@ impl<'a> Writes<'a> {
         self.database.runs.put(&self.database.db, &mut self.batch, checkpoint, run)
     }
 
-    /// Removes a value, if it is there.
+    /// Removes a value, if it exists.
     pub fn delete(&mut self, family: Family, key: &[u8]) -> Result<(), StorageError> {
         if self.defers(family) {
             self.updates.push((family, Slice::from_slice(key), None));

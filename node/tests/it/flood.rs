@@ -9,7 +9,7 @@ use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE};
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
+use crate::common::waiting::wait;
 
 const HONEST: usize = 3;
 /// A peer's budget in the consensus lane: both the burst size and the rate in frames per second.
@@ -64,8 +64,8 @@ fn three_honest_validators_continue_while_the_fourth_floods_them() {
         let frames = received(node) - before;
         let budget = FRAMES * (1.0 + start.elapsed().as_secs_f64());
         assert!(frames <= HONEST as f64 * budget, "v{node} accepted {frames} frames; the budget per peer is {budget}");
-        let shut_out = metric(&devnet, node, "bizra_network_peers_shut_out_total", &[]);
-        assert!(shut_out < 1.0, "a peer must not be banned only for sending too many requests");
+        let bans = metric(&devnet, node, "bizra_network_peers_shut_out_total", &[]);
+        assert!(bans < 1.0, "a peer must not be banned only for sending too many requests");
     }
     drop(asking);
 
@@ -79,8 +79,8 @@ fn three_honest_validators_continue_while_the_fourth_floods_them() {
     pay(&devnet);
     for node in 0..HONEST {
         let log = devnet.log(node);
-        let mut shut_out = log.lines().filter(|line| line.contains("a peer is banned"));
-        assert!(shut_out.all(|line| line.contains("v3")), "an honest peer was banned:\n{log}");
+        let mut bans = log.lines().filter(|line| line.contains("a peer is banned"));
+        assert!(bans.all(|line| line.contains("v3")), "an honest peer was banned:\n{log}");
         let resident = resident_kibibytes(&devnet, node);
         assert!(resident < RESIDENT_MAX_KIBIBYTES, "v{node} used {resident} KiB");
     }

@@ -62,13 +62,13 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     let secrets: Api<Secret> = Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let selector = ListParams::default().labels("bizra.io/network-namespace=ceremony");
     assert_eq!(secrets.list(&selector).await.unwrap().items.len(), 2, "the CA and the owners' seed");
-    let told = eventually("Events are emitted", || async {
+    let emitted = eventually("Events are emitted", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
         if reasons.iter().any(|reason| reason == "GenesisCreated") { Ok(reasons) } else { Err("not yet") }
     })
     .await;
-    assert!(!told.is_empty());
+    assert!(!emitted.is_empty());
 
     // The operator stops writing. Some writes follow readiness, so the first periods may still contain one.
     for period in 1.. {
@@ -117,8 +117,8 @@ async fn a_nodes_exit_reason_appears_in_its_condition() {
     let _operator = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     let node = scenario.wait_for_node("demo-v1", condition::READY, "False", "DatabaseCorrupt").await;
-    let told = node.status.unwrap().conditions;
-    assert!(told.iter().any(|condition| condition.message == "the database is damaged"));
+    let reported = node.status.unwrap().conditions;
+    assert!(reported.iter().any(|condition| condition.message == "the database is damaged"));
     let network = eventually("the Network lists the failed node", || async {
         let network: Network = scenario.api().get("demo").await.unwrap();
         let offenders = network.status.clone().unwrap_or_default().offenders;

@@ -136,8 +136,8 @@ async fn a_new_image_rolls_out_one_node_at_a_time_and_a_broken_one_is_rolled_bac
         let down: Vec<String> = nodes
             .iter()
             .filter(|node| {
-                let told = &node.status.as_ref().unwrap().conditions;
-                !bizra_operator::domain::conditions::is_true(told, condition::READY)
+                let reported = &node.status.as_ref().unwrap().conditions;
+                !bizra_operator::domain::conditions::is_true(reported, condition::READY)
             })
             .map(ResourceExt::name_any)
             .collect();

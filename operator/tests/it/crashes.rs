@@ -26,8 +26,8 @@ async fn converge_with_crashes(scenario: &Scenario, writes: usize) -> usize {
         while !ledger.crashed.load(Ordering::SeqCst) {
             assert!(started.elapsed() < STALL_TIMEOUT, "the network is not ready and the operator has stopped writing");
             let network = scenario.api::<bizra_operator::api::Network>().get("demo").await.unwrap();
-            let told = network.status.unwrap_or_default().conditions;
-            if bizra_operator::domain::conditions::is_true(&told, condition::READY) {
+            let reported = network.status.unwrap_or_default().conditions;
+            if bizra_operator::domain::conditions::is_true(&reported, condition::READY) {
                 return deaths;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -31,8 +31,8 @@ async fn wait_until_healthy(scenario: &Scenario, name: &str) {
     scenario.wait_for_node(name, condition::READY, "True", "InSync").await;
     eventually(&format!("{name} is not degraded"), || async {
         let node = scenario.api::<BizraNode>().get(name).await.unwrap();
-        let told = node.status.unwrap_or_default().conditions;
-        if find(&told, condition::DEGRADED).is_none() { Ok(()) } else { Err(format!("{told:#?}")) }
+        let reported = node.status.unwrap_or_default().conditions;
+        if find(&reported, condition::DEGRADED).is_none() { Ok(()) } else { Err(format!("{reported:#?}")) }
     })
     .await;
 }
@@ -168,8 +168,8 @@ async fn a_crash_loop_is_reported_with_the_termination_message_and_left_to_the_k
     let _operator = scenario.operator();
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     let node = scenario.wait_for_node("demo-v1", condition::DEGRADED, "True", "CrashLoop").await;
-    let told = node.status.unwrap().conditions;
-    assert!(find(&told, condition::DEGRADED).unwrap().message.contains("thread 'main' panicked"));
+    let reported = node.status.unwrap().conditions;
+    assert!(find(&reported, condition::DEGRADED).unwrap().message.contains("thread 'main' panicked"));
     let uid = pod_uid(&scenario, "demo-v1").await;
     scenario.reconcile("demo").await;
     assert_eq!(pod_uid(&scenario, "demo-v1").await, uid);

@@ -11,8 +11,8 @@ fn a_fatal_error_is_logged_as_json() {
     operator.env_clear().env("KUBECONFIG", "/dev/null");
     let output = operator.arg("run").output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8(output.stderr).unwrap();
-    let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    let lines: Vec<Value> = stderr.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let last = lines.last().unwrap();
-    assert!(last["level"] == "ERROR" && last["message"].as_str().unwrap().contains("kubeconfig"), "{said}");
+    assert!(last["level"] == "ERROR" && last["message"].as_str().unwrap().contains("kubeconfig"), "{stderr}");
 }

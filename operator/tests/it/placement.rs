@@ -46,8 +46,8 @@ async fn a_host_or_zone_with_a_third_of_the_power_is_reported() {
     bind("demo-v3", "placement-a").await;
     let knows_zones = scenario.has_kubernetes(35).await;
     let message = eventually("the host is reported", || async {
-        let told = scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().conditions;
-        let found = find(&told, condition::POWER_CONCENTRATED).ok_or("no condition")?;
+        let reported = scenario.api::<Network>().get("demo").await.unwrap().status.unwrap().conditions;
+        let found = find(&reported, condition::POWER_CONCENTRATED).ok_or("no condition")?;
         assert_eq!((found.status.as_str(), found.reason.as_str()), ("True", "HostHoldsThird"));
         // The binding copies the zone from the host's label.
         if found.message.contains("zone east") || !knows_zones { Ok(found.message.clone()) } else { Err("no zone yet") }

@@ -57,8 +57,8 @@ async fn a_network_blocked_by_a_quota_names_the_quota() {
     scenario.create_network("demo", json!({"chainId": "demo-1"})).await;
     eventually("the Network names the quota", || async {
         let network = scenario.api::<Network>().get("demo").await.unwrap();
-        let told = network.status.unwrap_or_default().conditions;
-        let ready = find(&told, condition::READY).ok_or("no condition")?;
+        let reported = network.status.unwrap_or_default().conditions;
+        let ready = find(&reported, condition::READY).ok_or("no condition")?;
         if ready.message.contains("limits.cpu") { Ok(()) } else { Err(ready.message.clone()) }
     })
     .await;
@@ -97,7 +97,7 @@ async fn a_mistaken_volume_size_can_be_reverted() {
     let classes: Api<StorageClass> = Api::all(scenario.admin.clone());
     classes.create(&PostParams::default(), &serde_json::from_value(class).unwrap()).await.unwrap();
     let (kubelet, _kubelet_task) = Kubelet::start(scenario.admin.clone(), &scenario.namespace);
-    *kubelet.room.lock().unwrap() = Some(1 << 40);
+    *kubelet.capacity_bytes.lock().unwrap() = Some(1 << 40);
     let _operator = scenario.operator();
     let sized = |size: &str| json!({"storage": {"className": "typo", "size": size}});
     let mut spec = sized("10Gi");

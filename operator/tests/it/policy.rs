@@ -69,8 +69,8 @@ async fn the_network_policy_is_restored_after_drift_and_deleted_when_disabled() 
     set(&scenario, json!({"clients": [{"ipBlock": {"cidr": "10.0.0.1/8"}}]})).await;
     let network =
         scenario.wait_for_condition("demo", condition::STALLED, "True", Some("InvalidNetworkPolicyPeer")).await;
-    let told = format!("{:?}", network.status.unwrap().conditions);
-    assert!(told.contains("spec.networkPolicy.clients[0]"), "{told}");
+    let reported = format!("{:?}", network.status.unwrap().conditions);
+    assert!(reported.contains("spec.networkPolicy.clients[0]"), "{reported}");
     set(&scenario, json!({"clients": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]})).await;
     scenario.wait_for_condition("demo", condition::STALLED, "False", None).await;
 

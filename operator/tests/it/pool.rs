@@ -34,11 +34,11 @@ async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
 async fn wait_for_pool(scenario: &Scenario, name: &str, type_: &str, status: &str, reason: &str) -> NodePool {
     eventually(&format!("{name}: {type_}={status} {reason}"), || async {
         let pool = scenario.api::<NodePool>().get(name).await.unwrap();
-        let told = pool.status.clone().unwrap_or_default();
-        let current = Some(told.observed_generation) == pool.metadata.generation;
-        match find(&told.conditions, type_) {
+        let reported = pool.status.clone().unwrap_or_default();
+        let current = Some(reported.observed_generation) == pool.metadata.generation;
+        match find(&reported.conditions, type_) {
             Some(found) if current && found.status == status && found.reason == reason => Ok(pool),
-            _ => Err(format!("{told:#?}")),
+            _ => Err(format!("{reported:#?}")),
         }
     })
     .await
@@ -47,14 +47,14 @@ async fn wait_for_pool(scenario: &Scenario, name: &str, type_: &str, status: &st
 async fn wait_until_ready(scenario: &Scenario, name: &str, replicas: i32) -> NodePool {
     eventually(&format!("{name} is ready with {replicas} nodes"), || async {
         let pool = scenario.api::<NodePool>().get(name).await.unwrap();
-        let told = pool.status.clone().unwrap_or_default();
-        let counts = (pool.spec.replicas, told.replicas, told.ready_replicas, told.updated_replicas);
-        let current = Some(told.observed_generation) == pool.metadata.generation;
-        let ready = is_true(&told.conditions, condition::READY) && current;
+        let reported = pool.status.clone().unwrap_or_default();
+        let counts = (pool.spec.replicas, reported.replicas, reported.ready_replicas, reported.updated_replicas);
+        let current = Some(reported.observed_generation) == pool.metadata.generation;
+        let ready = is_true(&reported.conditions, condition::READY) && current;
         if ready && counts == (replicas, replicas, replicas, replicas) {
             Ok(pool)
         } else {
-            Err(format!("{counts:?} {:#?}", told.conditions))
+            Err(format!("{counts:?} {:#?}", reported.conditions))
         }
     })
     .await
@@ -174,9 +174,9 @@ async fn an_autoscaler_scales_a_pool() {
     let bounds = json!({"spec": {"minReplicas": 1, "maxReplicas": 2}});
     scalers.patch("readers", &PatchParams::default(), &Patch::Merge(bounds)).await.unwrap();
     wait_until_ready(&scenario, "readers", 2).await;
-    let told = scalers.get("readers").await.unwrap().status.unwrap();
+    let reported = scalers.get("readers").await.unwrap().status.unwrap();
     assert!(
-        told.conditions.unwrap_or_default().iter().any(|told| told.type_ == "AbleToScale" && told.status == "True")
+        reported.conditions.unwrap_or_default().iter().any(|each| each.type_ == "AbleToScale" && each.status == "True")
     );
 }
 
@@ -208,8 +208,8 @@ async fn a_new_image_reaches_one_full_node_at_a_time_and_a_broken_one_only_one()
     eventually("every full node runs the new image", || async {
         let nodes = scenario.api::<BizraNode>().list(&ListParams::default()).await.unwrap().items;
         let is_down = |node: &&BizraNode| {
-            let told = node.status.clone().unwrap_or_default();
-            node.name_any().starts_with("readers-") && !is_true(&told.conditions, condition::READY)
+            let reported = node.status.clone().unwrap_or_default();
+            node.name_any().starts_with("readers-") && !is_true(&reported.conditions, condition::READY)
         };
         let down: Vec<String> = nodes.iter().filter(is_down).map(ResourceExt::name_any).collect();
         assert!(down.len() <= 1, "{down:?} are down at once");
@@ -222,9 +222,9 @@ async fn a_new_image_reaches_one_full_node_at_a_time_and_a_broken_one_only_one()
 
     set_tag("broken").await;
     let stopped = wait_for_pool(&scenario, "readers", condition::STALLED, "True", "RollStopped").await;
-    let told = stopped.status.unwrap();
-    assert!(find(&told.conditions, condition::STALLED).unwrap().message.contains("readers-2"), "{told:?}");
-    assert_eq!((told.replicas, told.ready_replicas), (3, 2), "the others still run");
+    let reported = stopped.status.unwrap();
+    assert!(find(&reported.conditions, condition::STALLED).unwrap().message.contains("readers-2"), "{reported:?}");
+    assert_eq!((reported.replicas, reported.ready_replicas), (3, 2), "the others still run");
     let broken = images().await.into_iter().filter(|(_, image)| image.ends_with(":broken"));
     assert_eq!(broken.map(|(name, _)| name).collect::<Vec<_>>(), ["readers-2"]);
 

@@ -136,8 +136,9 @@ async fn deleting_a_mistaken_network_with_its_data_keeps_the_data_of_the_previou
     assert_eq!(uids().await, volumes, "the retained volumes must be kept");
     eventually("an Event lists the retained data", || async {
         let events = scenario.api::<Event>().list(&ListParams::default()).await.unwrap().items;
-        let told = events.iter().find(|event| event.reason.as_deref() == Some("DataKept"));
-        told.and_then(|event| event.note.clone())
+        let data_kept = events.iter().find(|event| event.reason.as_deref() == Some("DataKept"));
+        data_kept
+            .and_then(|event| event.note.clone())
             .filter(|note| note.contains("configmap/demo-genesis"))
             .ok_or("not yet")
     })
@@ -195,7 +196,7 @@ async fn the_ca_of_a_deleted_network_is_removed_only_in_watched_namespaces() {
     let _operator = scenario.operator();
     eventually("the CA is deleted", || async {
         let left = secrets.get_opt(&own.name_any()).await.unwrap();
-        if left.is_none() { Ok(()) } else { Err("it is there") }
+        if left.is_none() { Ok(()) } else { Err("it still exists") }
     })
     .await;
     assert!(secrets.get_opt(&foreign.name_any()).await.unwrap().is_some(), "another operator's CA is kept");

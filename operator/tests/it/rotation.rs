@@ -139,8 +139,8 @@ async fn an_unreadable_ca_is_reported_until_it_is_restored() {
     };
     sound.metadata.resource_version = None;
     replace(&Secret { data: None, ..sound.clone() }).await;
-    let told = scenario.wait_for_condition("demo", condition::STALLED, "True", Some("AuthorityUnreadable")).await;
-    let message = find(&told.status.unwrap().conditions, condition::STALLED).unwrap().message.clone();
+    let stalled = scenario.wait_for_condition("demo", condition::STALLED, "True", Some("AuthorityUnreadable")).await;
+    let message = find(&stalled.status.unwrap().conditions, condition::STALLED).unwrap().message.clone();
     assert!(message.contains(&sound.name_any()) && message.contains("ca.crt"), "{message}");
     assert_eq!(certificates(&scenario).await, before, "no replacement CA may issue certificates");
     replace(&sound).await;

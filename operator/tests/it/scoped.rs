@@ -119,18 +119,21 @@ fn the_chart_sets_no_user_id_on_a_platform_that_assigns_them() {
 #[test]
 fn prometheus_objects_are_rendered_only_when_enabled_and_have_the_configured_labels() {
     const KINDS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
-    let told = |values: &[&str]| -> Vec<Value> {
+    let monitoring_objects = |values: &[&str]| -> Vec<Value> {
         template(values).into_iter().filter(|object| KINDS.iter().any(|kind| object["kind"] == *kind)).collect()
     };
-    assert_eq!(told(&[]), [] as [Value; 0], "the cluster lacks the Prometheus CRDs");
-    let objects =
-        told(&["metrics.mode=Enabled", "metrics.labels.release=kps", "metrics.docsUrl=https://docs.example.com/"]);
+    assert_eq!(monitoring_objects(&[]), [] as [Value; 0], "the cluster lacks the Prometheus CRDs");
+    let objects = monitoring_objects(&[
+        "metrics.mode=Enabled",
+        "metrics.labels.release=kps",
+        "metrics.docsUrl=https://docs.example.com/",
+    ]);
     assert_eq!(objects.len(), KINDS.len());
     assert!(objects.iter().all(|object| object["metadata"]["labels"]["release"] == "kps"), "{objects:?}");
     let rules = of_kind(&objects, "PrometheusRule").next().unwrap().to_string();
     assert!(rules.contains("https://docs.example.com/runbooks/chain-halted.md") && rules.contains("vector(0.0316)"));
     // The older setting, which predates node monitoring, still works.
-    assert_eq!(told(&["metrics.serviceMonitor.enabled=true", "metrics.mode=Disabled"]).len(), 1);
+    assert_eq!(monitoring_objects(&["metrics.serviceMonitor.enabled=true", "metrics.mode=Disabled"]).len(), 1);
 }
 
 #[test]
@@ -184,8 +187,8 @@ async fn the_chart_installs_under_any_name_alongside_other_releases() {
         };
         async move { tokio::task::spawn_blocking(run).await.unwrap() }
     };
-    let said = helm(&["install", "one", CHART, "--namespace", "releases"]).await;
-    assert!(said.contains("were there before this release"), "{said}");
+    let notes = helm(&["install", "one", CHART, "--namespace", "releases"]).await;
+    assert!(notes.contains("were there before this release"), "{notes}");
     // Install the same name in another namespace, and another name in the same namespace.
     helm(&["install", "one", CHART, "--namespace", "releases-two", "--create-namespace"]).await;
     helm(&["install", "two", CHART, "--namespace", "releases", "--set", "watchNamespaces={releases}"]).await;

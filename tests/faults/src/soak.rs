@@ -155,7 +155,7 @@ impl Devnet {
 
     /// PIDs of the validators' processes, which are the devnet's children.
     fn validators(&self) -> Vec<u32> {
-        bizra_test_support::processor::children(self.0.id()).unwrap_or_default()
+        bizra_test_support::cpu::children(self.0.id()).unwrap_or_default()
     }
 
     /// Stops the devnet. `wait` closes its standard input, which makes it exit.

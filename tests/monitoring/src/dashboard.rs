@@ -140,9 +140,9 @@ fn last(line: &Line) -> f64 {
 }
 
 fn numbers(svg: &mut String, panel: &Panel, lines: &[Line], (wide, high): (f64, f64)) {
-    let room = wide / lines.len().max(1) as f64;
+    let span = wide / lines.len().max(1) as f64;
     for (index, line) in lines.iter().enumerate() {
-        let middle = room * (index as f64 + 0.5);
+        let middle = span * (index as f64 + 0.5);
         let _ = writeln!(
             svg,
             "<text x=\"{middle:.0}\" y=\"{:.0}\" font-size=\"26\" text-anchor=\"middle\" fill=\"{}\">{}</text>",
@@ -151,7 +151,7 @@ fn numbers(svg: &mut String, panel: &Panel, lines: &[Line], (wide, high): (f64, 
             number(last(line), &panel.unit)
         );
         if lines.len() > 1 {
-            let size = (room / (0.6 * line.0.chars().count() as f64)).min(12.0);
+            let size = (span / (0.6 * line.0.chars().count() as f64)).min(12.0);
             let _ = writeln!(
                 svg,
                 "<text x=\"{middle:.0}\" y=\"{:.0}\" font-size=\"{size:.1}\" text-anchor=\"middle\">{}</text>",
@@ -178,26 +178,26 @@ fn chart(svg: &mut String, panel: &Panel, lines: &[Line], (wide, high): (f64, f6
         );
     }
     let mut at = NUMBERS;
-    for (line, colour) in lines.iter().zip(COLORS.iter().cycle()) {
+    for (line, color) in lines.iter().zip(COLORS.iter().cycle()) {
         let point = |(x, y): &(f64, f64)| format!("{:.1},{:.1}", NUMBERS + across * x, TITLE + down * (1.0 - y / most));
         let points: Vec<String> = line.1.iter().map(point).collect();
         let _ = writeln!(
             svg,
-            "<polyline fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\" points=\"{}\"/>",
+            "<polyline fill=\"none\" stroke=\"{color}\" stroke-width=\"1.5\" points=\"{}\"/>",
             points.join(" ")
         );
         let name = format!("{}: {}", line.0, number(last(line), &panel.unit));
-        let room = 22.0 + 6.2 * name.chars().count() as f64;
-        if at + room < wide {
+        let span = 22.0 + 6.2 * name.chars().count() as f64;
+        if at + span < wide {
             let _ = writeln!(
                 svg,
-                "<circle cx=\"{:.0}\" cy=\"{:.0}\" r=\"4\" fill=\"{colour}\"/><text x=\"{:.0}\" y=\"{:.0}\" font-size=\"11\">{name}</text>",
+                "<circle cx=\"{:.0}\" cy=\"{:.0}\" r=\"4\" fill=\"{color}\"/><text x=\"{:.0}\" y=\"{:.0}\" font-size=\"11\">{name}</text>",
                 at + 4.0,
                 high - 14.0,
                 at + 12.0,
                 high - 10.0
             );
         }
-        at += room;
+        at += span;
     }
 }

@@ -50,12 +50,12 @@ impl Prometheus {
         let prices = json!({"groups": [{"name": "bizra-prices", "rules": prices}]});
         fs::write(folder.path().join("prices.yaml"), prices.to_string()).unwrap();
         let rules = fs::canonicalize(FILES).unwrap().join("rules.yaml");
-        let told: Vec<String> = alertmanager.iter().map(|manager| format!("127.0.0.1:{}", manager.port)).collect();
+        let managers: Vec<String> = alertmanager.iter().map(|manager| format!("127.0.0.1:{}", manager.port)).collect();
         let configuration = json!({
             "global": {"scrape_interval": interval, "evaluation_interval": interval},
             "rule_files": [rules, "prices.yaml"],
             "scrape_configs": scrape_configs,
-            "alerting": {"alertmanagers": [{"static_configs": [{"targets": told}]}]},
+            "alerting": {"alertmanagers": [{"static_configs": [{"targets": managers}]}]},
         });
         let file = folder.path().join("prometheus.yaml");
         fs::write(&file, configuration.to_string()).unwrap();

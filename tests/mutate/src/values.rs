@@ -458,9 +458,9 @@ mod tests {
         serde_json::from_value::<BizraNode>(object("BizraNode")).unwrap();
         serde_json::from_value::<NodePool>(object("NodePool")).unwrap();
         serde_json::from_value::<Validator>(object("Validator")).unwrap();
-        let said = object("Network").to_string();
+        let serialized = object("Network").to_string();
         for field in ["nodeAffinity", "tolerationSeconds", "autoGrow", "monitoring", "priorityClassName", "accounts"] {
-            assert!(said.contains(field), "{field} in {said}");
+            assert!(serialized.contains(field), "{field} in {serialized}");
         }
     }
 }

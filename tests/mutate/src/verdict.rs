@@ -104,8 +104,8 @@ pub(crate) fn fault_of(refusal: &Status, leaf: &Leaf) -> Option<String> {
         let around = place.strip_prefix(&field).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
         let whole = field == "spec" && !cause.message.contains(leaf.top());
         // The error for a number that overflows its format has the path only in its message.
-        let is_told = without_indices(&cause.message).contains(&place);
-        !cause.message.is_empty() && (is_told || (around && !whole) || field.starts_with(&place))
+        let is_in_message = without_indices(&cause.message).contains(&place);
+        !cause.message.is_empty() && (is_in_message || (around && !whole) || field.starts_with(&place))
     });
     let is_named = is_named || (refusal.code == 400 && refusal.message.contains(leaf.name()));
     (!is_named).then(|| format!("the rejection does not name the field: {}", refusal.message))

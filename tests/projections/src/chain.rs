@@ -7,9 +7,7 @@ use std::process::Command;
 use bizra_proto::v1;
 use bizra_proto::v1::events_client::EventsClient;
 use bizra_proto::v1::ledger_client::LedgerClient;
-use bizra_test_support::{
-    Metrics, Process, free_port, hundred_ports, named, processor::children, wait, wait_for_count,
-};
+use bizra_test_support::{Metrics, Process, cpu::children, free_port, hundred_ports, named, wait, wait_for_count};
 
 use crate::beside_node;
 
@@ -124,8 +122,8 @@ impl Chain {
     pub fn release_excessive_stake(&self) {
         let mut command = Command::new(named("BIZRA_NODE_BINARY"));
         command.args(["stake", "release", &i64::MAX.to_string(), "--node", &self.grpc(0), "--key", &self.key()]);
-        let said = String::from_utf8_lossy(&command.output().unwrap().stderr).into_owned();
-        assert!(said.contains("InsufficientStake"), "{said}");
+        let stderr = String::from_utf8_lossy(&command.output().unwrap().stderr).into_owned();
+        assert!(stderr.contains("InsufficientStake"), "{stderr}");
     }
 
     /// Returns a command that sends `rate` transfers per second from `accounts` accounts. It fails unless all are

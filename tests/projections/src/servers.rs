@@ -32,12 +32,12 @@ impl Server {
         self.process = Some(Process::start(&self.command, &log));
         let started = Instant::now();
         while TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).is_err() {
-            let said = || std::fs::read_to_string(&log).unwrap_or_default();
+            let logged = || std::fs::read_to_string(&log).unwrap_or_default();
             assert!(
                 started.elapsed() < START_TIMEOUT,
                 "{} does not start: {}",
                 self.command.get_program().display(),
-                said()
+                logged()
             );
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -195,8 +195,8 @@ impl OpenSearch {
         let log = folder.path().join("server.log");
         let process = Process::start(&command, &log);
         let address = wait("OpenSearch", || {
-            let said = std::fs::read_to_string(&log).ok()?;
-            let line = said.lines().find(|line| line.contains("HttpServerTransport] publish_address"))?;
+            let logged = std::fs::read_to_string(&log).ok()?;
+            let line = logged.lines().find(|line| line.contains("HttpServerTransport] publish_address"))?;
             Some(line.split_once('{')?.1.split_once('}')?.0.to_owned())
         });
         Self { address, _folder: folder, _process: process }

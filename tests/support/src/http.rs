@@ -15,7 +15,7 @@ pub fn get(port: u16, path: &str) -> Option<(u16, String)> {
     get_within(port, path, READ_TIMEOUT)
 }
 
-/// Sends a GET request and gives up when the server is silent for `timeout`.
+/// Sends a GET request and fails if the server sends nothing for `timeout`.
 pub fn get_within(port: u16, path: &str, timeout: Duration) -> Option<(u16, String)> {
     exchange(port, format!("{}\r\n", head("GET", path, &[])).as_bytes(), timeout)
 }

@@ -70,7 +70,7 @@ pub struct Kubelet {
     /// New pods with these names are unschedulable, because the host with their volume is gone.
     pub stranded: Mutex<BTreeSet<String>>,
     /// The largest volume that can be provisioned, in bytes.
-    pub room: Mutex<Option<u128>>,
+    pub capacity_bytes: Mutex<Option<u128>>,
     /// Nodes whose configuration fences them.
     fenced: Mutex<BTreeSet<String>>,
     /// The startup state of each running node, by pod UID.
@@ -114,7 +114,7 @@ impl Snapshot {
 /// The startup state of a running node. The certificates are updated when they change.
 #[derive(Clone)]
 struct Started {
-    said: NodeStatus,
+    reported: NodeStatus,
     key: SigningKey,
     tls_key: String,
     address: Ipv4Addr,
@@ -136,7 +136,7 @@ impl Kubelet {
             faults: Mutex::default(),
             resets: Mutex::default(),
             usage: Mutex::default(),
-            room: Mutex::default(),
+            capacity_bytes: Mutex::default(),
             stranded: Mutex::default(),
             fenced: Mutex::default(),
             started: Mutex::default(),
@@ -224,9 +224,9 @@ impl Kubelet {
             }
             return patch(pods, &name, status).await;
         }
-        let trouble = self.faults.lock().unwrap().get(&name).copied();
+        let fault = self.faults.lock().unwrap().get(&name).copied();
         if phase != "Pending" {
-            match trouble {
+            match fault {
                 None => return Ok(()),
                 Some(Fault::Corrupt) => {
                     servers.remove(&pod.uid().unwrap());
@@ -257,7 +257,7 @@ impl Kubelet {
             volume.pinned = Some(hash.clone());
             (volume.key, volume.tls_key.serialize_pem())
         };
-        let corrupt = (trouble == Some(Fault::Corrupt)).then(|| (13, CORRUPT.to_owned()));
+        let corrupt = (fault == Some(Fault::Corrupt)).then(|| (13, CORRUPT.to_owned()));
         let failure = self.failures.lock().unwrap().get(&name).cloned();
         if let Some((code, message)) = failure.or(corrupt) {
             return patch(pods, &name, crashed(code, &message)).await;
@@ -265,7 +265,7 @@ impl Kubelet {
         let address = next_address();
         let genesis = Genesis::parse(genesis.as_bytes()).unwrap();
         let is_validator = genesis.validators.iter().any(|validator| validator.name == name);
-        let said = NodeStatus {
+        let reported = NodeStatus {
             node_name: name.clone(),
             version: "0.1.0".to_owned(),
             chain_id: genesis.chain_id,
@@ -277,7 +277,7 @@ impl Kubelet {
             total_power: 4,
             ..NodeStatus::default()
         };
-        let started = Started { said, key, tls_key, address, certificates, stop: Arc::default() };
+        let started = Started { reported, key, tls_key, address, certificates, stop: Arc::default() };
         let Some(router) = self.prepare(&started) else { return Ok(()) };
         let uid = pod.uid().unwrap();
         self.started.lock().unwrap().insert(uid.clone(), started.clone());
@@ -307,27 +307,27 @@ impl Kubelet {
     /// Builds the admin server for these certificates. Returns `None` if they do not match the node's key or cannot be
     /// verified. A real node also rejects such certificates and waits for new ones.
     fn prepare(self: &Arc<Self>, started: &Started) -> Option<Router> {
-        let Started { said, key, tls_key, certificates, .. } = started;
+        let Started { reported, key, tls_key, certificates, .. } = started;
         let parts = |key: &str| -> Vec<CertificateFacts> {
             certificates[key].split_inclusive("-----END CERTIFICATE-----\n").filter_map(inspect).collect()
         };
-        let certificate = &certificates[&format!("{}.crt", said.node_name)];
+        let certificate = &certificates[&format!("{}.crt", reported.node_name)];
         let (facts, nodes) = (inspect(certificate)?, parts("ca.crt"));
         let signer = nodes.iter().find(|one| one.key_identifier == facts.authority_key_identifier)?;
-        let said = NodeStatus {
+        let reported = NodeStatus {
             certificate_authority: signer.fingerprint.clone(),
             trusted_authorities: nodes
                 .iter()
                 .chain(&parts("operator-ca.crt"))
                 .map(|one| one.fingerprint.clone())
                 .collect(),
-            ..said.clone()
+            ..reported.clone()
         };
         let tls = ServerTlsConfig::new()
             .identity(Identity::from_pem(certificate, tls_key))
             .client_ca_root(Certificate::from_pem(&certificates["operator-ca.crt"]));
         let mut server = Server::builder().tls_config(tls).ok()?;
-        Some(server.add_service(AdminServer::new(FakeNode { said, key: *key, kubelet: Arc::clone(self) })))
+        Some(server.add_service(AdminServer::new(FakeNode { reported, key: *key, kubelet: Arc::clone(self) })))
     }
 
     /// Binds a PVC with the requested capacity, as a storage driver does.
@@ -341,7 +341,12 @@ impl Kubelet {
             return Ok(());
         }
         let wanted = requests.as_ref().and_then(|requests| quantity::bytes(&requests.get("storage")?.0));
-        if self.room.lock().unwrap().is_some_and(|room| wanted.is_some_and(|wanted| wanted > room)) {
+        if self
+            .capacity_bytes
+            .lock()
+            .unwrap()
+            .is_some_and(|capacity_bytes| wanted.is_some_and(|wanted| wanted > capacity_bytes))
+        {
             return Ok(());
         }
         let status = json!({"status": {"phase": "Bound", "capacity": requests}});
@@ -479,7 +484,7 @@ async fn patch(pods: &Api<Pod>, name: &str, mut status: Value) -> Result<(), kub
 
 /// A simulated node whose height grows with time. It is in sync unless a fault is injected.
 struct FakeNode {
-    said: NodeStatus,
+    reported: NodeStatus,
     key: SigningKey,
     kubelet: Arc<Kubelet>,
 }
@@ -490,39 +495,39 @@ impl Admin for FakeNode {
         &self,
         _: tonic::Request<GetStatusRequest>,
     ) -> Result<tonic::Response<GetStatusResponse>, tonic::Status> {
-        if self.kubelet.silent.lock().unwrap().contains(&self.said.node_name) {
+        if self.kubelet.silent.lock().unwrap().contains(&self.reported.node_name) {
             return Err(tonic::Status::unavailable("the test silenced this node"));
         }
         let height = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64 / 100 % 1_000_000;
-        let name = &self.said.node_name;
-        let mut said = NodeStatus {
+        let name = &self.reported.node_name;
+        let mut reported = NodeStatus {
             finalized_height: height,
             network_height: height,
             last_voted_height: height,
-            ..self.said.clone()
+            ..self.reported.clone()
         };
         if let Some(percent) = self.kubelet.usage.lock().unwrap().get(name) {
-            (said.volume_total_bytes, said.volume_free_bytes) = (1 << 30, (1 << 30) / 100 * (100 - percent));
+            (reported.volume_total_bytes, reported.volume_free_bytes) = (1 << 30, (1 << 30) / 100 * (100 - percent));
         }
         if self.kubelet.boastful.lock().unwrap().contains(name) {
-            said.set_signing_state(SigningState::Allowed);
-            (said.power, said.total_power, said.finalized_height) = (1 << 62, (1 << 62) + 4, 1 << 62);
+            reported.set_signing_state(SigningState::Allowed);
+            (reported.power, reported.total_power, reported.finalized_height) = (1 << 62, (1 << 62) + 4, 1 << 62);
         }
         if self.kubelet.fenced.lock().unwrap().contains(name) {
-            said.set_signing_state(SigningState::Fenced);
+            reported.set_signing_state(SigningState::Fenced);
         }
         if self.kubelet.faults.lock().unwrap().get(name) == Some(&Fault::Stuck) {
-            said.set_sync_state(SyncState::CatchingUp);
-            said.finalized_height = 1;
+            reported.set_sync_state(SyncState::CatchingUp);
+            reported.finalized_height = 1;
         }
-        Ok(tonic::Response::new(GetStatusResponse { status: Some(said) }))
+        Ok(tonic::Response::new(GetStatusResponse { status: Some(reported) }))
     }
 
     async fn prove_key(
         &self,
         request: tonic::Request<ProveKeyRequest>,
     ) -> Result<tonic::Response<ProveKeyResponse>, tonic::Status> {
-        if self.kubelet.fenced.lock().unwrap().contains(&self.said.node_name) {
+        if self.kubelet.fenced.lock().unwrap().contains(&self.reported.node_name) {
             return Err(tonic::Status::failed_precondition("the node signs nothing"));
         }
         Ok(tonic::Response::new(prove_key(&self.key, &request.into_inner())))

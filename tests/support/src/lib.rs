@@ -7,13 +7,13 @@
 
 #[cfg(feature = "kubernetes")]
 pub mod cluster;
+pub mod cpu;
 pub mod http;
 #[cfg(feature = "kubernetes")]
 pub mod kubelet;
 mod metrics;
 mod ports;
 mod process;
-pub mod processor;
 mod progress;
 pub mod random;
 #[cfg(feature = "kubernetes")]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::processor::children;
+use crate::cpu::children;
 use crate::wait;
 
 /// The time that a process has to exit before it is killed. PostgreSQL waits for its last client.
@@ -30,7 +30,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// A supervised process. It is told to exit when this value is dropped or when the test process exits for any reason,
+/// A supervised process. It is stopped when this value is dropped or when the test process exits for any reason,
 /// because its supervising shell sees its standard input close. A drop kills a process that takes too long to exit.
 #[derive(Debug)]
 pub struct Process {
@@ -76,7 +76,7 @@ impl Process {
         children(self.shell.id()).unwrap().first().is_some_and(is_cat)
     }
 
-    /// Tells the process to exit, and kills it after `grace`.
+    /// Signals the process to exit, and kills it after `grace`.
     fn end(&mut self, grace: Duration) {
         drop(self.shell.stdin.take());
         let deadline = Instant::now() + grace;

@@ -144,8 +144,8 @@ impl Scenario {
 
     /// Runs an operator whose stuck-node timeout and repair cooldown are `seconds` seconds.
     pub fn operator_with_repair_timeout(&self, seconds: i64) -> AbortOnDrop {
-        let patience = SignedDuration::from_secs(seconds);
-        self.start_operator(cluster().operator(), HealingLimits { stuck_after: patience, cool_down: patience })
+        let timeout = SignedDuration::from_secs(seconds);
+        self.start_operator(cluster().operator(), HealingLimits { stuck_after: timeout, cool_down: timeout })
     }
 
     /// Runs an operator that is installed in another namespace and has all permissions.
@@ -197,12 +197,12 @@ impl Scenario {
     pub async fn wait_for_condition(&self, name: &str, type_: &str, status: &str, reason: Option<&str>) -> Network {
         eventually(&format!("{name}: {type_}={status} {reason:?}"), || async {
             let network = self.api::<Network>().get_opt(name).await.unwrap().ok_or("no Network")?;
-            let told = network.status.clone().unwrap_or_default().conditions;
-            match conditions::find(&told, type_) {
+            let reported = network.status.clone().unwrap_or_default().conditions;
+            match conditions::find(&reported, type_) {
                 Some(found) if found.status == status && reason.is_none_or(|reason| found.reason == reason) => {
                     Ok(network)
                 }
-                _ => Err(format!("{told:#?}")),
+                _ => Err(format!("{reported:#?}")),
             }
         })
         .await
@@ -225,10 +225,10 @@ impl Scenario {
     pub async fn wait_for_node(&self, name: &str, type_: &str, status: &str, reason: &str) -> BizraNode {
         eventually(&format!("{name}: {type_}={status} {reason}"), || async {
             let node = self.api::<BizraNode>().get_opt(name).await.unwrap().ok_or("no BizraNode")?;
-            let told = node.status.clone().unwrap_or_default().conditions;
-            match conditions::find(&told, type_) {
+            let reported = node.status.clone().unwrap_or_default().conditions;
+            match conditions::find(&reported, type_) {
                 Some(found) if found.status == status && found.reason == reason => Ok(node),
-                _ => Err(format!("{told:#?}")),
+                _ => Err(format!("{reported:#?}")),
             }
         })
         .await

@@ -32,7 +32,7 @@ func claim(mode core.PersistentVolumeAccessMode) *core.PersistentVolumeClaim {
 	}
 }
 
-func TestAVolumeIsTiedToItsClaimAndNode(t *testing.T) {
+func TestAVolumeIsBoundToItsPVCAndNode(t *testing.T) {
 	retain := core.PersistentVolumeReclaimRetain
 	class := &storage.StorageClass{ObjectMeta: meta.ObjectMeta{Name: "bizra-local"}, ReclaimPolicy: &retain}
 	volume := desiredVolume(claim(core.ReadWriteOncePod), class, "node3")
@@ -52,7 +52,7 @@ func TestAVolumeIsTiedToItsClaimAndNode(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeServedIsRefusedWithAReason(t *testing.T) {
+func TestUnsupportedRequestsAreRejectedWithAReason(t *testing.T) {
 	for _, mode := range []core.PersistentVolumeAccessMode{core.ReadWriteOnce, core.ReadWriteOncePod} {
 		if reason := refusal(claim(mode)); reason != "" {
 			t.Errorf("%s was rejected: %s", mode, reason)
@@ -69,8 +69,8 @@ func TestWhatCannotBeServedIsRefusedWithAReason(t *testing.T) {
 	}
 }
 
-func TestImageNamesStayInTheirFolder(t *testing.T) {
-	store := &imageStore{folder: t.TempDir()}
+func TestImageNamesCannotEscapeTheirDirectory(t *testing.T) {
+	store := &imageStore{directory: t.TempDir()}
 	for _, bad := range []string{"", ".", "..", "../etc/passwd", "a/b"} {
 		if err := store.delete(bad); err == nil {
 			t.Errorf("%q was accepted", bad)

@@ -41,16 +41,16 @@ func Main(arguments []string) int {
 func run(ctx context.Context, arguments []string) error {
 	flags := flag.NewFlagSet("csi-driver", flag.ContinueOnError)
 	node := flags.String("node", "", "name of this node")
-	folder := flags.String("volumes", "", "directory of the node's volume images")
+	directory := flags.String("volumes", "", "directory of the node's volume images")
 	kubeconfig := flags.String("kubeconfig", "", "path of the kubeconfig")
 	kubelet := flags.String("kubelet-dir", "/var/lib/kubelet", "the kubelet's root directory")
 	if err := flags.Parse(arguments); err != nil {
 		return err
 	}
-	if *node == "" || *folder == "" || *kubeconfig == "" {
+	if *node == "" || *directory == "" || *kubeconfig == "" {
 		return errors.New("--node, --volumes and --kubeconfig are required")
 	}
-	if err := os.MkdirAll(*folder, 0o700); err != nil {
+	if err := os.MkdirAll(*directory, 0o700); err != nil {
 		return fmt.Errorf("creating the volume directory: %w", err)
 	}
 	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
@@ -61,7 +61,7 @@ func run(ctx context.Context, arguments []string) error {
 	if err != nil {
 		return fmt.Errorf("creating an API client: %w", err)
 	}
-	store := &imageStore{folder: *folder}
+	store := &imageStore{directory: *directory}
 	socket := filepath.Join(*kubelet, "plugins", Name, "csi.sock")
 
 	failed := make(chan error, 3)
@@ -109,9 +109,9 @@ func serve(socket string, failed chan<- error, register func(*grpc.Server)) (*gr
 }
 
 func logFailures(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	answer, err := handle(ctx, request)
+	reply, err := handle(ctx, request)
 	if err != nil {
 		klog.ErrorS(err, "CSI call failed", "method", info.FullMethod)
 	}
-	return answer, err
+	return reply, err
 }

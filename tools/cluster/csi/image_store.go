@@ -27,14 +27,14 @@ func roundUp(bytes int64) int64 {
 
 // imageStore holds the images of one node's volumes. The files are sparse, so only written data uses disk space.
 type imageStore struct {
-	folder string
+	directory string
 }
 
 func (s *imageStore) path(volume string) (string, error) {
 	if volume == "" || volume == "." || volume == ".." || strings.ContainsRune(volume, '/') {
 		return "", fmt.Errorf("%q is not a valid volume name", volume)
 	}
-	return filepath.Join(s.folder, volume+".xfs"), nil
+	return filepath.Join(s.directory, volume+".xfs"), nil
 }
 
 // create creates an image unless it exists. The file gets its final name only when it is complete.

@@ -104,12 +104,12 @@ func follow(ctx context.Context, client kubernetes.Interface, node string, host 
 		case <-changed:
 			time.Sleep(gathering)
 		}
-		scene := Scene{Node: node, Host: host}
+		inputs := Inputs{Node: node, Host: host}
 		// Listing from the caches cannot fail.
-		scene.Pods, _ = pods.Lister().List(labels.Everything())
-		scene.Namespaces, _ = namespaces.Lister().List(labels.Everything())
-		scene.Policies, _ = policies.Lister().List(labels.Everything())
-		rules := scene.Render()
+		inputs.Pods, _ = pods.Lister().List(labels.Everything())
+		inputs.Namespaces, _ = namespaces.Lister().List(labels.Everything())
+		inputs.Policies, _ = policies.Lister().List(labels.Everything())
+		rules := inputs.Render()
 		if rules == applied {
 			continue
 		}

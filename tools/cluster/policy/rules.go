@@ -20,8 +20,8 @@ const table = "bizra-policy"
 // closedMark is the last rule of every chain. It denies all remaining traffic.
 const closedMark = "counter drop"
 
-// Scene holds all inputs for rendering the rules.
-type Scene struct {
+// Inputs holds everything that the rules are rendered from.
+type Inputs struct {
 	// Node is the node whose Pods are isolated.
 	Node string
 	// Host is the API server's source address. It may reach every Pod, as a node may reach its own Pods.
@@ -39,7 +39,7 @@ type allowance struct {
 
 // Render returns the script that replaces the agent's table. A Pod's chain returns for allowed traffic and drops the
 // rest, so a packet between two isolated Pods must be allowed by both.
-func (s Scene) Render() string {
+func (s Inputs) Render() string {
 	var chains strings.Builder
 	var ingress, egress []string
 	for _, pod := range s.members() {
@@ -100,7 +100,7 @@ func (s Scene) Render() string {
 }
 
 // family returns the nftables keyword for the cluster's single address family.
-func (s Scene) family() string {
+func (s Inputs) family() string {
 	if s.Host.Is4() {
 		return "ip"
 	}
@@ -109,7 +109,7 @@ func (s Scene) family() string {
 
 // members returns the Pods that currently hold an address, sorted by address. A terminated Pod has released its
 // address. If two Pods report the same address after a node was off, the newer one holds it.
-func (s Scene) members() []*core.Pod {
+func (s Inputs) members() []*core.Pod {
 	holders := map[netip.Addr]*core.Pod{}
 	for _, pod := range s.Pods {
 		address, err := netip.ParseAddr(pod.Status.PodIP)
@@ -129,7 +129,7 @@ func (s Scene) members() []*core.Pod {
 }
 
 // allowances returns the rules of all policies that select the Pod, and whether any policy does.
-func (s Scene) allowances(pod *core.Pod, kind networking.PolicyType) (allowed []allowance, closed bool) {
+func (s Inputs) allowances(pod *core.Pod, kind networking.PolicyType) (allowed []allowance, closed bool) {
 	for _, policy := range s.ordered() {
 		if policy.Namespace != pod.Namespace || !slices.Contains(policy.Spec.PolicyTypes, kind) ||
 			!selects(&policy.Spec.PodSelector, pod.Labels) {
@@ -150,7 +150,7 @@ func (s Scene) allowances(pod *core.Pod, kind networking.PolicyType) (allowed []
 }
 
 // ordered returns the policies sorted by name, so that the output is deterministic.
-func (s Scene) ordered() []*networking.NetworkPolicy {
+func (s Inputs) ordered() []*networking.NetworkPolicy {
 	ordered := slices.Clone(s.Policies)
 	slices.SortFunc(ordered, func(a, b *networking.NetworkPolicy) int {
 		return strings.Compare(a.Namespace+"/"+a.Name, b.Namespace+"/"+b.Name)
@@ -160,7 +160,7 @@ func (s Scene) ordered() []*networking.NetworkPolicy {
 
 // sources returns alternative matches for the peer's address, with "%s" in place of the direction. Nil matches any
 // peer.
-func (s Scene) sources(namespace string, peers []networking.NetworkPolicyPeer) []string {
+func (s Inputs) sources(namespace string, peers []networking.NetworkPolicyPeer) []string {
 	if len(peers) == 0 {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (s Scene) sources(namespace string, peers []networking.NetworkPolicyPeer) [
 }
 
 // isPeer reports whether a peer of a policy in the given namespace selects this Pod.
-func (s Scene) isPeer(namespace string, peer networking.NetworkPolicyPeer, pod *core.Pod) bool {
+func (s Inputs) isPeer(namespace string, peer networking.NetworkPolicyPeer, pod *core.Pod) bool {
 	if peer.IPBlock != nil {
 		return false
 	}

@@ -37,8 +37,8 @@ func tcp(port intstr.IntOrString) []networking.NetworkPolicyPort {
 	return []networking.NetworkPolicyPort{{Port: &port}}
 }
 
-// scene has two nodes of an isolated network, an unrelated Pod in their namespace, and an operator in another one.
-func scene(rules ...networking.NetworkPolicyIngressRule) Scene {
+// inputs returns two nodes of an isolated network, an unrelated Pod in their namespace, and an operator in another one.
+func inputs(rules ...networking.NetworkPolicyIngressRule) Inputs {
 	member := map[string]string{"network": "demo"}
 	policy := &networking.NetworkPolicy{
 		ObjectMeta: meta.ObjectMeta{Namespace: "chain", Name: "demo"},
@@ -50,11 +50,11 @@ func scene(rules ...networking.NetworkPolicyIngressRule) Scene {
 			}},
 		},
 	}
-	return Scene{
+	return Inputs{
 		Node: "node0", Host: netip.MustParseAddr("10.89.0.1"),
 		Pods: []*core.Pod{
 			pod("chain", "v1", "node1", "10.245.1.2", member), pod("chain", "v0", "node0", "10.245.0.9", member),
-			pod("chain", "stranger", "node0", "10.245.0.10", nil),
+			pod("chain", "unrelated", "node0", "10.245.0.10", nil),
 			pod("system", "operator", "node1", "10.245.1.3", map[string]string{"name": "operator"}),
 			pod("other", "operator", "node1", "10.245.1.4", map[string]string{"name": "operator"}),
 		},
@@ -86,7 +86,7 @@ func equal(t *testing.T, got []string, want ...string) {
 }
 
 func TestTheWholeTable(t *testing.T) {
-	got := scene(networking.NetworkPolicyIngressRule{
+	got := inputs(networking.NetworkPolicyIngressRule{
 		From: []networking.NetworkPolicyPeer{{PodSelector: of("network", "demo")}}, Ports: tcp(intstr.FromInt32(7100)),
 	}).Render()
 	want := `add table inet bizra-policy
@@ -125,7 +125,7 @@ table inet bizra-policy {
 	}
 }
 
-func TestPeersAreWhoTheSelectorsMean(t *testing.T) {
+func TestPeersMatchTheirSelectors(t *testing.T) {
 	for name, test := range map[string]struct {
 		peer networking.NetworkPolicyPeer
 		want []string
@@ -143,7 +143,7 @@ func TestPeersAreWhoTheSelectorsMean(t *testing.T) {
 		"everywhere but":    {networking.NetworkPolicyPeer{IPBlock: &networking.IPBlock{CIDR: "0.0.0.0/0", Except: []string{"10.0.0.0/8"}}}, []string{"ip saddr != 10.0.0.0/8 return"}},
 		"a range of others": {networking.NetworkPolicyPeer{IPBlock: &networking.IPBlock{CIDR: "fd00::/8"}}, nil},
 	} {
-		rules := scene(networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{test.peer}}).Render()
+		rules := inputs(networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{test.peer}}).Render()
 		t.Run(name, func(t *testing.T) {
 			equal(t, chain(t, rules, "ingress-10-245-0-9"),
 				append(append([]string{"ip saddr 10.245.0.9 return"}, test.want...), closedMark)...)
@@ -165,7 +165,7 @@ func TestPorts(t *testing.T) {
 		"a name of udp":      {[]networking.NetworkPolicyPort{{Port: &name, Protocol: &udp}}, []string{"udp dport { 7101 } return"}},
 		"twice, and another": {[]networking.NetworkPolicyPort{{Port: &number}, {Port: &number}, {Port: &number, Protocol: &udp}}, []string{"tcp dport { 7200 } return", "udp dport { 7200 } return"}},
 	} {
-		rules := scene(networking.NetworkPolicyIngressRule{Ports: test.ports}).Render()
+		rules := inputs(networking.NetworkPolicyIngressRule{Ports: test.ports}).Render()
 		t.Run(what, func(t *testing.T) {
 			equal(t, chain(t, rules, "ingress-10-245-0-9"),
 				append(append([]string{"ip saddr 10.245.0.9 return"}, test.want...), closedMark)...)
@@ -173,8 +173,8 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-func TestAPolicyOfOneDirectionLeavesTheOtherOpenAndNoPolicyBoth(t *testing.T) {
-	one := scene()
+func TestADirectionWithoutAPolicyStaysOpen(t *testing.T) {
+	one := inputs()
 	one.Policies[0].Spec.PolicyTypes = []networking.PolicyType{networking.PolicyTypeEgress}
 	if rules := one.Render(); strings.Contains(rules, "ip daddr vmap") || !strings.Contains(rules, "chain egress-10-245-0-9") {
 		t.Error(rules)
@@ -185,8 +185,8 @@ func TestAPolicyOfOneDirectionLeavesTheOtherOpenAndNoPolicyBoth(t *testing.T) {
 	}
 }
 
-func TestPoliciesAddUpAndOnesOfOtherNamespacesDoNotCount(t *testing.T) {
-	one := scene()
+func TestPoliciesAreAdditiveAndLimitedToTheirNamespace(t *testing.T) {
+	one := inputs()
 	foreign := one.Policies[0].DeepCopy()
 	foreign.Namespace, foreign.Spec.Ingress = "other", []networking.NetworkPolicyIngressRule{{}}
 	second := one.Policies[0].DeepCopy()
@@ -198,8 +198,8 @@ func TestPoliciesAddUpAndOnesOfOtherNamespacesDoNotCount(t *testing.T) {
 	equal(t, chain(t, rules, "ingress-10-245-0-10"), "ip saddr 10.245.0.10 return", "tcp dport { 7500 } return", closedMark)
 }
 
-func TestAnAddressBelongsToTheNewestPodThatHasNotEnded(t *testing.T) {
-	one := scene()
+func TestAnAddressBelongsToTheNewestPodThatHasNotTerminated(t *testing.T) {
+	one := inputs()
 	heir := pod("other", "heir", "node0", "10.245.0.9", nil)
 	heir.CreationTimestamp = meta.NewTime(time.Unix(1, 0))
 	one.Pods = append(one.Pods, heir)
@@ -213,13 +213,13 @@ func TestAnAddressBelongsToTheNewestPodThatHasNotEnded(t *testing.T) {
 }
 
 // The kernel must accept every form of rule that is rendered.
-func TestTheKernelTakesTheRules(t *testing.T) {
+func TestTheKernelAcceptsTheRules(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to create a network namespace")
 	}
 	end, sctp := int32(7300), core.ProtocolSCTP
 	number, name := intstr.FromInt32(7200), intstr.FromString("peer")
-	rules := scene(
+	rules := inputs(
 		networking.NetworkPolicyIngressRule{},
 		networking.NetworkPolicyIngressRule{
 			From: []networking.NetworkPolicyPeer{
@@ -234,7 +234,7 @@ func TestTheKernelTakesTheRules(t *testing.T) {
 }
 
 func TestRulesForIPv6(t *testing.T) {
-	one := scene(networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{
+	one := inputs(networking.NetworkPolicyIngressRule{From: []networking.NetworkPolicyPeer{
 		{PodSelector: of("network", "demo")},
 		{IPBlock: &networking.IPBlock{CIDR: "fd00::/8", Except: []string{"fd01::/16"}}},
 		{IPBlock: &networking.IPBlock{CIDR: "10.0.0.0/8"}},

@@ -47,12 +47,12 @@ func run() error {
 	programs := flag.String("programs", "", "directory with cometbft and signed-node")
 	settings := flag.String("config", "", "TOML file with settings that override CometBFT's defaults")
 	application := flag.String("application", "kvstore", "kvstore, signed or signed_in_blocks")
-	folder := flag.String("dir", "", "empty directory for the validators")
+	directory := flag.String("dir", "", "empty directory for the validators")
 	collect := flag.Int("gogc", 100, "heap growth in percent that triggers garbage collection (GOGC)")
 	address := flag.String("address", "127.0.91.1", "address of the first validator; the others use the following addresses")
 	flag.Parse()
 	first := net.ParseIP(*address).To4()
-	if *programs == "" || *settings == "" || *folder == "" || !first.IsLoopback() || first[3] > 255-validators {
+	if *programs == "" || *settings == "" || *directory == "" || !first.IsLoopback() || first[3] > 255-validators {
 		return errors.New("--programs, --config and --dir are required; --address must be the first of four consecutive loopback addresses")
 	}
 
@@ -66,7 +66,7 @@ func run() error {
 	}
 
 	setup := exec.Command(filepath.Join(*programs, "cometbft"), "testnet", "--v", strconv.Itoa(validators),
-		"--o", *folder, "--config", *settings, "--starting-ip-address", *address)
+		"--o", *directory, "--config", *settings, "--starting-ip-address", *address)
 	if output, err := setup.CombinedOutput(); err != nil {
 		return fmt.Errorf("cometbft testnet: %w\n%s", err, output)
 	}
@@ -88,7 +88,7 @@ func run() error {
 	var nodes []*exec.Cmd
 	defer func() { end(nodes, ended) }()
 	for index, host := range hosts {
-		node, err := start(filepath.Join(*programs, program), filepath.Join(*folder, fmt.Sprint("node", index)), host, *application, *collect)
+		node, err := start(filepath.Join(*programs, program), filepath.Join(*directory, fmt.Sprint("node", index)), host, *application, *collect)
 		if err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ func run() error {
 			return nil
 		case err := <-ended:
 			nodes = gone(nodes)
-			return fmt.Errorf("a validator exited unexpectedly: %v\n%s", err, lastWords(*folder))
+			return fmt.Errorf("a validator exited unexpectedly: %v\n%s", err, logTails(*directory))
 		case <-tick.C:
 			switch {
 			case announced:
@@ -116,7 +116,7 @@ func run() error {
 				announced = true
 				fmt.Println("ready")
 			case time.Now().After(deadline):
-				return fmt.Errorf("the validators did not start within %v\n%s", startMax, lastWords(*folder))
+				return fmt.Errorf("the validators did not start within %v\n%s", startMax, logTails(*directory))
 			}
 		}
 	}
@@ -212,21 +212,21 @@ func ready(hosts []string) bool {
 	return true
 }
 
-func get(host, method string, answer any) error {
+func get(host, method string, reply any) error {
 	client := http.Client{Timeout: 2 * time.Second}
 	response, err := client.Get(fmt.Sprintf("http://%s:%d/%s", host, portRPC, method))
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	return json.NewDecoder(response.Body).Decode(answer)
+	return json.NewDecoder(response.Body).Decode(reply)
 }
 
-// lastWords returns the end of every validator's log.
-func lastWords(folder string) string {
+// logTails returns the end of every validator's log.
+func logTails(directory string) string {
 	var words bytes.Buffer
 	for index := range validators {
-		name := filepath.Join(folder, fmt.Sprintf("node%d.log", index))
+		name := filepath.Join(directory, fmt.Sprintf("node%d.log", index))
 		if log, err := os.ReadFile(name); err == nil {
 			fmt.Fprintf(&words, "%s:\n%s\n", name, log[max(0, len(log)-2000):])
 		}

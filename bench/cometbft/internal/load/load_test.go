@@ -10,7 +10,7 @@ import (
 	"github.com/cometbft/cometbft/types"
 )
 
-func TestEveryPlannedTransactionHasTheSizeAndIsFoundByItsHash(t *testing.T) {
+func TestPlannedTransactionsHaveTheRequestedSizeAndAreIndexedByHash(t *testing.T) {
 	opaque, err := Opaque(50, 256, 7)
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestEveryPlannedTransactionHasTheSizeAndIsFoundByItsHash(t *testing.T) {
 	}
 }
 
-func TestAHeightWhoseNoticeWasLostIsKnownWithTheNextAndItsBlockIsRead(t *testing.T) {
+func TestAMissedBlockNotificationIsRecoveredFromTheNextOne(t *testing.T) {
 	watch := &headers{seen: map[int64]time.Time{}, stamps: map[int64]time.Time{}, filled: map[int64]bool{}}
 	first, second := time.Unix(1, 0), time.Unix(2, 0)
 	watch.add(types.Header{Height: 5, DataHash: emptyBlock}, first)
@@ -58,7 +58,7 @@ func TestAHeightWhoseNoticeWasLostIsKnownWithTheNextAndItsBlockIsRead(t *testing
 	}
 }
 
-func TestPercentilesAreOfSortedTimes(t *testing.T) {
+func TestPercentilesUseSortedLatencies(t *testing.T) {
 	var times []time.Duration
 	for milliseconds := 1000; milliseconds > 0; milliseconds-- {
 		times = append(times, time.Duration(milliseconds)*time.Millisecond)

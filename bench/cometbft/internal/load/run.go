@@ -48,12 +48,12 @@ func Run(ctx context.Context, settings Settings, plan *Plan, progress io.Writer)
 	// A node that stalls its connections gets no extra time. Transactions that are late at the deadline count as not
 	// served.
 	stop := start.Add(settings.Duration + time.Second)
-	answers := &answers{rejected: make(map[string]int)}
+	replies := &replies{rejected: make(map[string]int)}
 	streams := nodes * settings.Connections
 	var submitting sync.WaitGroup
 	for stream := range streams {
 		submitting.Go(func() {
-			submit(settings.Nodes[stream%nodes], plan.Requests, stream, streams, due, stop, answers)
+			submit(settings.Nodes[stream%nodes], plan.Requests, stream, streams, due, stop, replies)
 		})
 	}
 	time.Sleep(time.Until(start))
@@ -62,7 +62,7 @@ func Run(ctx context.Context, settings Settings, plan *Plan, progress io.Writer)
 	drain(ctx, watches, time.Now().Add(settings.Drain))
 	fmt.Fprintln(progress, "drained")
 
-	summary := newSummary(settings, len(plan.Requests), answers)
+	summary := newSummary(settings, len(plan.Requests), replies)
 	var latencies, stamped []time.Duration
 	err := finalised(ctx, watches[0], func(height int64, transaction []byte) {
 		index, ours := plan.Index[sha256.Sum256(transaction)]

@@ -52,8 +52,8 @@ func (b *buffered) release() error {
 	return b.writer.Flush()
 }
 
-// answers counts the nodes' responses to submissions.
-type answers struct {
+// replies counts the nodes' responses to submissions.
+type replies struct {
 	mutex    sync.Mutex
 	sent     int
 	admitted int
@@ -61,7 +61,7 @@ type answers struct {
 	errors   []string
 }
 
-func (a *answers) fail(err error) {
+func (a *replies) fail(err error) {
 	a.mutex.Lock()
 	defer a.mutex.Unlock()
 	a.errors = append(a.errors, err.Error())
@@ -69,7 +69,7 @@ func (a *answers) fail(err error) {
 
 // submit sends every stride-th request, starting at first, when it is due. It returns when all are sent or the deadline
 // has passed.
-func submit(node string, requests [][]byte, first, stride int, due func(int) time.Time, deadline time.Time, answers *answers) {
+func submit(node string, requests [][]byte, first, stride int, due func(int) time.Time, deadline time.Time, replies *replies) {
 	var output *buffered
 	dialer := websocket.Dialer{
 		ReadBufferSize: bufferSize,
@@ -81,13 +81,13 @@ func submit(node string, requests [][]byte, first, stride int, due func(int) tim
 	}
 	connection, _, err := dialer.Dial("ws://"+node+"/websocket", nil)
 	if err != nil {
-		answers.fail(fmt.Errorf("connect to %s: %w", node, err))
+		replies.fail(fmt.Errorf("connect to %s: %w", node, err))
 		return
 	}
 	defer connection.Close()
 	closing := make(chan struct{})
 	var reading sync.WaitGroup
-	reading.Go(func() { listen(connection, answers, closing) })
+	reading.Go(func() { listen(connection, replies, closing) })
 
 	sent := 0
 	for index := first; index < len(requests); index += stride {
@@ -110,11 +110,11 @@ func submit(node string, requests [][]byte, first, stride int, due func(int) tim
 		err = output.release()
 	}
 	if err != nil {
-		answers.fail(fmt.Errorf("submit to %s: %w", node, err))
+		replies.fail(fmt.Errorf("submit to %s: %w", node, err))
 	}
-	answers.mutex.Lock()
-	answers.sent += sent
-	answers.mutex.Unlock()
+	replies.mutex.Lock()
+	replies.sent += sent
+	replies.mutex.Unlock()
 	// Responses may still be in flight.
 	time.Sleep(time.Until(deadline))
 	close(closing)
@@ -123,25 +123,25 @@ func submit(node string, requests [][]byte, first, stride int, due func(int) tim
 }
 
 // listen counts responses until the connection closes.
-func listen(connection *websocket.Conn, answers *answers, closing <-chan struct{}) {
+func listen(connection *websocket.Conn, replies *replies, closing <-chan struct{}) {
 	for {
 		_, text, err := connection.ReadMessage()
 		if err != nil {
 			select {
 			case <-closing:
 			default:
-				answers.fail(fmt.Errorf("read responses: %w", err))
+				replies.fail(fmt.Errorf("read responses: %w", err))
 			}
 			return
 		}
 		// Most responses are successes, and parsing them all would take much of the load generator's CPU time.
 		if bytes.Contains(text, admission) {
-			answers.mutex.Lock()
-			answers.admitted++
-			answers.mutex.Unlock()
+			replies.mutex.Lock()
+			replies.admitted++
+			replies.mutex.Unlock()
 			continue
 		}
-		var answer struct {
+		var reply struct {
 			Result struct {
 				Code uint32 `json:"code"`
 				Log  string `json:"log"`
@@ -152,23 +152,23 @@ func listen(connection *websocket.Conn, answers *answers, closing <-chan struct{
 			} `json:"error"`
 		}
 		reason := ""
-		if err := json.Unmarshal(text, &answer); err != nil {
+		if err := json.Unmarshal(text, &reply); err != nil {
 			reason = "unreadable answer"
-		} else if answer.Error != nil {
+		} else if reply.Error != nil {
 			// The rest of the message consists of numbers.
-			reason, _, _ = strings.Cut(answer.Error.Message+": "+answer.Error.Data, ":")
-			if answer.Error.Data != "" {
-				reason, _, _ = strings.Cut(answer.Error.Data, ":")
+			reason, _, _ = strings.Cut(reply.Error.Message+": "+reply.Error.Data, ":")
+			if reply.Error.Data != "" {
+				reason, _, _ = strings.Cut(reply.Error.Data, ":")
 			}
-		} else if answer.Result.Code != 0 {
-			reason = answer.Result.Log
+		} else if reply.Result.Code != 0 {
+			reason = reply.Result.Log
 		}
-		answers.mutex.Lock()
+		replies.mutex.Lock()
 		if reason == "" {
-			answers.admitted++
+			replies.admitted++
 		} else {
-			answers.rejected[reason]++
+			replies.rejected[reason]++
 		}
-		answers.mutex.Unlock()
+		replies.mutex.Unlock()
 	}
 }

@@ -33,10 +33,10 @@ type Latency struct {
 	Max  float64 `json:"max"`
 }
 
-func newSummary(settings Settings, offered int, answers *answers) *Summary {
+func newSummary(settings Settings, offered int, replies *replies) *Summary {
 	return &Summary{
 		Targets: len(settings.Nodes), Rate: settings.Rate, Offered: offered,
-		Sent: answers.sent, Admitted: answers.admitted, Rejected: answers.rejected, Errors: answers.errors,
+		Sent: replies.sent, Admitted: replies.admitted, Rejected: replies.rejected, Errors: replies.errors,
 	}
 }
 

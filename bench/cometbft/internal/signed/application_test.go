@@ -32,11 +32,11 @@ func forge(transaction []byte) []byte {
 
 func admit(t *testing.T, application *Application, transaction []byte) bool {
 	t.Helper()
-	answer, err := application.CheckTx(context.Background(), &abci.RequestCheckTx{Tx: transaction})
+	reply, err := application.CheckTx(context.Background(), &abci.RequestCheckTx{Tx: transaction})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer.Code == codeOK
+	return reply.Code == codeOK
 }
 
 func TestASignatureIsCheckedAtAdmission(t *testing.T) {
@@ -50,19 +50,19 @@ func TestASignatureIsCheckedAtAdmission(t *testing.T) {
 	}
 }
 
-func TestABlockWithOneForgedTransactionIsRefusedAndNeverProposed(t *testing.T) {
+func TestABlockWithOneForgedTransactionIsRejectedAndNeverProposed(t *testing.T) {
 	ctx := context.Background()
 	for _, place := range []string{AtAdmission, InBlocks} {
 		application := NewApplication(place)
 		block := transactions(t, batchMax+10)
-		answer, err := application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
-		if err != nil || answer.Status != abci.ResponseProcessProposal_ACCEPT {
-			t.Errorf("%s: a valid block was rejected: %v %v", place, answer, err)
+		reply, err := application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
+		if err != nil || reply.Status != abci.ResponseProcessProposal_ACCEPT {
+			t.Errorf("%s: a valid block was rejected: %v %v", place, reply, err)
 		}
 		block[batchMax+5] = forge(block[batchMax+5])
-		answer, err = application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
-		if err != nil || answer.Status != abci.ResponseProcessProposal_REJECT {
-			t.Errorf("%s: a block with a forged transaction was accepted: %v %v", place, answer, err)
+		reply, err = application.ProcessProposal(ctx, &abci.RequestProcessProposal{Txs: block})
+		if err != nil || reply.Status != abci.ResponseProcessProposal_REJECT {
+			t.Errorf("%s: a block with a forged transaction was accepted: %v %v", place, reply, err)
 		}
 		proposal, err := application.PrepareProposal(ctx, &abci.RequestPrepareProposal{Txs: block, MaxTxBytes: 1 << 22})
 		if err != nil || len(proposal.Txs) != len(block)-1 {
@@ -71,7 +71,7 @@ func TestABlockWithOneForgedTransactionIsRefusedAndNeverProposed(t *testing.T) {
 	}
 }
 
-func TestWhatWasCheckedIsRememberedUntilItIsFinal(t *testing.T) {
+func TestVerifiedTransactionsAreCachedUntilFinalized(t *testing.T) {
 	application := NewApplication(AtAdmission)
 	block := transactions(t, 5)
 	for _, transaction := range block {
@@ -80,11 +80,11 @@ func TestWhatWasCheckedIsRememberedUntilItIsFinal(t *testing.T) {
 	if len(application.checker.good) != len(block) {
 		t.Errorf("cached %d of %d", len(application.checker.good), len(block))
 	}
-	answer, err := application.FinalizeBlock(context.Background(), &abci.RequestFinalizeBlock{Height: 1, Txs: block})
+	reply, err := application.FinalizeBlock(context.Background(), &abci.RequestFinalizeBlock{Height: 1, Txs: block})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, result := range answer.TxResults {
+	for _, result := range reply.TxResults {
 		if result.Code != codeOK {
 			t.Error("a valid transaction failed")
 		}

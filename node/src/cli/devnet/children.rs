@@ -198,7 +198,11 @@ impl Load {
     /// Waits until the load process exits.
     pub(super) async fn finish(mut self) -> Result<(), CliError> {
         let status = self.0.wait().await.map_err(CliError::failed)?;
-        if status.success() { Ok(()) } else { Err(CliError::Failed(format!("the load generator exited with {status}"))) }
+        if status.success() {
+            Ok(())
+        } else {
+            Err(CliError::Failed(format!("the load generator exited with {status}")))
+        }
     }
 }
 

@@ -2,5 +2,5 @@
 
 pub(crate) mod devnet;
 pub(crate) mod operator;
-pub(crate) mod patience;
 pub(crate) mod process;
+pub(crate) mod waiting;

@@ -99,11 +99,11 @@ impl Operator {
 
     /// Returns the power and total power of each node, as far as they are proven.
     pub(crate) fn powers(&self) -> BTreeMap<usize, (u64, u64)> {
-        let said = |&node: &usize| match self.probes.latest(&Self::key(node), &node.to_string()) {
-            ReportedStatus::Status(said) => Some((node, (said.power, said.total_power))),
+        let status_of = |&node: &usize| match self.probes.latest(&Self::key(node), &node.to_string()) {
+            ReportedStatus::Status(status_of) => Some((node, (status_of.power, status_of.total_power))),
             ReportedStatus::Unasked | ReportedStatus::Unknown(_) => None,
         };
-        self.nodes.iter().filter_map(said).collect()
+        self.nodes.iter().filter_map(status_of).collect()
     }
 
     /// Returns the position up to which the operator has followed the chain.

@@ -9,7 +9,7 @@ use std::fs;
 use bizra_proto::exit::ExitReason;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
+use crate::common::waiting::wait;
 
 /// The validator whose key is copied.
 const VALIDATOR: usize = 3;

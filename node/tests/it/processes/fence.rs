@@ -1,7 +1,7 @@
 //! Fences and unfences a running validator through its configuration file. The fence must survive a kill.
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
+use crate::common::waiting::wait;
 
 const FENCED: usize = 3;
 

@@ -4,8 +4,8 @@
 use std::fs;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process;
+use crate::common::waiting::wait;
 
 /// Starts a devnet with short epochs and enough accounts for a snapshot of several chunks. Its nodes prune blocks and
 /// serve snapshots slowly.

@@ -16,8 +16,8 @@ use tonic::transport::{Channel, Server};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process::{self, Process};
+use crate::common::waiting::wait;
 
 fn light(devnet: &Devnet, more: &[&str]) -> Result<serde_json::Value, String> {
     let genesis = devnet.path("genesis.json");
@@ -231,24 +231,24 @@ async fn byzantine_nodes_are_reported_and_skipped(devnet: &Devnet, id: Transacti
         Forgery::State,
     ];
     for lie in about_links {
-        let liar = ByzantineProxy::start(devnet, lie).await;
-        let mut both = client(devnet, &[liar.clone(), devnet.url(1)]);
+        let proxy = ByzantineProxy::start(devnet, lie).await;
+        let mut both = client(devnet, &[proxy.clone(), devnet.url(1)]);
         let head = both.sync(now()).await.unwrap();
         assert!(lied(&both), "{lie:?}: {:?}", both.sources()[0].fault());
         assert_eq!(head.source, devnet.url(1));
-        let alone = client(devnet, std::slice::from_ref(&liar)).sync(now()).await.unwrap_err();
+        let alone = client(devnet, std::slice::from_ref(&proxy)).sync(now()).await.unwrap_err();
         let LightClientError::NoHelp(faults) = &alone else { panic!("{alone}") };
-        assert!(faults[0].0 == liar && alone.to_string().contains("LIED"), "{alone}");
+        assert!(faults[0].0 == proxy && alone.to_string().contains("LIED"), "{alone}");
     }
     for lie in [Forgery::Outcome, Forgery::Receipts] {
-        let liar = ByzantineProxy::start(devnet, lie).await;
-        let mut both = client(devnet, &[liar.clone(), devnet.url(1)]);
+        let proxy = ByzantineProxy::start(devnet, lie).await;
+        let mut both = client(devnet, &[proxy.clone(), devnet.url(1)]);
         both.sync(now()).await.unwrap();
         assert!(!lied(&both), "{lie:?}");
         let proven = both.prove(id).await.unwrap();
         assert!(lied(&both), "{lie:?}");
         assert_eq!((proven.source, proven.failure), (devnet.url(1), None));
-        let mut alone = client(devnet, &[liar]);
+        let mut alone = client(devnet, &[proxy]);
         alone.sync(now()).await.unwrap();
         assert!(alone.prove(id).await.is_err());
     }

@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use crate::common::devnet::Devnet;
 use crate::common::operator::{Operator, admit, certify};
-use crate::common::patience::wait;
+use crate::common::waiting::wait;
 
 #[test]
 fn an_operator_follows_the_chain_through_its_epochs_and_has_every_validator_prove_its_key() {

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process::run;
+use crate::common::waiting::wait;
 use bizra_node::configuration::Configuration;
 use bizra_node::identity::{Authority, SignerFolder};
 use bizra_test_support::wait_for_count;

@@ -15,8 +15,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process::Process;
+use crate::common::waiting::wait;
 
 /// Sends transfers to the first three validators until the process is dropped, so that blocks come at the maximum rate.
 fn start_load(devnet: &Devnet) -> Process {
@@ -77,8 +77,8 @@ async fn a_protocol_upgrade_activates_without_the_last_node_and_equivocation_is_
     let termination = old.termination().await;
     assert_eq!(termination.reason, ExitReason::UpgradeRequired, "{termination:?}");
     let latest = Protocol::LATEST.version();
-    let said = |what: &str| termination.message.contains(what);
-    assert!(said(&format!("version {latest}")) && said("upgrade"), "{termination:?}");
+    let mentions = |what: &str| termination.message.contains(what);
+    assert!(mentions(&format!("version {latest}")) && mentions("upgrade"), "{termination:?}");
     let (epoch, version) = latest_set(&devnet, 0).unwrap();
     assert!(epoch >= 1 && version == u64::from(latest.0));
     let metric = format!("\nbizra_consensus_protocol_version {latest}\n");
@@ -109,8 +109,8 @@ async fn a_protocol_upgrade_activates_without_the_last_node_and_equivocation_is_
     devnet.stop(0);
     let configuration = devnet.configuration(0);
     let genesis = devnet.genesis();
-    let liar = SignerFolder::open(devnet.path("v3").as_ref(), &devnet.configuration(3).volume_id).unwrap();
-    let key = liar.consensus_key().unwrap();
+    let signer_folder = SignerFolder::open(devnet.path("v3").as_ref(), &devnet.configuration(3).volume_id).unwrap();
+    let key = signer_folder.consensus_key().unwrap();
     let public_key = key.public_key();
     let genesis_block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);
     let database = Database::open(&configuration.data_dir.join("database")).unwrap();

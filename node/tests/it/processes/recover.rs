@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::common::devnet::Devnet;
 use crate::common::operator::{Operator, admit, certify};
-use crate::common::patience::wait;
 use crate::common::process::{self, Process, command, run};
+use crate::common::waiting::wait;
 use bizra_node::recovery;
 use bizra_operator::chain::ResumePoint;
 use bizra_proto::ceremony::decode_hex;
@@ -130,16 +130,16 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     let mut load = devnet.load(4, &["--count", "4000", "--rate", "400", "--accounts", "50"]);
     let mut load = load.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let gone = AtomicBool::new(false);
-    let told: Vec<(u64, String)> = std::thread::scope(|scope| {
+    let reported: Vec<(u64, String)> = std::thread::scope(|scope| {
         let watch = |node: usize| {
             let (devnet, gone) = (&devnet, &gone);
             scope.spawn(move || {
-                let mut told = Vec::new();
+                let mut reported = Vec::new();
                 while !gone.load(Ordering::Relaxed) {
-                    told.extend(tip(devnet, node));
+                    reported.extend(tip(devnet, node));
                 }
-                told.dedup();
-                told
+                reported.dedup();
+                reported
             })
         };
         let watching: Vec<_> = (0..4).map(watch).collect();
@@ -159,7 +159,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     }
     let _ = load.kill();
     let _ = load.wait();
-    let highest = told.iter().map(|(height, _)| *height).max().unwrap();
+    let highest = reported.iter().map(|(height, _)| *height).max().unwrap();
     // The node counts the seconds in which no validator finalizes a block.
     let stalled_seconds = || devnet.count(0, "bizra_consensus_stalled_seconds_total");
     let seconds = wait_for_count("the stall", stalled_seconds().unwrap() + 1, stalled_seconds);
@@ -246,7 +246,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     (0..4).for_each(|node| {
         devnet.wait_height(node, again);
     });
-    for (height, hash) in &told {
+    for (height, hash) in &reported {
         for node in 0..4 {
             assert_eq!(hash_at(&devnet, node, *height), *hash, "v{node} at {height}");
         }
@@ -263,8 +263,8 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     let (genesis, url, period) = (devnet.path("genesis.json"), devnet.url(3), "86400");
     let light = ["light", "--genesis", &genesis, "--node", &url, "--trust-period", period];
     let stops = command(&light).output().unwrap();
-    let told = String::from_utf8_lossy(&stops.stderr);
-    assert!(!stops.status.success() && told.contains("--restart"), "{told}");
+    let stderr = String::from_utf8_lossy(&stops.stderr);
+    assert!(!stops.status.success() && stderr.contains("--restart"), "{stderr}");
     let (document, trust) = (devnet.path("restart.json"), devnet.path("trust.json"));
     for _ in 0..2 {
         let arguments = [&light[..], &["--restart", &document, "--trust", &trust]].concat();
@@ -278,8 +278,9 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     // The operator learns the new validator set from survivors with more than a third of the previous epoch's power, or
     // from an administrator.
     let set = devnet.json(2, &format!("/v1/validator-sets/{epoch}")).unwrap();
-    let told = ResumePoint { epoch, hash: Digest(decode_hex(set["hash"].as_str().unwrap()).unwrap()), block: None };
-    for (nodes, resume_point) in [(vec![0, 1, 2, 3], None), (vec![2, 3], Some(told))] {
+    let restarted =
+        ResumePoint { epoch, hash: Digest(decode_hex(set["hash"].as_str().unwrap()).unwrap()), block: None };
+    for (nodes, resume_point) in [(vec![0, 1, 2, 3], None), (vec![2, 3], Some(restarted))] {
         let operator = Operator::start(&devnet, &authority, &nodes, resume_point);
         wait("an operator that knows the new validators", || {
             let knows_all = operator.powers() == nodes.iter().map(|node| (*node, (1, 4))).collect();

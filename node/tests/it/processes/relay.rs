@@ -3,8 +3,8 @@
 use std::process::Stdio;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process::{json, run};
+use crate::common::waiting::wait;
 
 #[test]
 fn transactions_sent_to_full_nodes_are_finalized_while_a_validator_is_killed() {

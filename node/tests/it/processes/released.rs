@@ -9,8 +9,8 @@ use serde_json::{Map, Value};
 use tempfile::TempDir;
 
 use crate::common::devnet::Devnet;
-use crate::common::patience::wait;
 use crate::common::process;
+use crate::common::waiting::wait;
 
 /// Relative to the package directory, where Cargo runs tests.
 const RELEASED: &str = "tests/released";

@@ -137,7 +137,7 @@ fn print(verdict: &Verdict) {
         line(grant, format!("REFUSED {times} times"));
     }
     println!(
-        "{} permissions: {} used, {} needed by admission or without streaming lists, {} unused, {} of a forbidden kind; {} requests denied",
+        "{} permissions: {} used, {} needed by admission or without streaming lists, {} unused, {} of a forbidden kind; {} requested but denied",
         verdict.used.len() + verdict.needed.len() + verdict.unused.len(),
         verdict.used.len(),
         verdict.needed.len(),

@@ -45,7 +45,7 @@ fn at(address: &str, ports: &[u16]) -> Vec<String> {
 
 #[tokio::test]
 #[ignore = "waits for connection timeouts; make test-all runs it"]
-async fn strangers_reach_no_port_of_a_node_until_its_network_is_opened() -> Outcome {
+async fn unrelated_pods_reach_no_port_of_a_node_until_its_network_is_opened() -> Outcome {
     let scenario = Scenario::start("closed").await?;
     let foreign = Scenario::start("foreign").await?;
     let mut network = small_network("closed-1")?;

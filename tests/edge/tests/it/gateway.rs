@@ -508,12 +508,12 @@ fn a_client_generated_from_the_openapi_document_can_pay() {
         let mut command = Command::new("python3");
         command.args(arguments).env("PYTHONPATH", path).env("PATH", std::env::join_paths(programs).unwrap());
         let output = command.output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{arguments:?}: {said}");
-        (String::from_utf8(output.stdout).unwrap(), said)
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{arguments:?}: {stderr}");
+        (String::from_utf8(output.stdout).unwrap(), stderr)
     };
     let (document, made) = (file("openapi.json"), file("bizra"));
-    let (said, warned) = python(&[
+    let (printed, warned) = python(&[
         "-m",
         "openapi_python_client",
         "generate",
@@ -524,7 +524,7 @@ fn a_client_generated_from_the_openapi_document_can_pay() {
         "--output-path",
         &made,
     ]);
-    assert!(!format!("{said}{warned}").contains("arning"), "{said}{warned}");
+    assert!(!format!("{printed}{warned}").contains("arning"), "{printed}{warned}");
 
     std::fs::write(file("payment.json"), signed(edge, &mut client, &runtime, &"08".repeat(32))).unwrap();
     let gateway = format!("http://{}", edge.stack.gateways[0]);

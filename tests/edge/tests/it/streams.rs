@@ -122,7 +122,7 @@ async fn a_thousand_disconnects_neither_lose_nor_duplicate_events() {
         cut += usize::from(!events.is_empty());
         read.extend(events);
     }
-    let told = read_from_node(&full_nodes[0], read[read.len() - 1]).await;
+    let expected = read_from_node(&full_nodes[0], read[read.len() - 1]).await;
     assert!(read.len() > 5 * DISCONNECTS, "{} events", read.len());
-    assert!(read == told, "read {} events, but the node has {}", read.len(), told.len());
+    assert!(read == expected, "read {} events, but the node has {}", read.len(), expected.len());
 }

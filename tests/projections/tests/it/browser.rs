@@ -24,9 +24,9 @@ fn browse(url: &str, scripts: bool) -> (String, String) {
     browser.args(["--no-first-run", "--disable-background-networking", "--disable-component-update"]);
     browser.args(["--disable-extensions", "--enable-logging=stderr", "--virtual-time-budget=3000", "--dump-dom"]);
     let output = browser.arg(format!("--user-data-dir={}", profile.path().display())).arg(url).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{url}: {said}");
-    let console = said.lines().filter(|line| line.contains("CONSOLE")).collect::<Vec<_>>().join("\n");
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{url}: {stderr}");
+    let console = stderr.lines().filter(|line| line.contains("CONSOLE")).collect::<Vec<_>>().join("\n");
     (String::from_utf8_lossy(&output.stdout).into_owned(), console)
 }
 

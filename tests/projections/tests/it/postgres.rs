@@ -44,7 +44,7 @@ async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
         ..Default::default()
     };
     let mut events = EventsClient::connect(chain.grpc(4)).await.unwrap().subscribe(request).await.unwrap().into_inner();
-    let (mut told, mut blocks) = (BTreeMap::new(), BTreeMap::new());
+    let (mut expected, mut blocks) = (BTreeMap::new(), BTreeMap::new());
     while let Some(event) = events.message().await.unwrap() {
         if event.height > height.cast_unsigned() {
             break;
@@ -54,9 +54,9 @@ async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
             "TransactionSubmitted" => {
                 let amount = event.amount.map(|amount| amount.to_string());
                 let recipient = Some(event.recipient).filter(|recipient| !recipient.is_empty());
-                told.insert(key, (event.transaction_id, event.account, event.kind, recipient, amount, None));
+                expected.insert(key, (event.transaction_id, event.account, event.kind, recipient, amount, None));
             }
-            "TransactionFailed" => told.get_mut(&key).unwrap().5 = Some(event.failure),
+            "TransactionFailed" => expected.get_mut(&key).unwrap().5 = Some(event.failure),
             _ => drop(blocks.insert(key.0, (event.block_hash, event.transactions.unwrap().cast_signed()))),
         }
     }
@@ -67,11 +67,11 @@ async fn compare_transactions(chain: &Chain, client: &Client) -> usize {
         .map(|row| ((row.get(0), row.get(1)), (row.get(2), row.get(3), row.get(4), row.get(5), row.get(6), row.get(7))))
         .collect();
     assert_eq!(rows.len(), stored.len());
-    assert!(stored == told, "{} transactions are stored, but the log has {}", stored.len(), told.len());
+    assert!(stored == expected, "{} transactions are stored, but the log has {}", stored.len(), expected.len());
     let rows = client.query("SELECT height, hash, transactions FROM bizra.blocks", &[]).await.unwrap();
     let stored: BTreeMap<i64, (Vec<u8>, i32)> = rows.iter().map(|row| (row.get(0), (row.get(1), row.get(2)))).collect();
     assert!(stored == blocks, "{} blocks are stored, but the log has {}", stored.len(), blocks.len());
-    told.len()
+    expected.len()
 }
 
 /// Asserts that every stored account matches the node's state at the same height. Returns the number of accounts.
@@ -106,9 +106,9 @@ fn compare_history(chain: &Chain) -> usize {
         .collect();
     let owner = events.iter().find(|event| event["kind"] == "ReserveStake").unwrap()["account"].as_str().unwrap();
     let is_its = |event: &&Value| event["account"] == owner || event["recipient"] == owner;
-    let mut told: Vec<&str> =
+    let mut expected: Vec<&str> =
         events.iter().filter(is_its).map(|event| event["transactionId"].as_str().unwrap()).collect();
-    told.reverse();
+    expected.reverse();
     let (mut found, mut pages, mut before) = (Vec::new(), 0, String::new());
     loop {
         let (status, answer) = ask(&format!("/v1/accounts/{owner}/transactions?limit=3{before}"));
@@ -121,7 +121,7 @@ fn compare_history(chain: &Chain) -> usize {
         let Some(next) = answer["before"].as_str() else { break };
         before = format!("&before={next}");
     }
-    assert_eq!(found, told);
+    assert_eq!(found, expected);
     let (_, page) = ask(&format!("/explorer/accounts/{owner}"));
     assert!(page.contains("ReserveStake") && page.contains("Up to block"), "{page}");
     pages

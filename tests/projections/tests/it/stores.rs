@@ -43,8 +43,8 @@ async fn compare_cassandra(server: &Server, chain: &Chain, height: i64) {
     let rows = rows.rows_stream::<(i64, Vec<u8>, scylla::value::CqlTimestamp, i32, i32)>().unwrap();
     let rows: Vec<_> = rows.try_filter(|row| std::future::ready(row.0 <= height)).try_collect().await.unwrap();
     let stored: BTreeSet<_> = rows.iter().map(|row| (row.0, row.1.clone(), row.2.0, row.3, row.4)).collect();
-    let told = log.values().filter(|event| event.r#type == "BlockFinalized");
-    let told: BTreeSet<_> = told
+    let expected = log.values().filter(|event| event.r#type == "BlockFinalized");
+    let expected: BTreeSet<_> = expected
         .map(|event| {
             let (transactions, failed) = (event.transactions.unwrap(), event.failed.unwrap());
             let time = event.time_milliseconds.unwrap().cast_signed();
@@ -58,7 +58,7 @@ async fn compare_cassandra(server: &Server, chain: &Chain, height: i64) {
         })
         .collect();
     assert_eq!(rows.len(), stored.len());
-    assert!(stored == told, "{} blocks are stored, but the log has {}", stored.len(), told.len());
+    assert!(stored == expected, "{} blocks are stored, but the log has {}", stored.len(), expected.len());
 }
 
 /// A validator's owner, name, key, turns led, turns missed, and the height of its last proposed block.
@@ -140,14 +140,14 @@ async fn compare_redis(server: &Server, chain: &Chain, height: i64) {
     let stored: BTreeMap<i64, &str> =
         blocks.iter().map(|block| (block["height"].as_i64().unwrap(), block["hash"].as_str().unwrap())).collect();
     let first = *stored.keys().next().unwrap();
-    let told: BTreeMap<i64, String> = log
+    let expected: BTreeMap<i64, String> = log
         .values()
         .filter(|event| event.r#type == "BlockFinalized" && event.height.cast_signed() >= first)
         .map(|event| (event.height.cast_signed(), hex::encode(&event.block_hash)))
         .collect();
-    assert!(told.len() > 100, "{} blocks are cached", told.len());
+    assert!(expected.len() > 100, "{} blocks are cached", expected.len());
     assert!(
-        told.iter().all(|(height, hash)| stored.get(height) == Some(&hash.as_str())),
+        expected.iter().all(|(height, hash)| stored.get(height) == Some(&hash.as_str())),
         "blocks are missing, or differ"
     );
     let place = |receipt: &Value| (receipt["height"].as_u64().unwrap(), receipt["index"].as_u64().unwrap());

@@ -64,9 +64,9 @@ async fn a_consumer_that_deduplicates_by_position_sees_every_event_once_despite_
     tokio::task::block_in_place(|| wait_for_count("the height on the topics", height, || Some(kafka.progress())));
     let (mut events, again) = tokio::task::block_in_place(|| read_deduplicated(&kafka));
     events.retain(|(at, _), _| *at <= height);
-    let told = chain.log(height).await;
-    assert!(told.values().any(|event| event.amount == Some(i64::MAX.cast_unsigned())));
+    let expected = chain.log(height).await;
+    assert!(expected.values().any(|event| event.amount == Some(i64::MAX.cast_unsigned())));
     assert!(again > 0, "no projection was killed in the middle of a write");
-    assert!(events == told, "{} events are on the topics, but the log has {}", events.len(), told.len());
+    assert!(events == expected, "{} events are on the topics, but the log has {}", events.len(), expected.len());
     assert!(events.len() > 10_000, "{} events", events.len());
 }

@@ -91,8 +91,8 @@ var commands = map[string]command{
 		return err
 	}},
 	"logs": {0, true, false, func(_ context.Context, cluster *lifecycle.Cluster, _ []string, out io.Writer) error {
-		for _, folder := range cluster.LogFolders() {
-			if _, err := fmt.Fprintln(out, folder); err != nil {
+		for _, directory := range cluster.LogDirectories() {
+			if _, err := fmt.Fprintln(out, directory); err != nil {
 				return err
 			}
 		}

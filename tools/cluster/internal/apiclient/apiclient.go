@@ -40,12 +40,12 @@ func as(place layout.Layout, addresses layout.Addresses, identity string) (*Clie
 	if err != nil {
 		return nil, fmt.Errorf("loading the certificate of %s: %w", identity, err)
 	}
-	authority, err := os.ReadFile(place.Certificate("ca"))
+	ca, err := os.ReadFile(place.Certificate("ca"))
 	if err != nil {
 		return nil, fmt.Errorf("loading the cluster's CA: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(authority) {
+	if !roots.AppendCertsFromPEM(ca) {
 		return nil, fmt.Errorf("%s contains no certificate", place.Certificate("ca"))
 	}
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}}
@@ -65,14 +65,14 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body []byte)
 		return nil, err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, 32<<20))
+	reply, err := io.ReadAll(io.LimitReader(response.Body, 32<<20))
 	if err != nil {
 		return nil, err
 	}
 	if response.StatusCode >= 300 {
-		return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, strings.TrimSpace(string(answer)))
+		return nil, fmt.Errorf("%s %s: %s: %s", method, path, response.Status, strings.TrimSpace(string(reply)))
 	}
-	return answer, nil
+	return reply, nil
 }
 
 // Ready checks that all of the API server's readiness checks pass.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestNodesAreReadyByTheirOwnWord(t *testing.T) {
+func TestNodeReadinessComesFromTheReadyCondition(t *testing.T) {
 	nodes := `{"items":[
 		{"metadata":{"name":"node0"},"status":{"conditions":[{"type":"DiskPressure","status":"False"},{"type":"Ready","status":"True","message":"posting","lastHeartbeatTime":"2026-01-02T03:04:05Z"}]}},
 		{"metadata":{"name":"node1"},"status":{"conditions":[{"type":"Ready","status":"Unknown","message":"stopped posting"}]}},

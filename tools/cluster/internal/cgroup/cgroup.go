@@ -142,8 +142,8 @@ func Processes(hierarchies []Hierarchy, group string) []int {
 }
 
 // Remove deletes a group and its descendants. It waits for the kernel to release processes that have just exited.
-func Remove(hierarchies []Hierarchy, group string, patience time.Duration) error {
-	deadline := time.Now().Add(patience)
+func Remove(hierarchies []Hierarchy, group string, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for {
 		left := Existing(hierarchies, group)
 		for _, root := range left {
@@ -177,9 +177,9 @@ func removeTree(group string) {
 func Existing(hierarchies []Hierarchy, group string) []string {
 	var found []string
 	for _, hierarchy := range hierarchies {
-		folder := filepath.Join(hierarchy.Mount, group)
-		if _, err := os.Stat(folder); err == nil {
-			found = append(found, folder)
+		directory := filepath.Join(hierarchy.Mount, group)
+		if _, err := os.Stat(directory); err == nil {
+			found = append(found, directory)
 		}
 	}
 	return found

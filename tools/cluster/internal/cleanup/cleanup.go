@@ -18,8 +18,8 @@ import (
 	"bizra.io/cluster/internal/process"
 )
 
-// patience is the timeout for the kernel to release a resource.
-const patience = 20 * time.Second
+// timeout limits the wait for the kernel to release a resource.
+const timeout = 20 * time.Second
 
 // Sweep removes everything. It continues after an error, to remove as much as possible, and returns all errors.
 func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarchy) error {
@@ -39,7 +39,7 @@ func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarc
 	for _, link := range links {
 		attempt("removing link "+link, network.RemoveLink(link))
 	}
-	attempt("removing control groups", cgroup.Remove(hierarchies, layout.Cgroup, patience))
+	attempt("removing control groups", cgroup.Remove(hierarchies, layout.Cgroup, timeout))
 	attempt("unmounting", unmount(place))
 	attempt("releasing loop devices", releaseLoopDevices(place))
 	attempt("restoring the machine", machine.Restore(state))
@@ -53,7 +53,7 @@ func Sweep(place layout.Layout, state layout.State, hierarchies []cgroup.Hierarc
 	if err := os.RemoveAll(place.Dir); err != nil {
 		return fmt.Errorf("removing the state directory: %w", err)
 	}
-	process.WaitReaped(ended, patience/2)
+	process.WaitReaped(ended, timeout/2)
 	return nil
 }
 
@@ -75,7 +75,7 @@ func killAll(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 			return ended, nil
 		}
 		ended = append(ended, records...)
-		if err := process.KillAll(records, patience); err != nil {
+		if err := process.KillAll(records, timeout); err != nil {
 			return ended, err
 		}
 	}
@@ -114,7 +114,7 @@ func unmount(place layout.Layout) error {
 }
 
 func releaseLoopDevices(place layout.Layout) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for {
 		devices, err := loopdevice.List()
 		if err != nil {
@@ -128,7 +128,7 @@ func releaseLoopDevices(place layout.Layout) error {
 			return fmt.Errorf("%s is still attached to %s", left[0].Path, left[0].Backing)
 		}
 		// The kernel is usually about to detach them automatically.
-		if time.Until(deadline) < patience/2 {
+		if time.Until(deadline) < timeout/2 {
 			for _, device := range left {
 				if err := loopdevice.Detach(device.Path); err != nil {
 					return err

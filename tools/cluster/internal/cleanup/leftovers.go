@@ -50,10 +50,10 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 			processes = append(processes, fmt.Sprintf("%d (%s)", record.Pid, status.Name))
 		}
 	}
-	var folders []string
-	for _, folder := range append([]string{place.Dir, place.Disk()}, state.CreatedFolders...) {
-		if _, err := os.Lstat(folder); !errors.Is(err, fs.ErrNotExist) {
-			folders = append(folders, folder)
+	var directories []string
+	for _, directory := range append([]string{place.Dir, place.Disk()}, state.CreatedFolders...) {
+		if _, err := os.Lstat(directory); !errors.Is(err, fs.ErrNotExist) {
+			directories = append(directories, directory)
 		}
 	}
 	rules := slices.DeleteFunc(machine.FirewallRules(), func(rule string) bool { return slices.Contains(state.FirewallRules, rule) })
@@ -66,18 +66,18 @@ func Inspect(place layout.Layout, state layout.State, hierarchies []cgroup.Hiera
 		{"cgroups", cgroup.Existing(hierarchies, layout.Cgroup)},
 		{"iptables and nftables rules", rules},
 		{"kernel settings", changedSettings(state)},
-		{"folders", folders},
+		{"folders", directories},
 	}, nil
 }
 
 // MountsBelow returns the mount points under a directory, from a mount table.
-func MountsBelow(table, folder string) []string {
+func MountsBelow(table, directory string) []string {
 	var found []string
 	for _, line := range strings.Split(table, "\n") {
 		if fields := strings.Fields(line); len(fields) > 4 {
 			// Whitespace and backslashes are written as octal escapes.
 			point := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(fields[4])
-			if strings.HasPrefix(point, strings.TrimSuffix(folder, "/")+"/") {
+			if strings.HasPrefix(point, strings.TrimSuffix(directory, "/")+"/") {
 				found = append(found, point)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMountsBelowAFolder(t *testing.T) {
+func TestMountsBelowADirectory(t *testing.T) {
 	table := `27 1 254:0 / / rw - ext4 /dev/vda rw
 50 27 254:0 /x /state/run/nodes/node0/kubelet rw - ext4 /dev/vda rw
 51 27 7:0 / /state/run/with\040blank rw - xfs /dev/loop0 rw

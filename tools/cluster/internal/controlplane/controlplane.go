@@ -23,8 +23,8 @@ var Names = []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-
 // Cgroup holds the control plane's processes.
 const Cgroup = layout.Cgroup + "/control-plane"
 
-// patience is the startup timeout, sized for a loaded machine. Startup usually takes a few seconds.
-const patience = 2 * time.Minute
+// timeout limits the startup time and is sized for a loaded machine. Startup usually takes a few seconds.
+const timeout = 2 * time.Minute
 
 // ControlPlane is the control plane of one cluster.
 type ControlPlane struct {
@@ -137,7 +137,7 @@ func (c ControlPlane) Ensure(name string) (bool, error) {
 
 // WaitReady waits for the API server.
 func (c ControlPlane) WaitReady(ctx context.Context, client *apiclient.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		err := client.Ready(ctx)
@@ -151,7 +151,7 @@ func (c ControlPlane) WaitReady(ctx context.Context, client *apiclient.Client) e
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the API server is not ready after %s; see %s: %w", patience, c.Layout.Log("kube-apiserver"), err)
+			return fmt.Errorf("the API server is not ready after %s; see %s: %w", timeout, c.Layout.Log("kube-apiserver"), err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -163,7 +163,7 @@ func (c ControlPlane) WriteFiles() error {
 	for _, node := range c.Layout.Nodes() {
 		identities = append(identities, node.Name())
 	}
-	authority, err := os.ReadFile(c.Layout.Certificate("ca"))
+	ca, err := os.ReadFile(c.Layout.Certificate("ca"))
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (c ControlPlane) WriteFiles() error {
 		if err != nil {
 			return err
 		}
-		text, err := render.Kubeconfig(c.State.Addresses.APIServer(), authority, certificate, key)
+		text, err := render.Kubeconfig(c.State.Addresses.APIServer(), ca, certificate, key)
 		if err != nil {
 			return err
 		}

@@ -42,7 +42,7 @@ func TestNamesOfAnArchive(t *testing.T) {
 
 func archiveOf(members ...member) ([]byte, error) { return archive(members) }
 
-func TestWhatIsNoArchiveIsRefused(t *testing.T) {
+func TestAnInvalidArchiveIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	nameless, err := archiveOf(member{"manifest.json", []byte(`[{"RepoTags":null}]`), 0o644})
 	if err != nil {

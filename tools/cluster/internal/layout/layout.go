@@ -61,21 +61,21 @@ func FromEnvironment() (Layout, error) {
 		bin = filepath.Dir(self)
 	}
 	layout := Layout{}
-	for _, folder := range []struct {
+	for _, directory := range []struct {
 		name, value string
 		target      *string
 	}{{"BIZRA_CLUSTER_DIR", dir, &layout.Dir}, {"BIZRA_CLUSTER_BIN", bin, &layout.Bin}} {
-		absolute, err := filepath.Abs(folder.value)
+		absolute, err := filepath.Abs(directory.value)
 		if err != nil {
-			return Layout{}, fmt.Errorf("%s=%s: %w", folder.name, folder.value, err)
+			return Layout{}, fmt.Errorf("%s=%s: %w", directory.name, directory.value, err)
 		}
 		for _, hidden := range Hidden {
 			if absolute == hidden || strings.HasPrefix(absolute, hidden+"/") {
 				return Layout{}, fmt.Errorf("%s=%s: every node mounts over %s; choose another directory",
-					folder.name, absolute, hidden)
+					directory.name, absolute, hidden)
 			}
 		}
-		*folder.target = absolute
+		*directory.target = absolute
 	}
 	return layout, nil
 }

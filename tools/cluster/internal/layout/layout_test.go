@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAddressesAvoidWhatTheMachineUses(t *testing.T) {
+func TestAddressesAvoidRangesInUse(t *testing.T) {
 	free, err := ChooseAddresses("", []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("192.0.2.0/24")})
 	if err != nil || free.Nodes.String() != "10.89.0.0/24" {
 		t.Fatalf("a default route must not occupy a range, got %v, %v", free, err)
@@ -66,7 +66,7 @@ func TestAddressesOfAPlanForIPv6(t *testing.T) {
 	}
 }
 
-func TestNamesFitTheKernel(t *testing.T) {
+func TestNamesFitKernelLengthLimits(t *testing.T) {
 	for _, node := range (Layout{Dir: "/state"}).Nodes() {
 		if len(node.Link()) > 15 || !strings.HasPrefix(node.Link(), LinkPrefix) {
 			t.Errorf("%s is not a valid link name", node.Link())
@@ -77,7 +77,7 @@ func TestNamesFitTheKernel(t *testing.T) {
 	}
 }
 
-func TestStateFolderMustBeVisibleInNodes(t *testing.T) {
+func TestStateDirectoryMustBeVisibleInNodes(t *testing.T) {
 	for _, hidden := range []string{"/run/cluster", "/var/log", "/var/lib/kubelet/x"} {
 		t.Setenv("BIZRA_CLUSTER_DIR", hidden)
 		if _, err := FromEnvironment(); err == nil {
@@ -90,7 +90,7 @@ func TestStateFolderMustBeVisibleInNodes(t *testing.T) {
 	}
 }
 
-func TestWhoeverStartedTheClusterWithSudoMayReadItsState(t *testing.T) {
+func TestTheSudoUserCanReadTheClusterState(t *testing.T) {
 	place := Layout{Dir: t.TempDir()}
 	if err := place.Save(State{}); err != nil {
 		t.Fatal(err)

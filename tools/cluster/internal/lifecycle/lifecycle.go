@@ -153,8 +153,8 @@ func (c *Cluster) eachNode(work func(node.Node) error) error {
 }
 
 // wait polls until a check passes.
-func wait(ctx context.Context, patience, pause time.Duration, check func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func wait(ctx context.Context, timeout, pause time.Duration, check func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		err := check(ctx)
@@ -163,7 +163,7 @@ func wait(ctx context.Context, patience, pause time.Duration, check func(context
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("timed out after %s: %w", patience, err)
+			return fmt.Errorf("timed out after %s: %w", timeout, err)
 		case <-time.After(pause):
 		}
 	}

@@ -328,11 +328,11 @@ func (c *Cluster) LoadImage(ctx context.Context, path string) error {
 	return nil
 }
 
-// LogFolders returns the log directories.
-func (c *Cluster) LogFolders() []string {
-	folders := []string{c.Layout.Path("logs")}
+// LogDirectories returns the log directories.
+func (c *Cluster) LogDirectories() []string {
+	directories := []string{c.Layout.Path("logs")}
 	for _, place := range c.Layout.Nodes() {
-		folders = append(folders, filepath.Dir(place.Log("init")))
+		directories = append(directories, filepath.Dir(place.Log("init")))
 	}
-	return folders
+	return directories
 }

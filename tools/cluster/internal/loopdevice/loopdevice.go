@@ -121,10 +121,10 @@ func List() ([]Device, error) {
 }
 
 // Below returns the devices whose backing file is under a directory.
-func Below(devices []Device, folder string) []Device {
+func Below(devices []Device, directory string) []Device {
 	var found []Device
 	for _, device := range devices {
-		if strings.HasPrefix(device.Backing, strings.TrimSuffix(folder, "/")+"/") {
+		if strings.HasPrefix(device.Backing, strings.TrimSuffix(directory, "/")+"/") {
 			found = append(found, device)
 		}
 	}

@@ -88,9 +88,9 @@ func Observe(state *layout.State) error {
 		}
 	}
 	state.LoopDevices = loopdevice.Nodes()
-	for _, folder := range mountPoints {
-		if _, err := os.Stat(folder); errors.Is(err, fs.ErrNotExist) {
-			state.CreatedFolders = append(state.CreatedFolders, folder)
+	for _, directory := range mountPoints {
+		if _, err := os.Stat(directory); errors.Is(err, fs.ErrNotExist) {
+			state.CreatedFolders = append(state.CreatedFolders, directory)
 		}
 	}
 	for _, rule := range rules {
@@ -125,9 +125,9 @@ func linesWith(text, name string) []string {
 
 // Prepare makes the changes that Observe planned.
 func Prepare(state layout.State) error {
-	for _, folder := range mountPoints {
-		if err := os.MkdirAll(folder, 0o755); err != nil {
-			return fmt.Errorf("creating the mount point %s: %w", folder, err)
+	for _, directory := range mountPoints {
+		if err := os.MkdirAll(directory, 0o755); err != nil {
+			return fmt.Errorf("creating the mount point %s: %w", directory, err)
 		}
 	}
 	for _, rule := range rules {
@@ -184,10 +184,10 @@ func Restore(state layout.State) error {
 			failures = append(failures, os.WriteFile(path, []byte(value), 0o644))
 		}
 	}
-	for _, folder := range state.CreatedFolders {
+	for _, directory := range state.CreatedFolders {
 		// A directory that is not empty is now used by something else.
-		if err := unix.Rmdir(folder); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTEMPTY) {
-			failures = append(failures, fmt.Errorf("removing the mount point %s: %w", folder, err))
+		if err := unix.Rmdir(directory); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTEMPTY) {
+			failures = append(failures, fmt.Errorf("removing the mount point %s: %w", directory, err))
 		}
 	}
 	for _, rule := range rules {

@@ -19,8 +19,8 @@ import (
 	"bizra.io/cluster/internal/render"
 )
 
-// patience is the timeout for every wait for the kernel or a daemon.
-const patience = 30 * time.Second
+// timeout limits every wait for the kernel or a daemon.
+const timeout = 30 * time.Second
 
 // Node controls one node from outside its namespaces.
 type Node struct {
@@ -103,14 +103,14 @@ func (n Node) Stop() error {
 			processes = append(processes, member)
 		}
 	}
-	if err := process.KillAll(processes, patience); err != nil {
+	if err := process.KillAll(processes, timeout); err != nil {
 		return fmt.Errorf("powering off %s: %w", n.Name(), err)
 	}
 	if err := network.DisconnectNode(n.Node.Node, n.State.Addresses); err != nil {
 		return err
 	}
 	// Each Pod cgroup from the previous run would delay the next kubelet by seconds.
-	if err := cgroup.Remove(n.Hierarchies, n.Cgroup(), patience); err != nil {
+	if err := cgroup.Remove(n.Hierarchies, n.Cgroup(), timeout); err != nil {
 		return err
 	}
 	if err := n.releaseVolumes(); err != nil {
@@ -124,7 +124,7 @@ func (n Node) Stop() error {
 
 // releaseVolumes waits for the kernel to detach the loop devices of the unmounted volumes.
 func (n Node) releaseVolumes() error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for {
 		devices, err := loopdevice.List()
 		if err != nil {
@@ -135,7 +135,7 @@ func (n Node) releaseVolumes() error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s still holds %s after %s; `losetup --list` shows what else uses it", n.Name(), busy[0].Path, patience)
+			return fmt.Errorf("%s still holds %s after %s; `losetup --list` shows what else uses it", n.Name(), busy[0].Path, timeout)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -155,7 +155,7 @@ func (n Node) Socket() (string, error) {
 
 // WaitForContainerd waits until images can be loaded.
 func (n Node) WaitForContainerd(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		socket, err := n.Socket()
@@ -168,7 +168,7 @@ func (n Node) WaitForContainerd(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("containerd on %s is not listening after %s; see %s and %s", n.Name(), patience, n.Log("init"), n.Log("containerd"))
+			return fmt.Errorf("containerd on %s is not listening after %s; see %s and %s", n.Name(), timeout, n.Log("init"), n.Log("containerd"))
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

@@ -28,9 +28,9 @@ const InitCommand = "node-init"
 // died, and the node exits.
 const startSignal = "start\n"
 
-// apiServerPatience limits how long the kubelet's start is delayed while the API server is not ready. Starting earlier
+// apiServerTimeout limits how long the kubelet's start is delayed while the API server is not ready. Starting earlier
 // would only take CPU time from the API server's own startup.
-const apiServerPatience = time.Minute
+const apiServerTimeout = time.Minute
 
 // Init is pid 1 of a node; it returns only if the node cannot be set up.
 func Init(arguments []string) error {
@@ -80,8 +80,8 @@ func mount(node layout.Node) error {
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755"); err != nil {
 		return fmt.Errorf("mounting /run: %w", err)
 	}
-	for _, folder := range []string{"/run/containerd", "/run/netns", "/run/lock"} {
-		if err := os.MkdirAll(folder, 0o711); err != nil {
+	for _, directory := range []string{"/run/containerd", "/run/netns", "/run/lock"} {
+		if err := os.MkdirAll(directory, 0o711); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func waitForSocket(path string) {
 }
 
 func waitForAPIServer(node layout.Node, state layout.State) {
-	ctx, cancel := context.WithTimeout(context.Background(), apiServerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), apiServerTimeout)
 	defer cancel()
 	client, err := apiclient.ForNode(node, state.Addresses)
 	for err == nil && ctx.Err() == nil {

@@ -14,11 +14,11 @@ func WriteCluster(place layout.Layout, addresses layout.Addresses) error {
 	if _, err := os.Stat(place.Certificate("ca")); err == nil {
 		return nil
 	}
-	authority, err := NewAuthority("bizra-test-cluster")
+	ca, err := NewCA("bizra-test-cluster")
 	if err != nil {
 		return err
 	}
-	front, err := NewAuthority("bizra-test-cluster-front-proxy")
+	front, err := NewCA("bizra-test-cluster-front-proxy")
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func WriteCluster(place layout.Layout, addresses layout.Addresses) error {
 	}
 	pairs := map[string]Pair{"front-proxy-ca": front.Pair, "service-account": signer}
 	for name, request := range requests(addresses) {
-		if pairs[name], err = authority.Issue(request); err != nil {
+		if pairs[name], err = ca.Issue(request); err != nil {
 			return err
 		}
 	}
@@ -40,7 +40,7 @@ func WriteCluster(place layout.Layout, addresses layout.Addresses) error {
 			return err
 		}
 	}
-	return write(place, "ca", authority.Pair)
+	return write(place, "ca", ca.Pair)
 }
 
 func requests(addresses layout.Addresses) map[string]Request {

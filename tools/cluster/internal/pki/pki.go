@@ -24,15 +24,15 @@ type Pair struct {
 	Certificate, Key []byte
 }
 
-// Authority is a CA that signs certificates.
-type Authority struct {
+// CA is a certificate authority.
+type CA struct {
 	Pair
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
 
-// NewAuthority creates a self-signed CA.
-func NewAuthority(name string) (*Authority, error) {
+// NewCA creates a self-signed CA.
+func NewCA(name string) (*CA, error) {
 	template, err := template(pkix.Name{CommonName: name})
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func NewAuthority(name string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Authority{Pair: pair, certificate: certificate, key: key}, nil
+	return &CA{Pair: pair, certificate: certificate, key: key}, nil
 }
 
 // Request describes the certificate to issue.
@@ -68,7 +68,7 @@ type Request struct {
 }
 
 // Issue creates a client certificate, which is also a server certificate if it has names or addresses.
-func (a *Authority) Issue(request Request) (Pair, error) {
+func (a *CA) Issue(request Request) (Pair, error) {
 	subject := pkix.Name{CommonName: request.User}
 	if request.Group != "" {
 		subject.Organization = []string{request.Group}

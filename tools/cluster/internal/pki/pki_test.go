@@ -20,8 +20,8 @@ func TestClusterCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	roots := x509.NewCertPool()
-	authority := readFile(t, place.Certificate("ca"))
-	roots.AppendCertsFromPEM(authority)
+	ca := readFile(t, place.Certificate("ca"))
+	roots.AppendCertsFromPEM(ca)
 	for name, request := range requests(addresses) {
 		pair, err := tls.LoadX509KeyPair(place.Certificate(name), place.Key(name))
 		if err != nil {
@@ -51,7 +51,7 @@ func TestClusterCertificates(t *testing.T) {
 	if err := WriteCluster(place, addresses); err != nil {
 		t.Fatal(err)
 	}
-	if string(readFile(t, place.Certificate("ca"))) != string(authority) {
+	if string(readFile(t, place.Certificate("ca"))) != string(ca) {
 		t.Error("the CA was regenerated")
 	}
 	if information, err := os.Stat(place.Key("admin")); err != nil || information.Mode().Perm() != 0o600 {
@@ -59,7 +59,7 @@ func TestClusterCertificates(t *testing.T) {
 	}
 }
 
-func TestFrontProxyHasItsOwnAuthority(t *testing.T) {
+func TestFrontProxyHasASeparateCA(t *testing.T) {
 	place := layout.Layout{Dir: t.TempDir()}
 	addresses, err := layout.ChooseAddresses("", nil)
 	if err != nil {
@@ -72,12 +72,12 @@ func TestFrontProxyHasItsOwnAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for authority, trusted := range map[string]bool{"front-proxy-ca": true, "ca": false} {
+	for ca, trusted := range map[string]bool{"front-proxy-ca": true, "ca": false} {
 		roots := x509.NewCertPool()
-		roots.AppendCertsFromPEM(readFile(t, place.Certificate(authority)))
+		roots.AppendCertsFromPEM(readFile(t, place.Certificate(ca)))
 		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		if (err == nil) != trusted {
-			t.Errorf("trusted by %s: %v, want %v", authority, err == nil, trusted)
+			t.Errorf("trusted by %s: %v, want %v", ca, err == nil, trusted)
 		}
 	}
 }

@@ -103,8 +103,8 @@ func (r Record) Alive() bool {
 
 // WaitReaped waits until exited processes have left the process table. That depends on their parent, which is now the
 // machine's init. Some init programs reap only every few seconds, so a timeout is not an error.
-func WaitReaped(records []Record, patience time.Duration) {
-	deadline := time.Now().Add(patience)
+func WaitReaped(records []Record, timeout time.Duration) {
+	deadline := time.Now().Add(timeout)
 	for _, record := range records {
 		for time.Now().Before(deadline) {
 			status, err := StatusOf(record.Pid)
@@ -140,12 +140,12 @@ func (r Record) Kill() error {
 }
 
 // KillAll kills all the processes and waits until they have exited.
-func KillAll(records []Record, patience time.Duration) error {
+func KillAll(records []Record, timeout time.Duration) error {
 	var failures []error
 	for _, record := range records {
 		failures = append(failures, record.Kill())
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for _, record := range records {
 		for record.Alive() {
 			if time.Now().After(deadline) {

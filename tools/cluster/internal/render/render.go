@@ -83,10 +83,10 @@ func Corefile(place layout.Layout, addresses layout.Addresses) ([]byte, error) {
 }
 
 // Kubeconfig renders a kubeconfig with embedded certificates and key.
-func Kubeconfig(server string, authority, certificate, key []byte) ([]byte, error) {
+func Kubeconfig(server string, ca, certificate, key []byte) ([]byte, error) {
 	encode := base64.StdEncoding.EncodeToString
 	return execute("kubeconfig", map[string]string{
-		"Server": server, "Authority": encode(authority), "Certificate": encode(certificate), "Key": encode(key),
+		"Server": server, "CA": encode(ca), "Certificate": encode(certificate), "Key": encode(key),
 	})
 }
 

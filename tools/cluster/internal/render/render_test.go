@@ -65,7 +65,7 @@ func TestPodNetworkIsNotMasqueraded(t *testing.T) {
 	}
 }
 
-func TestNodesTogetherPromiseAboutTheMachine(t *testing.T) {
+func TestAllocatableResourcesAddUpToRoughlyTheMachine(t *testing.T) {
 	for _, machine := range []struct{ cores, mebibytes int }{{2, 24 << 10}, {1, 4 << 10}, {64, 256 << 10}} {
 		millicores, mebibytes := Reserve(machine.cores, machine.mebibytes)
 		if left := machine.cores*1000 - millicores; left != 1000 {
