@@ -4,38 +4,11 @@
 #
 # The first run of each command installs its tool into the cache. Later runs need no network.
 set -euo pipefail
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-cd "$root"
-cache=${BIZRA_CACHE:-$HOME/.cache/bizra}
-
-fail() {
-    echo "docs.sh: $*" >&2
-    exit 1
-}
-
-# install_tool NAME: installs the packages in scripts/docs/NAME.txt if they are not cached, and sets $tool to their
-# directory.
-install_tool() {
-    local requirements=scripts/docs/$1.txt key
-    command -v python3 >/dev/null || fail "python3 is not installed; install it and pip"
-    key=$({ python3 --version; cat "$requirements"; } | sha256sum | cut -c 1-16)
-    tool=$cache/tools/$1-$key
-    [[ ! -d $tool ]] || return 0
-    mkdir -p "$cache/tools"
-    (
-        flock 9
-        [[ ! -d $tool ]] || exit 0
-        echo "installing $1 into $tool" >&2
-        rm -rf "$tool.new"
-        PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --no-deps --only-binary :all: --require-hashes \
-            --requirement "$requirements" --target "$tool.new" >&2 ||
-            fail "pip could not install $requirements; see the error above"
-        mv "$tool.new" "$tool"
-    ) 9>"$cache/tools/$1.lock"
-}
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. scripts/cached.sh
 
 build() {
-    install_tool mkdocs
+    tool=$(cached_python_packages mkdocs scripts/docs/mkdocs.txt)
     # The theme prints a notice about future MkDocs versions, which does not apply to the pinned one.
     NO_MKDOCS_2_WARNING=1 PYTHONPATH=$tool PYTHONDONTWRITEBYTECODE=1 python3 -m mkdocs build
     echo "To read the site, run: python3 -m http.server --bind 127.0.0.1 --directory target/site"
@@ -43,12 +16,12 @@ build() {
 
 check() {
     local tracked file files=()
-    tracked=$(git -c core.quotePath=false ls-files '*.md') || fail "check needs a Git checkout"
+    tracked=$(git -c core.quotePath=false ls-files '*.md') || { echo "docs.sh: check needs a Git checkout" >&2; exit 1; }
     while read -r file; do
         # Skip files whose deletion is not committed yet.
         [[ ! -e $file ]] || files+=("$file")
     done <<<"$tracked"
-    install_tool lychee
+    tool=$(cached_python_packages lychee scripts/docs/lychee.txt)
     "$tool/bin/lychee" --offline --include-fragments --no-progress -- "${files[@]}"
 }
 
