@@ -78,34 +78,34 @@ fn run(keep: u64, database: &Database, blocks: &BlockStore, stopped: &Receiver<(
     Ok(())
 }
 
-/// Removes at most [`BLOCKS_PER_STEP`] blocks; true if there may be more to remove.
+/// Removes at most [`BLOCKS_PER_STEP`] blocks. Returns whether more blocks remain to be pruned.
 pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Result<bool, StorageError> {
     let reader = LedgerReader::new(database.clone());
     let totals = reader.totals()?;
     let executed = totals.height;
-    let before = reader.oldest()?;
+    let pruned_below = reader.oldest()?;
     let epoch_blocks = reader.parameters()?.epoch_blocks;
-    let epochs = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
+    let epoch_limit = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
     // An epoch that cannot end for a long time still needs the snapshot before it.
-    let epochs = epochs.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
-    // History of an earlier run is dropped by this run's compactions too.
-    forget_history(database, before, epochs)?;
-    let wanted = executed.saturating_sub(keep.max(BLOCKS_MIN)).min(epochs);
-    if wanted <= before {
+    let epoch_limit = epoch_limit.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
+    // Restore the compaction filter's horizon after a restart, even if there is nothing new to prune.
+    forget_history(database, pruned_below, epoch_limit)?;
+    let target = executed.saturating_sub(keep.max(BLOCKS_MIN)).min(epoch_limit);
+    if target <= pruned_below {
         return Ok(false);
     }
-    let oldest = wanted.min(before + BLOCKS_PER_STEP);
+    let oldest = target.min(pruned_below + BLOCKS_PER_STEP);
     let mut writes = database.writes();
     // Start one block lower: a database that started from a snapshot also holds the block at its cut-off.
-    for height in before.saturating_sub(1).max(1)..oldest {
+    for height in pruned_below.saturating_sub(1).max(1)..oldest {
         blocks.prune(&mut writes, Height(height))?;
     }
-    prune_ledger(&mut writes, before, oldest)?;
-    prune_events(&mut writes, before, oldest)?;
+    prune_ledger(&mut writes, pruned_below, oldest)?;
+    prune_events(&mut writes, pruned_below, oldest)?;
     writes.commit_unsynced()?;
     database.remove_unneeded_segments()?;
-    forget_history(database, oldest, epochs)?;
-    Ok(oldest < wanted)
+    forget_history(database, oldest, epoch_limit)?;
+    Ok(oldest < target)
 }
 
 #[cfg(test)]

@@ -216,8 +216,8 @@ async fn lead(
         }
         tracing::info!(identity = %arguments.identity, "waiting for leadership");
         let (namespace, identity) = (&arguments.operator_namespace, &arguments.identity);
-        let mut leadership = Leadership::seek(config, namespace, LEASE, identity, LeaseSettings::default())?;
-        let tenure = leadership.taken().await?;
+        let mut leadership = Leadership::start(config, namespace, LEASE, identity, LeaseSettings::default())?;
+        let tenure = leadership.acquired().await?;
         Ok::<_, Failure>(Some((leadership, tenure)))
     };
     let leadership = tokio::select! {

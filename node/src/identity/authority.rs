@@ -10,7 +10,7 @@ use super::IdentityError;
 use super::keys::certificate_error;
 
 /// A certificate authority whose key lives in memory only.
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     certificate_pem: String,
 }
@@ -23,7 +23,7 @@ pub struct IssuedIdentity {
     pub key_pem: Zeroizing<String>,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates a CA with this name and a new key.
     pub fn generate(name: &str) -> Result<Self, IdentityError> {
         let make = || {

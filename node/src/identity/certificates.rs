@@ -144,28 +144,28 @@ mod tests {
 
     use std::fs;
 
-    use super::super::Authority;
+    use super::super::CertificateAuthority;
     use super::*;
 
     struct Folder {
         files: tempfile::TempDir,
-        authority: Authority,
+        authority: CertificateAuthority,
         key: TlsKey,
     }
 
     impl Folder {
         fn new() -> Self {
             let folder = tempfile::tempdir().unwrap();
-            let authority = Authority::generate("nodes").unwrap();
+            let authority = CertificateAuthority::generate("nodes").unwrap();
             fs::write(folder.path().join("ca.crt"), authority.certificate_pem()).unwrap();
-            let operators = Authority::generate("operators").unwrap();
+            let operators = CertificateAuthority::generate("operators").unwrap();
             fs::write(folder.path().join("operator-ca.crt"), operators.certificate_pem()).unwrap();
             Self { files: folder, authority, key: TlsKey::generate().unwrap() }
         }
 
         fn load_signed_by(
             &self,
-            authority: &Authority,
+            authority: &CertificateAuthority,
             key: &TlsKey,
             name: &str,
         ) -> Result<Certificates, IdentityError> {
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn all_trusted_cas_and_the_issuing_ca_are_reported() {
         let folder = Folder::new();
-        let next = Authority::generate("nodes").unwrap();
+        let next = CertificateAuthority::generate("nodes").unwrap();
         let both = [folder.authority.certificate_pem(), next.certificate_pem()].concat();
         fs::write(folder.files.path().join("ca.crt"), both).unwrap();
         let former = folder.load_signed_by(&folder.authority, &folder.key, "demo-v0").unwrap();
@@ -208,7 +208,7 @@ mod tests {
         let other_key = TlsKey::generate().unwrap();
         assert!(refusal(folder.load_signed_by(&folder.authority, &other_key, "demo-v0")).contains("another TLS key"));
         assert!(refusal(folder.load_signed_by(&folder.authority, &folder.key, "demo-v1")).contains("DNS names"));
-        let other_authority = Authority::generate("nodes").unwrap();
+        let other_authority = CertificateAuthority::generate("nodes").unwrap();
         assert!(refusal(folder.load_signed_by(&other_authority, &folder.key, "demo-v0")).contains("not signed by"));
     }
 }

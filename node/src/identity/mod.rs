@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_simplex::types::Digest;
 
-pub use authority::Authority;
+pub use authority::CertificateAuthority;
 pub use certificates::{CertificateFiles, Certificates};
 pub use keys::{ConsensusKey, TlsKey};
 pub use volume::SignerFolder;

@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
 use super::NetworkError;
-use super::doorkeeper::HandshakeLimiter;
+use super::handshake_limiter::HandshakeLimiter;
 use super::handshakes::Handshakes;
 use super::peer::Directory;
 use super::queue::Lane;

@@ -6,6 +6,9 @@
 //! never waits behind catch-up responses, in a queue or in a socket. A frame's length selects between the first two
 //! lanes.
 //!
+//! [`Network::start`] spawns the listener and one dialer per lane and peer. The consensus thread sends through a
+//! [`NetworkHandle`], and receives frames and connection changes as [`NetworkEvent`]s.
+//!
 //! Delivery is not guaranteed. A frame may be lost to a queue overflow or a broken connection, but it is never altered
 //! and its sender is authenticated. Consensus retransmits what it needs. Sending never blocks.
 //!
@@ -20,11 +23,11 @@
 mod budget;
 mod connector;
 mod dialer;
-mod doorkeeper;
+mod dialer_manager;
 mod handle;
+mod handshake_limiter;
 mod handshakes;
 mod hello;
-mod keeper;
 pub(crate) mod listener;
 mod metrics;
 pub(crate) mod opened;
@@ -215,7 +218,7 @@ impl Network {
         let (wanted, wanted_peers) = watch::channel(peers);
         let mut tasks = JoinSet::new();
 
-        let mut keeper = keeper::DialerManager {
+        let mut manager = dialer_manager::DialerManager {
             own: Arc::clone(&own),
             directory: Arc::clone(&directory),
             metrics: Arc::clone(&metrics),
@@ -226,8 +229,8 @@ impl Network {
             dialers: JoinSet::new(),
         };
         // Apply the peer list before the first frame can be sent or received.
-        keeper.apply(&wanted_peers.borrow().clone()).await;
-        tasks.spawn(keeper.run(wanted_peers));
+        manager.apply(&wanted_peers.borrow().clone()).await;
+        tasks.spawn(manager.run(wanted_peers));
 
         let limits = listener::ConnectionLimits::peers(Arc::clone(&directory), metrics.connections_refused.clone());
         let connector = Connector { directory: Arc::clone(&directory), tls: tls.clone() };

@@ -199,7 +199,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::identity::Authority;
+    use crate::identity::CertificateAuthority;
 
     #[tokio::test]
     async fn new_certificates_are_loaded_and_invalid_ones_are_not() {
@@ -213,7 +213,7 @@ mod tests {
         let key = TlsKey::generate().unwrap();
         let request = key.certificate_request("node").unwrap();
         let issue = || {
-            let authority = Authority::generate("nodes").unwrap();
+            let authority = CertificateAuthority::generate("nodes").unwrap();
             let certificate = authority.sign_request(&request, &["node".to_owned()]).unwrap();
             fs::write(&files.ca_file, authority.certificate_pem()).unwrap();
             fs::write(&files.operator_ca_file, authority.certificate_pem()).unwrap();

@@ -51,7 +51,7 @@ fn crypto(what: &'static str) -> impl FnOnce(rcgen::Error) -> CertificateError {
 
 /// The two CAs of a network, in PEM format.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Authority {
+pub struct CertificateAuthority {
     /// Certificate of the network CA.
     pub certificate: String,
     key: String,
@@ -60,10 +60,10 @@ pub struct Authority {
     operator_key: String,
 }
 
-/// Keys of the Secret, in the order of the fields of [`Authority`].
+/// Keys of the Secret, in the order of the fields of [`CertificateAuthority`].
 const PARTS: [&str; 4] = ["ca.crt", "ca.key", "operator-ca.crt", "operator-ca.key"];
 
-impl Authority {
+impl CertificateAuthority {
     /// Generates new CAs for a network. `now` is in Unix seconds. Each generation has a distinct name, so that
     /// verifiers can distinguish the two that are trusted during a rotation.
     pub fn generate(
@@ -143,7 +143,7 @@ pub struct Trust {
     /// Trusted CA certificates for verifying nodes, in PEM format.
     pub roots: Vec<String>,
     /// The issuer of the operator's client certificate.
-    pub client: Authority,
+    pub client: CertificateAuthority,
 }
 
 /// The operator's client certificate.
@@ -257,8 +257,8 @@ mod tests {
     const NOW: u64 = 1_800_000_000;
     const DAYS_90: Duration = Duration::from_hours(90 * 24);
 
-    fn authority() -> Authority {
-        Authority::generate("default", "demo", 1, Duration::from_hours(10 * 365 * 24), NOW).unwrap()
+    fn authority() -> CertificateAuthority {
+        CertificateAuthority::generate("default", "demo", 1, Duration::from_hours(10 * 365 * 24), NOW).unwrap()
     }
 
     fn needs_issue(current: Option<&str>, request: &str, now: u64) -> bool {
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn authorities_survive_their_secret() {
         let authority = authority();
-        assert!(Authority::from_data(&authority.to_data()).unwrap() == authority);
-        assert!(Authority::from_data(&BTreeMap::new()).is_err());
+        assert!(CertificateAuthority::from_data(&authority.to_data()).unwrap() == authority);
+        assert!(CertificateAuthority::from_data(&BTreeMap::new()).is_err());
     }
 }

@@ -3,6 +3,7 @@
 pub mod bizra_node;
 pub mod caches;
 mod context;
+mod fault_metric;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
 pub(crate) mod fixtures;
@@ -15,7 +16,6 @@ pub mod network;
 pub mod node_pool;
 mod reading;
 mod run;
-mod troubles;
 pub mod validator;
 mod wake;
 

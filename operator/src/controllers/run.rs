@@ -27,7 +27,7 @@ use tokio::{
 use super::{
     Action, Context, ReconcileError, bizra_node,
     caches::CachedKind,
-    network, node_pool, troubles, validator,
+    fault_metric, network, node_pool, validator,
     wake::{Queues, Wakes},
 };
 use crate::{
@@ -126,7 +126,7 @@ fn watch<K: Wakes>(
     watches.spawn(async move {
         let cache = K::cache(&context.caches);
         let changed = |change| {
-            troubles::export(&change, K::conditions, &context.metrics.active_faults);
+            fault_metric::export(&change, K::conditions, &context.metrics.active_faults);
             K::wake(&change, &context, &queues);
         };
         follow(context.client.clone(), namespace, cache, changed, || listed.add_permits(1)).await;

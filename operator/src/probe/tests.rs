@@ -2,7 +2,7 @@
 use bizra_proto::parameters::Parameters;
 
 use super::*;
-use crate::{certificates::Authority, chain::fixtures::genesis};
+use crate::{certificates::CertificateAuthority, chain::fixtures::genesis};
 
 fn target(uid: &str) -> ProbeTarget {
     ProbeTarget { pod_uid: uid.to_owned(), address: IpAddr::from([127, 0, 0, 1]), network_uid: "n".to_owned() }
@@ -42,7 +42,7 @@ fn a_node_discovered_before_its_network_is_not_polled() {
 }
 
 fn trust() -> Trust {
-    let authority = Authority::generate("default", "n", 1, Duration::from_mins(1), 0).unwrap();
+    let authority = CertificateAuthority::generate("default", "n", 1, Duration::from_mins(1), 0).unwrap();
     Trust { roots: vec![authority.certificate.clone()], client: authority }
 }
 

@@ -54,7 +54,7 @@ pub enum LeaseError {
         /// The current holder.
         holder: String,
     },
-    /// It could not be renewed in time.
+    /// The lease could not be renewed in time.
     #[error("could not renew the lease {lease} within {seconds} s; exiting so that another replica can take over")]
     Expired {
         /// Name of the lease.
@@ -77,23 +77,23 @@ pub enum LeaseError {
 /// time under any load, such as after startup, when all objects are reconciled at once. The liveness probe checks that
 /// the other threads still work.
 pub struct Leadership {
-    taken: oneshot::Receiver<Tenure>,
+    acquired: oneshot::Receiver<Tenure>,
     lost: oneshot::Receiver<LeaseError>,
-    leave: oneshot::Sender<()>,
+    release: oneshot::Sender<()>,
 }
 
 impl Leadership {
     /// Starts acquiring the lease `name` in `namespace`.
-    pub fn seek(
+    pub fn start(
         config: kube::Config,
         namespace: &str,
         name: &str,
         identity: &str,
         settings: LeaseSettings,
     ) -> Result<Self, LeaseError> {
-        let (has_taken, taken) = oneshot::channel();
-        let (has_lost, lost) = oneshot::channel();
-        let (leave, is_left) = oneshot::channel();
+        let (on_acquired, acquired) = oneshot::channel();
+        let (on_lost, lost) = oneshot::channel();
+        let (release, release_requested) = oneshot::channel();
         let (namespace, name, identity) = (namespace.to_owned(), name.to_owned(), identity.to_owned());
         let work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -101,14 +101,14 @@ impl Leadership {
                 let mut elector = Elector::new(Client::try_from(config)?, &namespace, &name, &identity, settings);
                 let leading = async {
                     elector.acquire().await;
-                    // If the receiver was dropped, `is_left` resolves next.
-                    let _ = has_taken.send(elector.tenure());
-                    elector.keep().await
+                    // If the receiver was dropped, `release_requested` resolves next.
+                    let _ = on_acquired.send(elector.tenure());
+                    elector.renew_until_lost().await
                 };
                 tokio::select! {
                     error = leading => return Err(error),
                     // A release was requested, or the sender was dropped.
-                    _ = is_left => {}
+                    _ = release_requested => {}
                 }
                 elector.release().await;
                 Ok(())
@@ -116,15 +116,15 @@ impl Leadership {
         };
         thread::Builder::new().name("lease".to_owned()).spawn(move || {
             if let Err(error) = work() {
-                let _ = has_lost.send(error);
+                let _ = on_lost.send(error);
             }
         })?;
-        Ok(Self { taken, lost, leave })
+        Ok(Self { acquired, lost, release })
     }
 
     /// Waits until this process is the leader or the election fails. The returned tenure follows every renewal.
-    pub async fn taken(&mut self) -> Result<Tenure, LeaseError> {
-        match (&mut self.taken).await {
+    pub async fn acquired(&mut self) -> Result<Tenure, LeaseError> {
+        match (&mut self.acquired).await {
             Ok(tenure) => Ok(tenure),
             Err(_) => Err(self.lost().await),
         }
@@ -137,7 +137,7 @@ impl Leadership {
 
     /// Releases the lease, so that another replica need not wait for it to expire.
     pub async fn release(self) {
-        drop(self.leave);
+        drop(self.release);
         // The thread drops its sender when it finishes.
         let _ = self.lost.await;
     }
@@ -158,7 +158,7 @@ pub struct Elector {
     settings: LeaseSettings,
     held: Option<Lease>,
     observed_holder: Option<ObservedHolder>,
-    /// Until when this process may write.
+    /// The deadline until which this process may write.
     until: watch::Sender<Option<Instant>>,
 }
 
@@ -205,7 +205,7 @@ impl Elector {
     }
 
     /// Renews the lease until it is lost.
-    pub async fn keep(&mut self) -> LeaseError {
+    pub async fn renew_until_lost(&mut self) -> LeaseError {
         let mut renewed = Instant::now();
         loop {
             tokio::time::sleep(self.settings.retry).await;

@@ -41,7 +41,7 @@ async fn only_one_elector_leads_and_another_takes_over_after_it() {
     };
     tokio::select! {
         () = second.acquire() => panic!("took a lease that is held"),
-        lost = first.keep() => panic!("lost: {lost}"),
+        lost = first.renew_until_lost() => panic!("lost: {lost}"),
         () = renewals => {}
     }
     // A released lease is acquired immediately. An abandoned lease is acquired after its duration.
@@ -51,7 +51,7 @@ async fn only_one_elector_leads_and_another_takes_over_after_it() {
     let begun = tokio::time::Instant::now();
     third.acquire().await;
     assert!(begun.elapsed() >= SETTINGS.duration, "acquired the lease while its holder could still be active");
-    assert!(matches!(second.keep().await, LeaseError::Taken { holder, .. } if holder == "third"));
+    assert!(matches!(second.renew_until_lost().await, LeaseError::Taken { holder, .. } if holder == "third"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,7 +62,7 @@ async fn a_leader_stops_when_its_lease_is_overwritten() {
     let leases: kube::Api<Lease> = kube::Api::namespaced(scenario.admin.clone(), OPERATOR_NAMESPACE);
     let patch = Patch::Merge(json!({"spec": {"holderIdentity": "other"}}));
     leases.patch("lease-b", &PatchParams::default(), &patch).await.unwrap();
-    assert!(matches!(leader.keep().await, LeaseError::Taken { holder, .. } if holder == "other"));
+    assert!(matches!(leader.renew_until_lost().await, LeaseError::Taken { holder, .. } if holder == "other"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,8 +84,8 @@ async fn a_lease_is_renewed_while_the_leaders_runtime_is_blocked_and_released_on
     let _scenario = Scenario::new("lease-busy").await;
     let settings = LeaseSettings { renew_deadline: Duration::from_secs(5), ..LONG_LEASE };
     let config = cluster().operator_config();
-    let mut leader = Leadership::seek(config, OPERATOR_NAMESPACE, "lease-c", "leader", settings).unwrap();
-    let tenure = leader.taken().await.unwrap();
+    let mut leader = Leadership::start(config, OPERATOR_NAMESPACE, "lease-c", "leader", settings).unwrap();
+    let tenure = leader.acquired().await.unwrap();
     // Block every other task of this runtime.
     std::thread::sleep(settings.renew_deadline * 2);
     assert!(tenure.lasts(), "the lease was lost while the runtime was blocked");

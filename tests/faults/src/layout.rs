@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
-use bizra_node::identity::{Authority, SignerFolder};
+use bizra_node::identity::{CertificateAuthority, SignerFolder};
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator, KeyReport};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::Digest;
@@ -90,7 +90,7 @@ impl Layout {
 
         let certificates = root.join("certificates");
         create_folder(&certificates)?;
-        let authority = Authority::generate("BIZRA faults").map_err(|error| setup(&error))?;
+        let authority = CertificateAuthority::generate("BIZRA faults").map_err(|error| setup(&error))?;
         for name in ["ca", "operator-ca"] {
             write(&certificates.join(format!("{name}.crt")), authority.certificate_pem().as_bytes())?;
         }

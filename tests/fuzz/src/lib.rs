@@ -12,7 +12,7 @@ use bizra_ledger::Payload;
 use bizra_node::api::read_transaction;
 use bizra_node::configuration::LoadedGenesis;
 use bizra_node::event_store::{BlockRecord, EventFilter, Position};
-use bizra_node::identity::Authority;
+use bizra_node::identity::CertificateAuthority;
 use bizra_node::identity::certificates::dns_names;
 use bizra_node::mempool::PayloadVerifier;
 use bizra_node::p2p::read_hello;
@@ -250,9 +250,9 @@ fn termination(data: &[u8]) {
 /// A peer's certificate after the handshake, and a certificate request in a key report.
 fn certificate(data: &[u8]) {
     let _ = dns_names(&CertificateDer::from(data));
-    static AUTHORITY: OnceLock<Option<Authority>> = OnceLock::new();
+    static AUTHORITY: OnceLock<Option<CertificateAuthority>> = OnceLock::new();
     if let (Some(authority), Ok(request)) =
-        (AUTHORITY.get_or_init(|| Authority::generate("fuzz").ok()), std::str::from_utf8(data))
+        (AUTHORITY.get_or_init(|| CertificateAuthority::generate("fuzz").ok()), std::str::from_utf8(data))
     {
         let _ = authority.sign_request(request, &["v0".to_owned()]);
     }

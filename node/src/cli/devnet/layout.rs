@@ -24,7 +24,7 @@ use crate::configuration::{
     Configuration, ListenConfiguration, LoadedGenesis, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
     SyncConfiguration, TlsConfiguration,
 };
-use crate::identity::{Authority, SignerFolder};
+use crate::identity::{CertificateAuthority, SignerFolder};
 
 pub(super) const CHAIN_ID: &str = "devnet";
 const GENESIS_FILE: &str = "genesis.json";
@@ -222,8 +222,8 @@ fn check_same_network(
 /// Issues new certificates at every start. The CAs exist only during this call.
 fn create_certificates(folder: &Path, names: &[String], reports: &[KeyReport]) -> Result<(), CliError> {
     fs::create_dir_all(folder).map_err(failed("create", folder))?;
-    let nodes = Authority::generate("BIZRA devnet nodes").map_err(CliError::failed)?;
-    let operators = Authority::generate("BIZRA devnet operators").map_err(CliError::failed)?;
+    let nodes = CertificateAuthority::generate("BIZRA devnet nodes").map_err(CliError::failed)?;
+    let operators = CertificateAuthority::generate("BIZRA devnet operators").map_err(CliError::failed)?;
     let operator = operators.issue("operator").map_err(CliError::failed)?;
     write(&folder.join("ca.crt"), nodes.certificate_pem().as_bytes())?;
     write(&folder.join("operator-ca.crt"), operators.certificate_pem().as_bytes())?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bizra_node::identity::SignerFolder;
-use bizra_operator::certificates::{Authority, NodeNames, Trust};
+use bizra_operator::certificates::{CertificateAuthority, NodeNames, Trust};
 use bizra_operator::chain::ResumePoint;
 use bizra_operator::metrics::Metrics;
 use bizra_operator::probe::{PollSettings, ProbeTarget, Probes, ReportedStatus, poll_forever};
@@ -44,8 +44,8 @@ pub(crate) fn admit(devnet: &Devnet, nodes: usize) {
 
 /// Creates a CA and issues a certificate for each entry of `files`: node directory, node name and certificate file
 /// name.
-pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> Authority {
-    let authority = Authority::generate("default", "devnet", 1, VALIDITY, now()).unwrap();
+pub(crate) fn certify(devnet: &Devnet, files: &[(&str, &str, &str)]) -> CertificateAuthority {
+    let authority = CertificateAuthority::generate("default", "devnet", 1, VALIDITY, now()).unwrap();
     fs::write(devnet.path("certificates/ca.crt"), &authority.certificate).unwrap();
     fs::write(devnet.path("certificates/operator-ca.crt"), &authority.operator_certificate).unwrap();
     for (folder, name, file) in files {
@@ -71,7 +71,7 @@ impl Operator {
     /// Starts polling `nodes`. `resume_point` is the chain position that a previous operator recorded.
     pub(crate) fn start(
         devnet: &Devnet,
-        authority: &Authority,
+        authority: &CertificateAuthority,
         nodes: &[usize],
         resume_point: Option<ResumePoint>,
     ) -> Self {

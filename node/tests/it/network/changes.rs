@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bizra_hostile::raw::{self, CONSENSUS_LANE, frame};
-use bizra_node::identity::{Authority, ConsensusKey, TlsKey};
+use bizra_node::identity::{CertificateAuthority, ConsensusKey, TlsKey};
 use bizra_node::p2p::{NetworkEvent, PeerId, TlsMaterial};
 use bizra_test_support::Progress;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(20);
 const QUIET_PERIOD: Duration = Duration::from_millis(400);
 
 /// Returns true if the node accepts `gamma` as a client that has a certificate from `signer` and trusts only `trusted`.
-async fn is_accepted(address: SocketAddr, signer: &Authority, trusted: &Authority) -> bool {
+async fn is_accepted(address: SocketAddr, signer: &CertificateAuthority, trusted: &CertificateAuthority) -> bool {
     let (issued, versions) = (signer.issue("gamma").unwrap(), &[&rustls::version::TLS13]);
     let config =
         raw::client_config(trusted.certificate_pem(), &issued.certificate_pem, &issued.key_pem, versions).unwrap();
@@ -38,7 +38,7 @@ async fn certificate_rotation_keeps_open_streams_and_applies_to_new_connections(
         TlsKey::load(file.path()).unwrap()
     };
     let requests = keys.each_ref().map(|(name, pem)| (*name, key(pem).certificate_request(name).unwrap()));
-    let issue = |signer: &Authority, trusted: &str| {
+    let issue = |signer: &CertificateAuthority, trusted: &str| {
         for (name, request) in &requests {
             world.issue(name, request, signer, trusted);
         }
@@ -52,7 +52,7 @@ async fn certificate_rotation_keeps_open_streams_and_applies_to_new_connections(
     let mut alpha = Setup::with_tls("alpha", a, tls(0)).start(&peers).await;
     let mut beta = Setup::with_tls("beta", b, tls(1)).start(&[("alpha", a)]).await;
     alpha.connected(0).await;
-    let new = Authority::generate("nodes").unwrap();
+    let new = CertificateAuthority::generate("nodes").unwrap();
     assert!(is_accepted(a, &world.nodes, &world.nodes).await);
     assert!(!is_accepted(a, &new, &world.nodes).await);
 

@@ -159,7 +159,7 @@ async fn operator(
     address: SocketAddr,
     server: &str,
     world: &World,
-    signer: &bizra_node::identity::Authority,
+    signer: &bizra_node::identity::CertificateAuthority,
     name: &str,
 ) -> Result<Channel, tonic::transport::Error> {
     let issued = signer.issue(name).unwrap();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bizra_hostile::raw::{self, CONSENSUS_LANE, DATA_LANE, frame, hello};
 use bizra_node::identity::connection::{Proof, Role, Statement};
-use bizra_node::identity::{Authority, ConsensusKey};
+use bizra_node::identity::{CertificateAuthority, ConsensusKey};
 use bizra_node::p2p::{NetworkEvent, PeerId};
 use bizra_proto::v1::peer_server::{Peer, PeerServer};
 use bizra_proto::v1::relay_client::RelayClient;
@@ -201,7 +201,7 @@ async fn a_certificate_from_another_ca_fails_the_handshake() {
     let world = World::new();
     let (alpha, a) = alpha(&world).await;
     let (nodes, versions) = (world.nodes.certificate_pem(), &[&rustls::version::TLS13]);
-    for stranger in [&Authority::generate("nodes").unwrap(), &world.operators] {
+    for stranger in [&CertificateAuthority::generate("nodes").unwrap(), &world.operators] {
         let issued = stranger.issue("beta").unwrap();
         let config = raw::client_config(nodes, &issued.certificate_pem, &issued.key_pem, versions).unwrap();
         // In TLS 1.3, the client sees the rejection only with the first response.

@@ -9,7 +9,7 @@ use bizra_hostile::raw::{self, Raw};
 use bizra_monitoring::Registry;
 use bizra_node::configuration::PeerConfiguration;
 use bizra_node::identity::connection::{Exporter, Proof, Role, Statement};
-use bizra_node::identity::{Authority, CertificateFiles, ConsensusKey, TlsKey};
+use bizra_node::identity::{CertificateAuthority, CertificateFiles, ConsensusKey, TlsKey};
 use bizra_node::p2p::{Inbound, Network, NetworkConfig, NetworkEvent, PeerId, TlsMaterial};
 use bizra_proto::v1::Frame;
 use bizra_simplex::types::Digest;
@@ -22,15 +22,15 @@ pub(crate) const GENESIS: Digest = Digest([7; 32]);
 
 /// The CAs, and a directory for the certificates that they sign.
 pub(crate) struct World {
-    pub(crate) nodes: Authority,
-    pub(crate) operators: Authority,
+    pub(crate) nodes: CertificateAuthority,
+    pub(crate) operators: CertificateAuthority,
     pub(crate) folder: TempDir,
 }
 
 impl World {
     pub(crate) fn new() -> Self {
-        let nodes = Authority::generate("nodes").unwrap();
-        let operators = Authority::generate("operators").unwrap();
+        let nodes = CertificateAuthority::generate("nodes").unwrap();
+        let operators = CertificateAuthority::generate("operators").unwrap();
         Self { folder: tempfile::tempdir().unwrap(), nodes, operators }
     }
 
@@ -44,7 +44,7 @@ impl World {
     }
 
     /// Writes a certificate signed by `signer`, and writes `trusted` as the CA bundle for nodes.
-    pub(crate) fn issue(&self, name: &str, request: &str, signer: &Authority, trusted: &str) {
+    pub(crate) fn issue(&self, name: &str, request: &str, signer: &CertificateAuthority, trusted: &str) {
         let files = self.files(name);
         fs::write(&files.ca_file, trusted).unwrap();
         fs::write(&files.operator_ca_file, self.operators.certificate_pem()).unwrap();

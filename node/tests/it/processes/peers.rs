@@ -8,7 +8,7 @@ use crate::common::devnet::Devnet;
 use crate::common::process::run;
 use crate::common::waiting::wait;
 use bizra_node::configuration::Configuration;
-use bizra_node::identity::{Authority, SignerFolder};
+use bizra_node::identity::{CertificateAuthority, SignerFolder};
 use bizra_test_support::wait_for_count;
 
 /// The fourth validator runs under a name that is not in the genesis, like a validator that joined later.
@@ -25,7 +25,7 @@ fn write(file: &str, configuration: &Configuration) {
 fn a_validator_under_another_name_is_known_by_its_key_once_it_is_configured() {
     let mut devnet = Devnet::make(4, &[]);
     let mut configurations: Vec<Configuration> = (0..4).map(|node| devnet.configuration(node)).collect();
-    let authority = Authority::generate("nodes").unwrap();
+    let authority = CertificateAuthority::generate("nodes").unwrap();
     fs::write(&configurations[0].tls.ca_file, authority.certificate_pem()).unwrap();
     configurations[3].node_name = RENAMED.to_owned();
     for configuration in &configurations {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::Network,
-    certificates::{Authority, NodeNames},
+    certificates::{CertificateAuthority, NodeNames},
     controllers::{Context, ReconcileError},
     domain::conditions::Reason,
     resources::{config_map, labels, names},
@@ -77,7 +77,7 @@ pub(crate) fn create_authority(
     let (namespace, name) = (network.namespace().unwrap_or_default(), network.name_any());
     let uid = network.uid().unwrap_or_default();
     let spec = &network.spec.certificates;
-    let authority = Authority::generate(&namespace, &name, generation, spec.authority_lifetime(), now)?;
+    let authority = CertificateAuthority::generate(&namespace, &name, generation, spec.authority_lifetime(), now)?;
     let annotations =
         [(labels::AUTHORITY_GENERATION, generation.to_string()), (labels::ROTATION, spec.rotation.to_string())];
     let mut all_labels = labels::of_network(&name);

@@ -23,7 +23,7 @@ use kube::ResourceExt as _;
 use super::observe::Observed;
 use crate::{
     api::Network,
-    certificates::{Authority, CertificateError, CertificateFacts, Trust, inspect, is_due},
+    certificates::{CertificateAuthority, CertificateError, CertificateFacts, Trust, inspect, is_due},
     domain::quorum::PodSummary,
     probe::ReportedStatus,
     resources::{config_map, labels, pod},
@@ -39,7 +39,7 @@ pub struct StoredAuthority {
     /// The value of `spec.certificates.rotation` when the CA was created.
     pub rotation: i32,
     /// The CA.
-    pub authority: Authority,
+    pub authority: CertificateAuthority,
 }
 
 impl std::fmt::Debug for StoredAuthority {
@@ -55,7 +55,8 @@ impl StoredAuthority {
             return Ok(None);
         }
         let data = secret.data.take().unwrap_or_default();
-        let authority = Authority::from_data(&data.into_iter().map(|(key, value)| (key, value.0)).collect())?;
+        let authority =
+            CertificateAuthority::from_data(&data.into_iter().map(|(key, value)| (key, value.0)).collect())?;
         authority.check()?;
         let number = |key: &str| pod::annotation(&secret.metadata, key).and_then(|text| text.parse::<u32>().ok());
         let generation = number(labels::AUTHORITY_GENERATION).unwrap_or(1);
@@ -111,7 +112,7 @@ impl Decision {
 }
 
 /// True if this CA signed the certificate.
-pub fn is_signed_by(certificate: &CertificateFacts, authority: &Authority) -> bool {
+pub fn is_signed_by(certificate: &CertificateFacts, authority: &CertificateAuthority) -> bool {
     inspect(&authority.certificate).is_some_and(|facts| {
         !facts.key_identifier.is_empty() && facts.key_identifier == certificate.authority_key_identifier
     })
@@ -212,7 +213,7 @@ impl Published {
     }
 
     /// True if the published bundles include this CA.
-    fn names(&self, authority: &Authority) -> bool {
+    fn names(&self, authority: &CertificateAuthority) -> bool {
         self.authorities.contains(&authority.certificate) && self.operators.contains(&authority.operator_certificate)
     }
 }

@@ -300,7 +300,8 @@ fn the_next_due_time_is_the_earliest_renewal() {
 
 #[test]
 fn a_secret_without_a_valid_ca_is_rejected() {
-    let good = Authority::generate("default", "demo", 1, std::time::Duration::from_hours(1), 1_800_000_000).unwrap();
+    let good = CertificateAuthority::generate("default", "demo", 1, std::time::Duration::from_hours(1), 1_800_000_000)
+        .unwrap();
     let read = |change: fn(&mut BTreeMap<String, Vec<u8>>)| {
         let mut data = good.to_data();
         change(&mut data);

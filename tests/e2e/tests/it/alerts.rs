@@ -16,7 +16,7 @@ use bizra_e2e::{
 use bizra_monitoring_tests::{Alertmanager, Prometheus};
 use bizra_operator::{
     api::{BizraNode, Network},
-    certificates::{Authority, NodeNames},
+    certificates::{CertificateAuthority, NodeNames},
     resources::{config_map, names},
 };
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -99,7 +99,7 @@ async fn age_certificate(scenario: &Scenario, node: &str) -> Outcome {
     let secrets = Api::<Secret>::namespaced(scenario.client.clone(), operator::NAMESPACE);
     let secret = secrets.get(&names::authority(&network.uid().unwrap(), 1)).await?;
     let parts = secret.data.unwrap_or_default().into_iter().map(|(name, part)| (name, part.0)).collect();
-    let authority = Authority::from_data(&parts).unwrap();
+    let authority = CertificateAuthority::from_data(&parts).unwrap();
     let request = scenario.api::<BizraNode>().get(node).await?.status.unwrap().certificate_request.unwrap();
     let made = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() - 85 * DAY;
     let called = NodeNames { node, network: NETWORK, namespace: &scenario.namespace };
