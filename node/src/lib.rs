@@ -1,4 +1,24 @@
-//! A BIZRA node: one folder a bounded context, wired together in [`node`].
+//! A BIZRA validator or full node. [`node`] starts the components and connects them, and [`cli`] is the entry point of
+//! the `bizra-node` binary.
+//!
+//! A transaction passes through the modules in this order:
+//!
+//! 1. [`api`] receives it over gRPC or REST.
+//! 2. [`mempool`] validates it and packs it into a batch. On a full node, [`relay`] forwards it to a validator instead.
+//! 3. [`consensus`] orders the batch in a block, by exchanging messages with the other validators over [`p2p`].
+//! 4. [`block_store`] keeps the finalized block, [`state`] executes it, and [`event_store`] records its effects. All
+//!    three write to the database in [`storage`].
+//! 5. [`mempool`] returns the receipt to the waiting client.
+//!
+//! The other modules support the node:
+//!
+//! | Purpose | Modules |
+//! | --- | --- |
+//! | Settings, keys and certificates | [`configuration`], [`identity`] |
+//! | Connection limits, metrics and health | [`connections`], [`monitoring`] |
+//! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`] |
+//! | Checking a stopped node, and restarting a chain | [`replay`], [`recovery`] |
+//! | Verifying a chain without running a node | [`light`] |
 
 pub mod api;
 mod background;

@@ -1,6 +1,18 @@
 //! The node's RocksDB database. Each module owns its column families and is their only reader and writer. A driver turn
 //! collects the writes of all modules into one atomic, synced batch. The effects of blocks are deferred to the batch of
 //! their checkpoint.
+//!
+//! [`Database`] is the shared handle, and [`Family`] lists the column families. Write through a [`Writes`] batch. Read
+//! single keys from the handle, or take a [`View`] if several reads must see the same point in time.
+//!
+//! Four kinds of data take a different path to disk, so that votes do not wait for RocksDB. Reads hide the difference.
+//!
+//! | Data | Module | Where it is held |
+//! | --- | --- | --- |
+//! | Batch bodies | `segments` | In append-only files, to which the database points |
+//! | Effects of blocks | `deferred` | In memory, until the next checkpoint |
+//! | Receipts | `recent` | In one value per checkpoint, until a background thread sorts them into a table |
+//! | History | `runs` | In one value per checkpoint, until a background thread merges it into a table |
 
 mod deferred;
 mod families;
