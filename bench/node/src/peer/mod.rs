@@ -167,7 +167,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
         .collect();
     let check = bizra_signature_cost::measure().map_err(BenchError::Signatures)?;
     println!(
-        "four validators each, {} bytes a transaction, {seconds} s a measurement; CPU, bytes and memory are of one validator",
+        "four validators each, {} bytes per transaction, {seconds} s per measurement; CPU, bytes and memory are for one validator",
         comet::TRANSACTION_BYTES
     );
     verdict::print_header();
@@ -188,7 +188,7 @@ pub(crate) fn compare(bench: &Arguments, arguments: &PeerArguments) -> Result<bo
                     // A network that fails at a rate counts as overloaded at that rate.
                     println!("{:>32} {rate:>9} failed: {error}", side.subject.name());
                     side.ladder.record(rate, Outcome::Overloaded);
-                    side.failures.push(format!("at {rate} a second: {error}"));
+                    side.failures.push(format!("at {rate} per second: {error}"));
                 }
             }
         }

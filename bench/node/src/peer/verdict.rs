@@ -18,7 +18,7 @@ const CEILING_SHARE_MIN: f64 = 0.65;
 const OPAQUE_MIN: f64 = 3.0;
 
 /// Label for the throughput at the highest rate within the latency limit.
-const IN_TIME: &str = "a second with P99 below 500 ms";
+const IN_TIME: &str = "rate with P99 below 500 ms";
 
 /// The results of a comparison.
 pub(super) struct Verdicts(Vec<Verdict>);
@@ -34,7 +34,7 @@ struct Verdict {
 pub(super) fn print_header() {
     println!(
         "{:>32} {:>9} {:>11} {:>7} {:>8} {:>8} {:>8} {:>9} {:>8} {:>6}",
-        "", "offered/s", "finalised/s", "final %", "p50 ms", "p95 ms", "p99 ms", "CPU us/tx", "B/tx", "MiB"
+        "", "offered/s", "finalized/s", "final %", "p50 ms", "p95 ms", "p99 ms", "CPU us/tx", "B/tx", "MiB"
     );
 }
 
@@ -67,20 +67,23 @@ pub(super) fn evaluate(sides: &[Side], check: CheckCost) -> Verdicts {
     let best = [Settings::Tuned, Settings::TunedSparse].map(|settings| Subject::Comet(settings, Application::Kvstore));
     let ceiling = cores() as f64 * 1e6 / (check.node * VALIDATORS as f64);
     let near = Verdict {
-        what: format!("bizra signed, most a second, of the verification ceiling ({:.0} / {ceiling:.0})", signed.most()),
+        what: format!(
+            "bizra signed, peak rate, as a share of the verification ceiling ({:.0} / {ceiling:.0})",
+            signed.most()
+        ),
         value: Some(signed.most() / ceiling),
         aim: Some(CEILING_SHARE_MIN),
     };
     let mut verdicts = vec![
-        signed.over("most a second", Side::finalised_max, &best, None),
+        signed.over("peak rate", Side::finalised_max, &best, None),
         signed.over(IN_TIME, Side::finalised_in_time_max, &best, None),
         near,
-        opaque.over("most a second", Side::finalised_max, &best, Some(OPAQUE_MIN)),
+        opaque.over("peak rate", Side::finalised_max, &best, Some(OPAQUE_MIN)),
         opaque.over(IN_TIME, Side::finalised_in_time_max, &best, None),
     ];
     for (application, aim) in [(Application::Signed, Some(SIGNED_MIN)), (Application::SignedInBlocks, None)] {
         let peer = [Subject::Comet(Settings::Tuned, application)];
-        verdicts.push(signed.over("most a second", Side::finalised_max, &peer, aim));
+        verdicts.push(signed.over("peak rate", Side::finalised_max, &peer, aim));
         verdicts.push(signed.over(IN_TIME, Side::finalised_in_time_max, &peer, None));
     }
     for ours in [&signed, &opaque] {
@@ -119,7 +122,7 @@ impl<'a> Comparison<'a> {
         let name = self.ours.name();
         match ours.zip(theirs) {
             Some((ours, (theirs, peer))) => {
-                let what = format!("{name}, {what}, over {peer} ({ours:.0} / {theirs:.0})");
+                let what = format!("{name}, {what}, relative to {peer} ({ours:.0} / {theirs:.0})");
                 // Zero divided by zero is undefined.
                 Verdict { what, value: (ours > 0.0 || theirs > 0.0).then(|| ours / theirs), aim }
             }
@@ -138,9 +141,10 @@ impl<'a> Comparison<'a> {
         let runs = ours.into_iter().flat_map(|side| side.runs.iter().filter_map(|run| side.at(run.rate)));
         let lead = runs.filter_map(|run| Some((theirs(run.rate)? / latency(run), run.rate)));
         let least = lead.min_by(|(one, _), (other, _)| one.total_cmp(other));
-        let at = least.map_or_else(|| "no rate that both carried".to_owned(), |(_, rate)| format!("{rate} a second"));
+        let at =
+            least.map_or_else(|| "no rate that both sustained".to_owned(), |(_, rate)| format!("{rate} per second"));
         Verdict {
-            what: format!("{}, {point} of comet tuned over ours, least at {at}", self.ours.name()),
+            what: format!("{}, {point} of comet tuned relative to bizra, lowest at {at}", self.ours.name()),
             value: least.map(|(lead, _)| lead),
             aim: Some(1.0),
         }
@@ -159,7 +163,7 @@ impl Verdicts {
         for verdict in &self.0 {
             let label = verdict.met().map_or("       ", |met| if met { "met    " } else { "missed " });
             let value = verdict.value.map(|value| format!(": {value:.2}")).unwrap_or_default();
-            let aim = verdict.aim.map(|aim| format!(", aim at least {aim}")).unwrap_or_default();
+            let aim = verdict.aim.map(|aim| format!(", target at least {aim}")).unwrap_or_default();
             println!("  {label}{}{value}{aim}", verdict.what);
         }
     }
