@@ -1,14 +1,13 @@
-//! Limits on connections from unauthenticated clients: total count, count per address, and idle time. Without them, any
+//! Limits on connections from unauthenticated clients: total count, share of an address, and idle time. Without them, any
 //! client that can reach a port could exhaust the file descriptors and memory that consensus needs.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use axum::extract::ConnectInfo;
 use axum::serve::Listener;
 use bizra_monitoring::Registry;
 use prometheus::{IntCounterVec, Opts};
@@ -17,10 +16,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::Connected;
 
-/// Maximum client connections to one port, in total and per address. Each may hold a few hundred kilobytes of an
-/// incomplete request.
+use crate::shares::{Client, Share, Shares};
+
+/// Maximum client connections to one port. Each may hold a few hundred kilobytes of an incomplete request.
 const CLIENTS_MAX: usize = 1_024;
-const CLIENTS_PER_ADDRESS_MAX: usize = 256;
 
 /// A connection that is idle for this long is closed. This exceeds the longest request wait, and streams send
 /// heartbeats.
@@ -29,68 +28,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Time allowed for a new connection to send its first bytes.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the address under which a client is counted. IPv6 addresses are reduced to their /64 prefix, because one
-/// client may control all 2^64 addresses in it.
-pub(crate) fn client_prefix(address: IpAddr) -> IpAddr {
-    match address {
-        IpAddr::V4(_) => address,
-        IpAddr::V6(address) => address
-            .to_ipv4_mapped()
-            .map_or_else(|| IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & (u128::MAX << 64))), IpAddr::V4),
-    }
-}
-
-#[derive(Default)]
-struct Taken {
-    all: usize,
-    by_address: HashMap<IpAddr, usize>,
-}
-
-/// A pool of connection slots, with a total limit and a per-address limit.
-#[derive(Clone)]
-pub(crate) struct Slots {
-    max: usize,
-    per_address_max: usize,
-    taken: Arc<Mutex<Taken>>,
-}
-
-/// A connection slot, released on drop.
-pub(crate) struct Slot {
-    address: IpAddr,
-    taken: Arc<Mutex<Taken>>,
-}
-
-impl Slots {
-    pub(crate) fn new(max: usize, per_address_max: usize) -> Self {
-        Self { max, per_address_max, taken: Arc::default() }
-    }
-
-    /// Takes a slot for a client at this address, if one is available.
-    pub(crate) fn take(&self, address: IpAddr) -> Option<Slot> {
-        let address = client_prefix(address);
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        let mine = taken.by_address.get(&address).copied().unwrap_or_default();
-        if taken.all >= self.max || mine >= self.per_address_max {
-            return None;
-        }
-        taken.all += 1;
-        taken.by_address.insert(address, mine + 1);
-        Some(Slot { address, taken: Arc::clone(&self.taken) })
-    }
-}
-
-impl Drop for Slot {
-    fn drop(&mut self) {
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        taken.all -= 1;
-        if let Some(mine) = taken.by_address.get_mut(&self.address) {
-            *mine -= 1;
-            if *mine == 0 {
-                taken.by_address.remove(&self.address);
-            }
-        }
-    }
-}
+/// Maximum unsent bytes in the kernel's buffer of a connection. By default, a client that does not read occupies 4 MiB.
+#[cfg(target_os = "linux")]
+const UNSENT_MAX_BYTES: u32 = 128 * 1024;
 
 /// Counts rejected connections.
 #[derive(Clone)]
@@ -110,7 +50,7 @@ impl ConnectionMetrics {
 /// Accepts client connections on one port, within the connection limits.
 pub struct ClientListener {
     listener: TcpListener,
-    slots: Slots,
+    slots: Shares,
     metrics: ConnectionMetrics,
     port: &'static str,
     idle_timeout: Duration,
@@ -119,7 +59,7 @@ pub struct ClientListener {
 impl ClientListener {
     /// `port` is its name in the metrics.
     pub fn new(listener: TcpListener, port: &'static str, metrics: ConnectionMetrics) -> Self {
-        let slots = Slots::new(CLIENTS_MAX, CLIENTS_PER_ADDRESS_MAX);
+        let slots = Shares::new(CLIENTS_MAX);
         Self { listener, slots, metrics, port, idle_timeout: IDLE_TIMEOUT }
     }
 
@@ -140,12 +80,16 @@ impl Listener for ClientListener {
         loop {
             // Backs off when the process is out of file descriptors.
             let (stream, address) = Listener::accept(&mut self.listener).await;
-            if let Some(slot) = self.slots.take(address.ip()) {
+            if let Some(slot) = self.slots.take(Client::at(address.ip()), 1) {
                 // If the connection is already closed, the first read reports it.
                 let _ = stream.set_nodelay(true);
+                #[cfg(target_os = "linux")]
+                let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES);
                 let timer = Box::pin(tokio::time::sleep(FIRST_BYTE_TIMEOUT.min(self.idle_timeout)));
                 let idle_timeout = self.idle_timeout;
-                return (ClientConnection { stream, timer, idle_timeout, last_activity: None, _slot: slot }, address);
+                let connection =
+                    ClientConnection { stream, address, timer, idle_timeout, last_activity: None, _slot: slot };
+                return (connection, address);
             }
             self.metrics.0.with_label_values(&[self.port]).inc();
         }
@@ -159,10 +103,11 @@ impl Listener for ClientListener {
 /// A client connection with an idle timeout.
 pub struct ClientConnection {
     stream: TcpStream,
+    address: SocketAddr,
     timer: Pin<Box<Sleep>>,
     idle_timeout: Duration,
     last_activity: Option<Instant>,
-    _slot: Slot,
+    _slot: Share,
 }
 
 impl ClientConnection {
@@ -230,9 +175,11 @@ impl AsyncWrite for ClientConnection {
 }
 
 impl Connected for ClientConnection {
-    type ConnectInfo = ();
+    type ConnectInfo = ConnectInfo<SocketAddr>;
 
-    fn connect_info(&self) -> Self::ConnectInfo {}
+    fn connect_info(&self) -> Self::ConnectInfo {
+        ConnectInfo(self.address)
+    }
 }
 
 #[cfg(test)]
@@ -241,22 +188,6 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
-
-    #[test]
-    fn slots_are_limited_per_address_and_released_on_drop() {
-        let slots = Slots::new(5, 3);
-        let address = |text: &str| text.parse::<IpAddr>().unwrap();
-        let mine: Vec<Slot> = (0..9).filter_map(|_| slots.take(address("10.0.0.1"))).collect();
-        assert_eq!(mine.len(), 3);
-        assert!(slots.take(address("::ffff:10.0.0.1")).is_none(), "the same address");
-        let others: Vec<Slot> = (0..9).filter_map(|_| slots.take(address("2001:db8::1"))).collect();
-        assert_eq!(others.len(), 2);
-        assert!(slots.take(address("10.0.0.2")).is_none());
-        drop(mine);
-        assert!(slots.take(address("10.0.0.2")).is_some());
-        drop(others);
-        assert!(slots.taken.lock().unwrap().by_address.is_empty());
-    }
 
     #[tokio::test]
     async fn idle_connections_are_closed_and_release_their_slots() {
@@ -274,7 +205,7 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert!(last_activity.elapsed() >= clients.idle_timeout, "{:?}", last_activity.elapsed());
         drop(connection);
-        assert!(clients.slots.taken.lock().unwrap().by_address.is_empty());
+        assert!(clients.slots.is_unused());
     }
 
     #[tokio::test]
@@ -283,7 +214,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let metrics = ConnectionMetrics::new(&Registry::new()).unwrap();
         let mut clients = ClientListener::new(listener, "http", metrics.clone());
-        clients.slots = Slots::new(2, 1);
+        clients.slots = Shares::new(2);
         let _first = TcpStream::connect(address).await.unwrap();
         let _held = clients.accept().await;
         let mut second = TcpStream::connect(address).await.unwrap();

@@ -46,6 +46,7 @@ pub mod recovery;
 pub mod relay;
 pub mod replay;
 pub mod retention;
+mod shares;
 mod shutdown;
 pub mod snapshot;
 pub mod state;

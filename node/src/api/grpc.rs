@@ -12,6 +12,7 @@ use bizra_simplex::Checkpoint;
 use bizra_transaction::{Address, TraceId, TransactionId};
 use tokio::sync::watch;
 use tonic::server::NamedService as _;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -21,7 +22,7 @@ use super::light::{LINKS_MAX, Wanted};
 use super::metrics::Call;
 use super::queries::{FinalizedBlock, QueryError};
 use super::trace::TRACEPARENT;
-use super::{Gateway, GatewayError, SHUTDOWN_GRACE};
+use super::{Gateway, GatewayError, SHUTDOWN_GRACE, fairness};
 use crate::connections::ClientListener;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
 use crate::state::InclusionProof;
@@ -67,19 +68,24 @@ pub async fn serve_grpc(
         .max_decoding_message_size(EVENTS_REQUEST_MAX_BYTES);
     let submissions = SubmissionsServer::new(SubmissionsService { gateway: gateway.clone() })
         .max_decoding_message_size(MESSAGE_MAX_BYTES);
-    let ledger = ledger_endpoint(gateway);
+    let limits = axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_grpc);
+    let routes = Routes::new(health_service)
+        .add_service(reflection)
+        .add_service(reflection_alpha)
+        .add_service(ledger_endpoint(gateway))
+        .add_service(events)
+        .add_service(submissions)
+        .into_axum_router()
+        .layer(limits);
     let (stop, mut stopped) = watch::channel(false);
     let mut stopping = stop.subscribe();
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .max_concurrent_streams(CALLS_PER_CONNECTION_MAX)
-        .add_service(health_service)
-        .add_service(reflection)
-        .add_service(reflection_alpha)
-        .add_service(ledger)
-        .add_service(events)
-        .add_service(submissions)
+        // With the default of 20, one user who cancels calls could close a connection that a proxy shares among users.
+        .http2_max_pending_accept_reset_streams(Some(CALLS_PER_CONNECTION_MAX as usize))
+        .add_routes(routes.into())
         .serve_with_incoming_shutdown(listener.into_stream(), async move {
             // An error means that the sender was dropped, which also means shutdown.
             let _ = stopped.wait_for(|&stopped| stopped).await;
@@ -153,7 +159,7 @@ impl Ledger for LedgerService {
             let message = format!("a request may contain at most {REQUEST_TRANSACTIONS_MAX} transactions");
             return call.answer(Err(Status::invalid_argument(message)));
         }
-        let admissions = self.gateway.pool.submit(transactions, trace).await;
+        let admissions = self.gateway.client_pool().submit(transactions, trace).await;
         let admissions = admissions.into_iter().map(v1::Admission::from).collect();
         call.answer(Ok(v1::SubmitResponse { admissions }))
     }

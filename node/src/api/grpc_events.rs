@@ -98,7 +98,7 @@ impl From<EventError> for Status {
                 Self::out_of_range(message)
             }
             EventError::OtherChain { .. } => Self::aborted(message),
-            EventError::Busy | EventError::Slow(_) => Self::resource_exhausted(message),
+            EventError::Slow(_) => Self::resource_exhausted(message),
             EventError::Storage(_) => Self::internal(message),
             EventError::Stopping => Self::unavailable(message),
         }

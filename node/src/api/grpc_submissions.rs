@@ -34,7 +34,7 @@ impl Submissions for SubmissionsService {
 
 /// Starts forwarding a client's requests to the pool.
 pub(super) fn open(gateway: &Gateway, request: Request<Streaming<v1::SubmitRequest>>, naming: Naming) -> StreamEvents {
-    let (submitter, events) = gateway.pool.stream(trace_of(gateway, &request, usize::MAX), naming);
+    let (submitter, events) = gateway.client_pool().stream(trace_of(gateway, &request, usize::MAX), naming);
     let streams = gateway.metrics.streams.clone();
     streams.inc();
     tokio::spawn(async move {

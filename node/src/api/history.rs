@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use tonic::transport::{Channel, Endpoint};
 use utoipa::{IntoParams, ToSchema};
 
-use super::Gateway;
 use super::http::path_bytes;
 use super::problem::Problem;
 use super::queries::QueryError;
+use super::{Gateway, fairness};
 use crate::event_store::Position;
 
 /// Timeout for the read model, so that a client never waits longer than this for the node's response.
@@ -38,6 +38,7 @@ impl Gateway {
         limit: u32,
     ) -> Result<v1::ListTransactionsResponse, QueryError> {
         let mut client = self.history.clone().ok_or(QueryError::NoHistory)?;
+        let _turn = self.history_turns.take(fairness::client()).await?;
         let before = before.map(|Position { height, index }| v1::TransactionPlace { height, index });
         let request = v1::ListTransactionsRequest { account: account.0.to_vec(), before, limit };
         client.list_transactions(request).await.map(tonic::Response::into_inner).map_err(|status| {

@@ -79,7 +79,7 @@ async fn admit(
     let content_type = headers.get(header::CONTENT_TYPE).map_or(&b""[..], |value| value.as_bytes());
     let transaction = read_transaction(content_type, body).map_err(Problem::bad_request)?;
     let trace = gateway.trace_id(headers.get(TRACEPARENT).map(HeaderValue::as_bytes), 1);
-    let admission = gateway.pool.submit(vec![transaction], trace).await.pop();
+    let admission = gateway.client_pool().submit(vec![transaction], trace).await.pop();
     match admission.map(|admission| (admission.id, admission.result)) {
         Some((Some(id), Ok(()))) => Ok(id),
         Some((_, Err(rejection))) => Err(Problem::from(&rejection)),

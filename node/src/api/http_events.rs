@@ -101,6 +101,8 @@ fn part(events: Vec<Event>) -> String {
         // Writing to a string cannot fail.
         let _ = write!(text, "id: {position}\nevent: {}\ndata: {}\n\n", event.r#type, event_json(&event));
     }
+    // The text stays in memory until the subscriber reads it.
+    text.shrink_to_fit();
     text
 }
 
@@ -117,7 +119,6 @@ impl From<EventError> for Problem {
             EventError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
             EventError::NoSuchIndex { .. } => (StatusCode::NOT_FOUND, "NoSuchIndex"),
             EventError::OtherChain { .. } => (StatusCode::CONFLICT, "OtherChain"),
-            EventError::Busy => (StatusCode::TOO_MANY_REQUESTS, "Busy"),
             EventError::Slow(_) => (StatusCode::REQUEST_TIMEOUT, "SlowSubscriber"),
             EventError::Storage(_) => (StatusCode::INTERNAL_SERVER_ERROR, "StorageFailed"),
             EventError::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "Unavailable"),

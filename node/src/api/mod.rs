@@ -1,11 +1,12 @@
 //! The client API, over gRPC and REST. Signed transactions enter; receipts, blocks, accounts and events leave.
 //!
 //! All input is untrusted: bodies and messages are bounded, requests have deadlines, errors are typed, and no input can
-//! stop the node. This module owns no storage.
+//! stop the node. Each client is limited to a share of every resource. This module owns no storage.
 
 pub mod admin;
 mod events;
 mod explorer;
+mod fairness;
 mod grpc;
 mod grpc_events;
 mod grpc_submissions;
@@ -26,6 +27,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod trace;
+mod turns;
 
 pub(crate) use http::MemberBody;
 
@@ -38,6 +40,8 @@ use bizra_transaction::ChainId;
 use tokio::sync::Semaphore;
 use tonic::transport::Channel;
 
+use self::fairness::Limits;
+use self::turns::ReadTurns;
 use crate::block_store::BlockReader;
 use crate::event_store::EventLog;
 use crate::mempool::TransactionPool;
@@ -82,7 +86,11 @@ pub struct Gateway {
     blocks: Arc<dyn BlockReader>,
     events: EventLog,
     metrics: GatewayMetrics,
+    limits: Limits,
     reads: Arc<Semaphore>,
+    read_turns: ReadTurns,
+    /// Separate from `read_turns`, so that a slow read model does not delay other queries.
+    history_turns: ReadTurns,
     history: Option<HistoryClient<Channel>>,
     traces: Traces,
 }
@@ -106,8 +114,11 @@ impl Gateway {
             ledger,
             blocks,
             events,
+            limits: Limits::new(metrics.clone()),
             metrics,
             reads,
+            read_turns: ReadTurns::default(),
+            history_turns: ReadTurns::default(),
             history: None,
             traces: Traces::default(),
         }

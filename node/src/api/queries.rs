@@ -9,7 +9,7 @@ use bizra_simplex::{Checkpoint, Turns};
 use bizra_transaction::{Address, TransactionId};
 use bytes::Bytes;
 
-use super::Gateway;
+use super::{Gateway, fairness};
 use crate::block_store::BlockView;
 use crate::state::{Account, AtHeight, InclusionProof, Receipt, checkpoint_of};
 use crate::storage::StorageError;
@@ -82,10 +82,11 @@ impl Gateway {
         &self,
         read: impl FnOnce(&Self) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, QueryError> {
+        let turn = self.read_turns.take(fairness::client()).await?;
         let permit = self.reads.clone().acquire_owned().await.map_err(|_| QueryError::Stopping)?;
         let gateway = self.clone();
         let read = move |gateway: &Self| {
-            let _permit = permit;
+            let _held = (turn, permit);
             read(gateway)
         };
         let result = tokio::task::spawn_blocking(move || read(&gateway)).await.map_err(|_| QueryError::Stopping)?;

@@ -1,6 +1,7 @@
 //! The REST routes, their shared middleware, and the HTTP server.
 
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, he
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use axum::serve::ListenerExt as _;
 use axum::{Json, Router};
 use serde::Serialize;
 use tokio::sync::watch;
@@ -21,7 +23,9 @@ use super::http::BODY_MAX_BYTES;
 use super::problem::Problem;
 use super::queries::WAIT_MAX;
 use super::trace::TRACEPARENT;
-use super::{Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, history, http, http_events, light};
+use super::{
+    Gateway, GatewayError, GatewayMetrics, SHUTDOWN_GRACE, explorer, fairness, history, http, http_events, light,
+};
 use crate::connections::ClientListener;
 
 /// Deadline of a request that does not wait for finality.
@@ -56,7 +60,10 @@ pub async fn serve_http(
 ) -> Result<(), GatewayError> {
     let (stop, mut stopped) = watch::channel(false);
     let router = if origins.is_empty() { router(gateway) } else { router(gateway).layer(cors(&origins)) };
-    let server = axum::serve(listener, router).with_graceful_shutdown(async move {
+    // axum provides the client's address only for its own listener types, of which this wrapper is one.
+    let listener = listener.tap_io(|_| ());
+    let service = router.into_make_service_with_connect_info::<SocketAddr>();
+    let server = axum::serve(listener, service).with_graceful_shutdown(async move {
         // An error means that the sender was dropped, which also means shutdown.
         let _ = stopped.wait_for(|&stopped| stopped).await;
     });
@@ -117,6 +124,7 @@ pub fn router(gateway: Gateway) -> Router {
         .layer(axum::middleware::from_fn_with_state(gateway.clone(), reach))
         .layer(axum::middleware::from_fn(deadline))
         .layer(axum::middleware::from_fn_with_state(gateway.metrics.clone(), timed))
+        .layer(axum::middleware::from_fn_with_state(gateway.limits.clone(), fairness::limit_http))
         .layer(DefaultBodyLimit::max(BODY_MAX_BYTES))
         .with_state(gateway)
 }

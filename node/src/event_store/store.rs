@@ -16,9 +16,6 @@ use crate::block_store::{BlockReader, BlockView};
 use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::{Database, Family, StorageError, Writes};
 
-/// Maximum open subscriptions. Each holds at most a few thousand events and one body.
-pub(super) const SUBSCRIPTIONS_MAX: usize = 64;
-
 /// Maximum concurrent reads of new events, and separately of old events. Further reads wait. Reads of old events also
 /// run at a lower priority than everything else on the node.
 const READS_AT_ONCE_MAX: usize = 2;
@@ -63,9 +60,6 @@ pub enum EventError {
         /// Digest of its parent on this node.
         found: Digest,
     },
-    /// Too many subscriptions are open.
-    #[error("{SUBSCRIPTIONS_MAX} subscriptions are open already; close one or use another node")]
-    Busy,
     /// The subscriber did not read for too long.
     #[error("the subscriber did not read for {0} seconds; subscribe again after the last event received")]
     Slow(u64),
@@ -96,7 +90,6 @@ pub struct EventLog {
     ledger: LedgerReader,
     blocks: Arc<dyn BlockReader>,
     pub(super) head: watch::Receiver<u64>,
-    slots: Arc<Semaphore>,
     reads: Arc<Semaphore>,
     old_reads: Arc<Semaphore>,
     background: Background,
@@ -106,12 +99,11 @@ pub struct EventLog {
 pub fn open(database: Database, blocks: Arc<dyn BlockReader>) -> Result<(EventWriter, EventLog), StorageError> {
     let ledger = LedgerReader::new(database.clone());
     let (sender, head) = watch::channel(ledger.totals()?.height);
-    let slots = Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX));
     let (reads, old_reads) = (Semaphore::new(READS_AT_ONCE_MAX), Semaphore::new(READS_AT_ONCE_MAX));
     let (reads, old_reads) = (Arc::new(reads), Arc::new(old_reads));
     let background = Background::start("old-events", READS_AT_ONCE_MAX);
     let background = background.map_err(|error| StorageError::Failed(format!("cannot start a thread: {error}")))?;
-    let log = EventLog { database, ledger, blocks, head, slots, reads, old_reads, background };
+    let log = EventLog { database, ledger, blocks, head, reads, old_reads, background };
     Ok((EventWriter { head: sender }, log))
 }
 
@@ -277,11 +269,10 @@ impl EventLog {
         request: SubscriptionRequest,
         form: fn(Vec<Event>) -> T,
     ) -> Result<Subscription<T>, EventError> {
-        let slots = self.slots.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
         let SubscriptionRequest { from, after, filter, follow } = request;
         let height = from.map_or(u64::MAX, |from| from.height);
         let start = self.read(height, move |log| log.start(from, after)).await??;
-        Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow, slots))
+        Ok(Subscription::start(self.clone(), Events::new(start, filter, form), follow))
     }
 
     /// Streams whole blocks from a height. `parent` is the digest of the preceding block, if the reader knows it.
@@ -291,9 +282,8 @@ impl EventLog {
         parent: Option<Digest>,
         follow: bool,
     ) -> Result<Subscription<Vec<v1::BlockPart>>, EventError> {
-        let slots = self.slots.clone().try_acquire_owned().map_err(|_| EventError::Busy)?;
         let blocks = self.read(from, move |log| WholeBlocks::start(log, from, parent)).await??;
-        Ok(Subscription::start(self.clone(), blocks, follow, slots))
+        Ok(Subscription::start(self.clone(), blocks, follow))
     }
 
     /// Resolves a position. The default is the position after the last block.

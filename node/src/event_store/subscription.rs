@@ -1,24 +1,20 @@
-//! Subscriptions deliver past and live events in one order, without a gap, and hold only a few parts of blocks in
-//! memory.
+//! Subscriptions deliver past and live events in one order, without a gap, and hold little memory.
 //!
 //! There is no switch from history to live events. A subscription always reads the log after its own position, and
-//! waits for the head to advance when it catches up. It sends parts of [`EVENTS_PER_PART`] events into a channel with
-//! capacity [`PARTS_WAITING_MAX`] and reads nothing while that is full. A slow subscriber therefore uses bounded memory
-//! and blocks nothing. A subscriber that receives nothing for [`STALL_TIME_MAX`] is dropped to free its slot.
+//! waits for the head to advance when it catches up. It reads the next part only when the subscriber has taken the
+//! previous one. A slow subscriber therefore holds one part and the events of one batch, and blocks nothing. A
+//! subscription ends if its subscriber takes nothing for [`STALL_TIME_MAX`]. The caller limits their number.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bizra_ledger::events::{BlockEvents, Event, EventFilter, Position};
-use tokio::sync::mpsc::error::SendTimeoutError;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 
 use super::store::{EventError, EventLog};
 
-/// Parts waiting for the subscriber.
-const PARTS_WAITING_MAX: usize = 2;
-
-/// Maximum events per part. One read collects at least this many if available, and its last body may add about 12,000.
-const EVENTS_PER_PART: usize = 1_024;
+/// Maximum events per part, about 60 KiB as JSON.
+pub(super) const EVENTS_PER_PART: usize = 128;
 
 /// Maximum blocks per read, so that a filter that matches nothing does not starve other readers.
 pub(super) const BLOCKS_PER_READ_MAX: u32 = 64;
@@ -56,23 +52,22 @@ pub(super) trait Source: Send + 'static {
     /// The unit of delivery to the subscriber.
     type Part: Send + 'static;
 
-    /// Height of the next block.
+    /// Height of the next block to read.
     fn height(&self) -> u64;
 
-    /// Reads the next parts, up to `head`. Returns early to keep each read short.
-    fn read(&mut self, log: &EventLog, head: u64) -> Result<Vec<Self::Part>, EventError>;
+    /// True if everything up to `head` has been returned.
+    fn has_reached(&self, head: u64) -> bool {
+        self.height() > head
+    }
+
+    /// Reads the next part, up to `head`. To keep each read short, it may return before it has found one.
+    fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<Self::Part>, EventError>;
 }
 
 impl<T: Send + 'static> Subscription<T> {
-    pub(super) fn start(
-        log: EventLog,
-        source: impl Source<Part = T>,
-        follow: bool,
-        slots: OwnedSemaphorePermit,
-    ) -> Self {
-        let (sender, parts) = mpsc::channel(PARTS_WAITING_MAX);
+    pub(super) fn start(log: EventLog, source: impl Source<Part = T>, follow: bool) -> Self {
+        let (sender, parts) = mpsc::channel(1);
         tokio::spawn(async move {
-            let _slot = slots;
             if let Err(error) = serve(log, source, follow, &sender).await {
                 if let EventError::Storage(error) = &error {
                     tracing::error!(%error, "cannot read events");
@@ -96,6 +91,8 @@ pub(super) struct Events<T> {
     /// Number of leading events of the block to skip.
     skip: u32,
     block: Option<BlockEvents>,
+    /// Events that were read but did not fit into a part.
+    unsent: VecDeque<Event>,
     filter: EventFilter,
     /// Converts events to the subscriber's format on the reading thread.
     form: fn(Vec<Event>) -> T,
@@ -103,7 +100,7 @@ pub(super) struct Events<T> {
 
 impl<T> Events<T> {
     pub(super) fn new(start: Start, filter: EventFilter, form: fn(Vec<Event>) -> T) -> Self {
-        Self { height: start.height, skip: start.skip, block: None, filter, form }
+        Self { height: start.height, skip: start.skip, block: None, unsent: VecDeque::new(), filter, form }
     }
 }
 
@@ -114,29 +111,31 @@ impl<T: Send + 'static> Source for Events<T> {
         self.height
     }
 
-    fn read(&mut self, log: &EventLog, head: u64) -> Result<Vec<T>, EventError> {
-        let mut events = Vec::new();
+    fn has_reached(&self, head: u64) -> bool {
+        self.height > head && self.unsent.is_empty()
+    }
+
+    fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<T>, EventError> {
         let mut blocks = 0;
-        while self.height <= head && blocks < BLOCKS_PER_READ_MAX && events.len() < EVENTS_PER_PART {
+        while self.height <= head && blocks < BLOCKS_PER_READ_MAX && self.unsent.len() < EVENTS_PER_PART {
             let mut block = match self.block.take() {
                 Some(block) => block,
                 None => log.block(self.height)?,
             };
             if let Some(part) = log.part(&mut block)? {
                 let wanted = |event: &Event| event.position.index >= self.skip && self.filter.wants(event.data.kind());
-                events.extend(part.into_iter().filter(wanted));
+                self.unsent.extend(part.into_iter().filter(wanted));
                 self.block = Some(block);
             } else {
                 blocks += 1;
                 (self.height, self.skip) = (self.height + 1, 0);
             }
         }
-        let mut parts = Vec::new();
-        while !events.is_empty() {
-            let rest = events.split_off(events.len().min(EVENTS_PER_PART));
-            parts.push((self.form)(std::mem::replace(&mut events, rest)));
+        let events: Vec<Event> = self.unsent.drain(..self.unsent.len().min(EVENTS_PER_PART)).collect();
+        if self.unsent.capacity() > 2 * self.unsent.len() {
+            self.unsent.shrink_to_fit();
         }
-        Ok(parts)
+        Ok((!events.is_empty()).then(|| (self.form)(events)))
     }
 }
 
@@ -151,22 +150,20 @@ async fn serve<S: Source>(
     let last = log.head()?;
     loop {
         let head = if follow { *head_updates.borrow_and_update() } else { last };
-        while source.height() <= head {
+        while !source.has_reached(head) {
+            let room = tokio::time::timeout(STALL_TIME_MAX, sender.reserve()).await;
+            let Ok(room) = room.map_err(|_| EventError::Slow(STALL_TIME_MAX.as_secs()))? else { return Ok(()) };
             let read = log.read(source.height(), move |log| {
-                let parts = source.read(log, head);
-                (source, parts)
+                let part = source.read(log, head);
+                (source, part)
             });
             let read = tokio::select! {
                 read = read => read?,
                 () = sender.closed() => return Ok(()),
             };
             source = read.0;
-            for part in read.1? {
-                match sender.send_timeout(Ok(part), STALL_TIME_MAX).await {
-                    Ok(()) => {}
-                    Err(SendTimeoutError::Timeout(_)) => return Err(EventError::Slow(STALL_TIME_MAX.as_secs())),
-                    Err(SendTimeoutError::Closed(_)) => return Ok(()),
-                }
+            if let Some(part) = read.1? {
+                room.send(Ok(part));
             }
         }
         if !follow {

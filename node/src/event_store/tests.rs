@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bizra_ledger::events::{Assembler, PartError};
 use bizra_ledger::{LeaderRecord, Member};
@@ -353,6 +354,20 @@ async fn positions_that_cannot_be_read_are_refused_with_a_reason() {
     assert!(EventFilter::from_names(std::iter::repeat_n("Transferred", 1_000)).is_err());
 }
 
+#[tokio::test]
+async fn a_subscription_prepares_only_one_small_part_ahead_of_its_subscriber() {
+    static PREPARED: AtomicUsize = AtomicUsize::new(0);
+    let mut chain = TestChain::new();
+    chain.run_to(40);
+    let (_writer, log) = log(&chain);
+    let count = |events: Vec<Event>| PREPARED.fetch_add(events.len(), Ordering::Relaxed);
+    let mut stalled = log.subscribe(from(1, 0), count).await.unwrap();
+    stalled.next().await.unwrap().unwrap();
+    // The stalled subscription has as much time to read ahead as another one needs for the whole log.
+    assert!(collect(&log, from(1, 0)).await.unwrap().len() > 3 * subscription::EVENTS_PER_PART);
+    assert!(PREPARED.load(Ordering::Relaxed) <= 2 * subscription::EVENTS_PER_PART);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_sees_no_gap_and_a_slow_subscriber_blocks_no_other() {
     let mut chain = TestChain::new();
@@ -362,20 +377,11 @@ async fn a_follower_sees_no_gap_and_a_slow_subscriber_blocks_no_other() {
     let mut subscription = log.subscribe(follow, |events| events).await.unwrap();
     // These never read.
     let mut slow = Vec::new();
-    while let Ok(one) = log.subscribe(follow, |events| events).await {
-        slow.push(one);
+    for _ in 0..64 {
+        slow.push(log.subscribe(follow, |events| events).await.unwrap());
     }
-    assert!(slow.len() < 64);
-    assert!(matches!(log.subscribe(follow, |events| events).await.err(), Some(EventError::Busy)));
     let live = SubscriptionRequest { follow: true, ..SubscriptionRequest::default() };
-    slow.pop();
-    let mut live = loop {
-        // The slot is freed once the subscription's task notices the drop.
-        match log.subscribe(live, |events| events).await {
-            Ok(live) => break live,
-            Err(_) => tokio::task::yield_now().await,
-        }
-    };
+    let mut live = log.subscribe(live, |events| events).await.unwrap();
 
     let ordering = tokio::task::spawn_blocking(move || {
         for height in 11..=120 {

@@ -10,8 +10,8 @@ use bizra_simplex::types::Digest;
 use super::store::{EventError, EventLog};
 use super::subscription::{BLOCKS_PER_READ_MAX, Source};
 
-/// Bytes of batches after which a read returns. The last batch may add half a MiB.
-const BYTES_PER_READ: usize = 1 << 20;
+/// Bytes after which a read returns. The last batch may add half a MiB.
+const BYTES_PER_READ: usize = 256 * 1024;
 
 /// A reader's position in the chain.
 pub(super) struct WholeBlocks {
@@ -47,12 +47,13 @@ impl Source for WholeBlocks {
         self.height
     }
 
-    fn read(&mut self, log: &EventLog, head: u64) -> Result<Vec<Vec<v1::BlockPart>>, EventError> {
+    fn read(&mut self, log: &EventLog, head: u64) -> Result<Option<Vec<v1::BlockPart>>, EventError> {
         let (mut parts, mut bytes) = (Vec::new(), 0);
         let end = head.min(self.height.saturating_add(BLOCKS_PER_READ_MAX.into()));
         while self.height <= end && bytes < BYTES_PER_READ {
             let Some(batches) = &mut self.open else {
                 let (block, record) = log.stored(self.height)?;
+                bytes += record.len() + size_of_val(&block.header.batches[..]);
                 parts.push(head_message(&block.header, block.view, record, head));
                 self.open = Some(block.header.batches.into());
                 continue;
@@ -65,6 +66,6 @@ impl Source for WholeBlocks {
                 (self.height, self.open) = (self.height + 1, None);
             }
         }
-        Ok(vec![parts])
+        Ok(Some(parts))
     }
 }

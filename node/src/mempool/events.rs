@@ -7,16 +7,17 @@ use bizra_transaction::TransactionId;
 use tokio::sync::mpsc;
 
 use super::admission::{Admission, Rejection};
+use crate::shares::{Client, Share, Shares};
 use crate::state::Receipt;
 
 /// Maximum unread events per stream, about 64 bytes each. Beyond it, the stream is closed, so a client that never reads
 /// cannot exhaust the node's memory. Receipts stay readable by id.
 const UNREAD_EVENTS_MAX: usize = 65_536;
 
-/// Maximum unread events over all streams, since one client may open many. Beyond it, streams that hold more than a
-/// small share are closed.
-const UNREAD_EVENTS_TOTAL_MAX: usize = 1 << 20;
-const UNREAD_EVENTS_SHARE: usize = 2_048;
+/// Maximum unread events over all streams, which the clients share. A stream that exceeds its client's share is closed.
+pub(super) const UNREAD_EVENTS_TOTAL_MAX: usize = 1 << 20;
+/// The first unread events of each stream do not count against that share.
+const UNREAD_EVENTS_UNCOUNTED: usize = 2_048;
 
 /// How a stream's client identifies its transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,33 +51,21 @@ impl StreamEvent {
 #[error("too many events of this stream were not read; read receipts by transaction id and submit on a new stream")]
 pub struct Overflowed;
 
-/// The number of unread events over all streams.
-#[derive(Clone, Default)]
-pub(super) struct UnreadTotal(Arc<AtomicUsize>);
-
 struct Unread {
     count: AtomicUsize,
-    total: UnreadTotal,
+    shares: Shares,
+    client: Client,
     overflowed: AtomicBool,
 }
 
 impl Unread {
-    /// Counts new unread events. Returns false if the stream exceeds its limit.
-    fn add(&self, events: usize) -> bool {
-        let mine = self.count.fetch_add(events, Ordering::Relaxed) + events;
-        let all = self.total.0.fetch_add(events, Ordering::Relaxed) + events;
-        mine <= UNREAD_EVENTS_MAX && (all <= UNREAD_EVENTS_TOTAL_MAX || mine <= UNREAD_EVENTS_SHARE)
-    }
-
-    fn remove(&self, events: usize) {
-        self.count.fetch_sub(events, Ordering::Relaxed);
-        self.total.0.fetch_sub(events, Ordering::Relaxed);
-    }
-}
-
-impl Drop for Unread {
-    fn drop(&mut self) {
-        self.remove(self.count.load(Ordering::Relaxed));
+    /// Counts new unread events, unless the stream or its client exceeds a limit.
+    fn add(&self, events: usize) -> Result<Option<Share>, Overflowed> {
+        match self.count.fetch_add(events, Ordering::Relaxed) + events {
+            ..=UNREAD_EVENTS_UNCOUNTED => Ok(None),
+            count if count > UNREAD_EVENTS_MAX => Err(Overflowed),
+            _ => self.shares.take(self.client, events).map(Some).ok_or(Overflowed),
+        }
     }
 }
 
@@ -87,19 +76,19 @@ pub(super) struct EventSink {
     pub(super) naming: Naming,
     /// The stream number of that transaction, or of a request's first transaction.
     pub(super) number: u64,
-    sender: mpsc::UnboundedSender<StreamEvent>,
+    sender: mpsc::UnboundedSender<(StreamEvent, Option<Share>)>,
     unread: Arc<Unread>,
 }
 
 /// Receiving side. It ends when the submitter is dropped and all its transactions are finalized or dropped.
 pub struct StreamEvents {
-    receiver: mpsc::UnboundedReceiver<StreamEvent>,
+    receiver: mpsc::UnboundedReceiver<(StreamEvent, Option<Share>)>,
     unread: Arc<Unread>,
 }
 
-pub(super) fn event_channel(stream: u64, naming: Naming, total: UnreadTotal) -> (EventSink, StreamEvents) {
+pub(super) fn event_channel(stream: u64, naming: Naming, shares: Shares, client: Client) -> (EventSink, StreamEvents) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let unread = Arc::new(Unread { count: AtomicUsize::new(0), total, overflowed: AtomicBool::new(false) });
+    let unread = Arc::new(Unread { count: AtomicUsize::new(0), shares, client, overflowed: AtomicBool::new(false) });
     (EventSink { stream, naming, number: 0, sender, unread: unread.clone() }, StreamEvents { receiver, unread })
 }
 
@@ -123,13 +112,10 @@ impl EventSink {
         if self.unread.overflowed.load(Ordering::Relaxed) {
             return;
         }
-        let weight = event.weight();
-        if !self.unread.add(weight) {
-            self.unread.overflowed.store(true, Ordering::Relaxed);
-            self.unread.remove(weight);
-        } else if self.sender.send(event).is_err() {
-            // The receiver is closed. The receipts stay readable by id.
-            self.unread.remove(weight);
+        match self.unread.add(event.weight()) {
+            // If the receiver is closed, the receipts stay readable by id.
+            Ok(share) => drop(self.sender.send((event, share))),
+            Err(Overflowed) => self.unread.overflowed.store(true, Ordering::Relaxed),
         }
     }
 }
@@ -140,8 +126,8 @@ impl StreamEvents {
         if self.unread.overflowed.load(Ordering::Relaxed) {
             return Some(Err(Overflowed));
         }
-        let event = self.receiver.recv().await?;
-        self.unread.remove(event.weight());
+        let (event, _share) = self.receiver.recv().await?;
+        self.unread.count.fetch_sub(event.weight(), Ordering::Relaxed);
         Some(Ok(event))
     }
 }
@@ -152,7 +138,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_stream_that_does_not_read_is_closed_with_a_reason() {
-        let (sink, mut events) = event_channel(1, Naming::ById, UnreadTotal::default());
+        let (sink, mut events) = event_channel(1, Naming::ById, Shares::new(UNREAD_EVENTS_TOTAL_MAX), Client::INTERNAL);
         let admission = Admission { id: None, result: Ok(()) };
         for _ in 0..=UNREAD_EVENTS_MAX {
             sink.send(StreamEvent::Admissions(vec![(0, admission.clone())]));
@@ -161,19 +147,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unread_streams_are_closed_at_the_total_limit_and_others_continue() {
-        let total = UnreadTotal::default();
+    async fn a_client_with_many_unread_streams_does_not_close_the_streams_of_others() {
+        let shares = Shares::new(UNREAD_EVENTS_TOTAL_MAX);
+        let open = |host| event_channel(1, Naming::ById, shares.clone(), Client::at([10, 0, 0, host].into()));
         let events = |count| StreamEvent::Admissions(vec![(0, Admission { id: None, result: Ok(()) }); count]);
-        let mut greedy: Vec<_> = (0..100).map(|stream| event_channel(stream, Naming::ById, total.clone())).collect();
+        let mut greedy: Vec<_> = (0..20).map(|_| open(1)).collect();
         for (sink, _) in &greedy {
             sink.send(events(UNREAD_EVENTS_MAX));
         }
-        assert!(total.0.load(Ordering::Relaxed) <= UNREAD_EVENTS_TOTAL_MAX);
-        let (sink, mut reader) = event_channel(100, Naming::ById, total.clone());
-        sink.send(events(1));
-        assert_eq!(reader.next().await, Some(Ok(events(1))));
-        assert_eq!(greedy[99].1.next().await, Some(Err(Overflowed)));
+        let (sink, mut reader) = open(2);
+        sink.send(events(UNREAD_EVENTS_MAX));
+        assert!(matches!(reader.next().await, Some(Ok(_))));
+        assert_eq!(greedy[19].1.next().await, Some(Err(Overflowed)));
         greedy.clear();
-        assert_eq!(total.0.load(Ordering::Relaxed), 0);
+        assert!(shares.is_unused());
     }
 }

@@ -13,10 +13,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use super::admission::{Admission, Rejection, VoteDomains};
 use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
-use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UnreadTotal, event_channel};
+use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_TOTAL_MAX, event_channel};
 use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::relaying::{Answer, Outgoing, Role};
+use crate::shares::{Client, Share, Shares};
 use crate::state::{BlockOutcome, LedgerReader, Skip};
 use crate::storage::StorageError;
 
@@ -37,7 +38,7 @@ pub(super) struct Request {
     pub(super) trace: TraceId,
     pub(super) reply: Reply,
     /// Queue capacity, released when the request is answered.
-    pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _permit: (OwnedSemaphorePermit, Option<Share>),
 }
 
 /// An input of the admission thread.
@@ -75,7 +76,11 @@ pub struct TransactionPool {
     admission: Arc<AdmissionThread>,
     capacity: Arc<Semaphore>,
     next_stream: Arc<AtomicU64>,
-    unread: UnreadTotal,
+    /// The clients' shares of `capacity`.
+    queued: Shares,
+    unread: Shares,
+    /// The client whose shares this handle uses. The operator and other nodes may use the whole queue.
+    client: Option<Client>,
 }
 
 /// Handle to the admission thread. The last pool handle joins the thread because it holds the database, and a process
@@ -126,7 +131,13 @@ impl TransactionPool {
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
-        Ok(Self { shared, admission, capacity, next_stream: Arc::default(), unread: UnreadTotal::default() })
+        let (queued, unread) = (Shares::new(QUEUED_TRANSACTIONS_MAX), Shares::new(UNREAD_EVENTS_TOTAL_MAX));
+        Ok(Self { shared, admission, capacity, next_stream: Arc::default(), queued, unread, client: None })
+    }
+
+    /// Returns a handle whose submissions count against a client's shares.
+    pub(crate) fn for_client(&self, client: Option<Client>) -> Self {
+        Self { client, ..self.clone() }
     }
 
     /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. They are
@@ -135,12 +146,16 @@ impl TransactionPool {
         if *self.shared.role.borrow() == Role::Refuses {
             return self.refuse(&transactions, &Rejection::Unavailable);
         }
+        let share = match self.client.map(|client| self.queued.take(client, transactions.len())) {
+            Some(None) => return self.refuse(&transactions, &Rejection::Busy),
+            share => share.flatten(),
+        };
         let Ok(capacity) = self.capacity.clone().try_acquire_many_owned(transactions.len() as u32) else {
             return self.refuse(&transactions, &Rejection::Busy);
         };
         let (sender, receiver) = oneshot::channel();
         let copies = transactions.clone();
-        let request = Request { transactions, trace, reply: Reply::Once(sender), _permit: capacity };
+        let request = Request { transactions, trace, reply: Reply::Once(sender), _permit: (capacity, share) };
         if self.admission.send(Input::Request(request)).is_ok()
             && let Ok(answers) = receiver.await
         {
@@ -157,7 +172,8 @@ impl TransactionPool {
     /// Opens a stream of submissions, under one trace id.
     pub fn stream(&self, trace: TraceId, naming: Naming) -> (StreamSubmitter, StreamEvents) {
         let stream = self.next_stream.fetch_add(1, Ordering::Relaxed);
-        let (sink, events) = event_channel(stream, naming, self.unread.clone());
+        let (sink, events) =
+            event_channel(stream, naming, self.unread.clone(), self.client.unwrap_or(Client::INTERNAL));
         (StreamSubmitter { pool: self.clone(), sink, trace, roles: &[Role::Orders, Role::Relays] }, events)
     }
 
@@ -276,9 +292,13 @@ impl StreamSubmitter {
             return Ok(());
         }
         let count = transactions.len().min(QUEUED_TRANSACTIONS_MAX) as u32;
+        let share = match self.pool.client {
+            Some(client) => Some(self.pool.queued.take_when_allowed(client, transactions.len()).await),
+            None => None,
+        };
         let capacity = self.pool.capacity.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
         let reply = Reply::Stream(sink);
-        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _permit: capacity }))
+        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _permit: (capacity, share) }))
     }
 }
 

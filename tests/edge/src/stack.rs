@@ -186,7 +186,7 @@ impl Stack {
         for cluster in config["static_resources"]["clusters"].as_array_mut().unwrap() {
             let nodes = |service| (0..self.full_nodes).map(|node| self.port(VALIDATORS + node, service)).collect();
             let members: Vec<u16> = match cluster["name"].as_str().unwrap() {
-                "submit-grpc" | "read-grpc" => nodes(1),
+                "submit-grpc" | "stream-grpc" | "read-grpc" => nodes(1),
                 "submit-http" | "read-http" => nodes(2),
                 "rate-limit" => vec![limits],
                 "admin" => vec![admin],

@@ -88,7 +88,8 @@ impl From<QueryError> for PageError {
             QueryError::NotFound(_) | QueryError::Future { .. } | QueryError::NoHistory => StatusCode::NOT_FOUND,
             QueryError::HistoryAway => StatusCode::FAILED_DEPENDENCY,
             QueryError::Pruned { .. } => StatusCode::GONE,
-            QueryError::Behind { .. } | QueryError::Busy | QueryError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            QueryError::Busy => StatusCode::TOO_MANY_REQUESTS,
+            QueryError::Behind { .. } | QueryError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
             QueryError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self(status, error.to_string())

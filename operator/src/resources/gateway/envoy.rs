@@ -33,8 +33,20 @@ const WAITING: &str = "33s";
 const STREAM: &str = "3600s";
 /// Maximum body size of a REST transaction, as on the nodes.
 const BODY_MAX_BYTES: u32 = 4096;
-/// Maximum connections from one gateway to one port of a node. A node accepts 256 per address.
-const CONNECTIONS_PER_NODE: u32 = 240;
+/// Deadline of one attempt of a query, and of a query with a minimum height, for which a node waits up to two seconds.
+const ATTEMPT: &str = "0.9s";
+const ATTEMPT_WITH_MIN_HEIGHT: &str = "2.8s";
+/// Maximum connections of one cluster to a node. A node accepts 128 submission streams from one address.
+const CONNECTIONS_PER_NODE: u32 = 160;
+/// The bytes of a response that a node may send ahead of the client.
+const STREAM_WINDOW_BYTES: u32 = 256 * 1024;
+/// Maximum concurrent requests on one connection to a node.
+const STREAMS_PER_CONNECTION: u32 = 200;
+/// The cluster for streams from clients. Each gets its own connection, because a node that applies backpressure to a
+/// stream stops reading from the whole connection.
+const STREAM_CLUSTER: &str = "stream-grpc";
+/// Header that tells a node whose share a request uses.
+const CLIENT_HEADER: &str = "x-bizra-client";
 /// Header with the user's name, used to select a node. A user stays on one node, which is the first to know the results
 /// of that user's requests.
 const USER_HEADER: &str = "x-bizra-user";
@@ -42,6 +54,7 @@ const USER_HEADER: &str = "x-bizra-user";
 const NO_COLLECTOR: &str = "nowhere";
 /// Path of the explorer's web pages.
 const EXPLORER: &str = "/explorer";
+const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const JWT: &str = "envoy.filters.http.jwt_authn";
 
 /// The scope that a token must have.
@@ -78,10 +91,11 @@ fn http_filter(name: &str, message: &str, fields: Value) -> Value {
 /// The configuration file.
 pub fn configuration(network: &Network, name: &str, platform: Platform, gateway: &GatewaySpec) -> Value {
     let mut clusters = vec![
-        nodes("submit-grpc", name, bizra_proto::port::GRPC, true),
-        nodes("read-grpc", name, bizra_proto::port::GRPC, true),
-        nodes("submit-http", name, bizra_proto::port::HTTP, false),
-        nodes("read-http", name, bizra_proto::port::HTTP, false),
+        nodes("submit-grpc", name, bizra_proto::port::GRPC),
+        nodes(STREAM_CLUSTER, name, bizra_proto::port::GRPC),
+        nodes("read-grpc", name, bizra_proto::port::GRPC),
+        nodes("submit-http", name, bizra_proto::port::HTTP),
+        nodes("read-http", name, bizra_proto::port::HTTP),
         cluster("rate-limit", &names::rate_limit(name), RATE_LIMIT_PORT, true),
         cluster("admin", "127.0.0.1", ADMIN_PORT, false),
         json!({"name": NO_COLLECTOR, "type": "STATIC"}),
@@ -313,6 +327,14 @@ impl RateLimitKey {
         }
     }
 
+    /// The name under which nodes count the client. It is never empty, so it always replaces a client's own header.
+    fn client(self) -> String {
+        match self {
+            Self::User => format!("user:%DYNAMIC_METADATA({JWT}:payload:sub)%"),
+            Self::Address => "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(),
+        }
+    }
+
     fn action(self) -> Value {
         match self {
             Self::Address => json!({"remote_address": {}}),
@@ -386,6 +408,8 @@ struct Route {
     scope: Option<Scope>,
     cluster: &'static str,
     deadline: &'static str,
+    /// Deadline of one attempt, after which the request goes to another node.
+    attempt: Option<&'static str>,
 }
 
 fn routes(gateway: &GatewaySpec) -> Vec<Value> {
@@ -393,22 +417,31 @@ fn routes(gateway: &GatewaySpec) -> Vec<Value> {
     let below = |path: &str| json!({"prefix": path});
     let posted =
         json!({"prefix": "/v1/transactions", "headers": [{"name": ":method", "string_match": {"exact": "POST"}}]});
-    let waits = json!({"prefix": "/", "query_parameters": [{"name": "waitMilliseconds", "present_match": true}]});
-    let route = |path, scope, cluster, deadline| Route { path, scope: Some(scope), cluster, deadline };
+    let with = |prefix: &str, name: &str| json!({"prefix": prefix, "query_parameters": [{"name": name, "present_match": true}]});
+    let grpc_min_height =
+        json!({"prefix": "/bizra.node.v1.", "headers": [{"name": "bizra-min-height", "present_match": true}]});
+    let route = |path, scope, cluster, deadline| Route { path, scope: Some(scope), cluster, deadline, attempt: None };
+    // A failed attempt counts against the node, so no user may be able to make an attempt time out.
+    let query =
+        |path, cluster, attempt| Route { attempt: Some(attempt), ..route(path, Scope::Read, cluster, DEADLINE) };
     let pages = (!has_public_explorer(gateway)).then_some(Scope::Read);
     let routes = [
-        Route { path: below(EXPLORER), scope: pages, cluster: "read-http", deadline: DEADLINE },
+        Route { scope: pages, ..query(with(EXPLORER, "minHeight"), "read-http", ATTEMPT_WITH_MIN_HEIGHT) },
+        Route { scope: pages, ..query(below(EXPLORER), "read-http", ATTEMPT) },
         route(exact("/bizra.node.v1.Ledger/Submit"), Scope::Submit, "submit-grpc", DEADLINE),
-        route(exact("/bizra.node.v1.Ledger/SubmitStream"), Scope::Stream, "submit-grpc", STREAM),
-        route(below("/bizra.node.v1.Submissions/"), Scope::Stream, "submit-grpc", STREAM),
+        route(exact("/bizra.node.v1.Ledger/SubmitStream"), Scope::Stream, STREAM_CLUSTER, STREAM),
+        route(below("/bizra.node.v1.Submissions/"), Scope::Stream, STREAM_CLUSTER, STREAM),
         route(exact("/bizra.node.v1.Ledger/GetTransaction"), Scope::Read, "read-grpc", WAITING),
         route(below("/bizra.node.v1.Events/"), Scope::Events, "read-grpc", STREAM),
-        route(below("/bizra.node.v1."), Scope::Read, "read-grpc", DEADLINE),
-        route(below("/grpc."), Scope::Read, "read-grpc", DEADLINE),
+        query(grpc_min_height, "read-grpc", ATTEMPT_WITH_MIN_HEIGHT),
+        query(below("/bizra.node.v1."), "read-grpc", ATTEMPT),
+        route(below("/grpc.reflection."), Scope::Read, STREAM_CLUSTER, DEADLINE),
+        query(below("/grpc."), "read-grpc", ATTEMPT),
         route(posted, Scope::Submit, "submit-http", DEADLINE),
         route(below("/v1/events"), Scope::Events, "read-http", STREAM),
-        route(waits, Scope::Read, "read-http", WAITING),
-        route(below("/"), Scope::Read, "read-http", DEADLINE),
+        route(with("/", "waitMilliseconds"), Scope::Read, "read-http", WAITING),
+        query(with("/", "minHeight"), "read-http", ATTEMPT_WITH_MIN_HEIGHT),
+        query(below("/"), "read-http", ATTEMPT),
     ];
     routes.iter().map(|route| route.configuration(gateway)).collect()
 }
@@ -454,7 +487,15 @@ impl Route {
                 json!({"buffer": {"max_request_bytes": BODY_MAX_BYTES}}),
             );
         }
-        json!({"match": self.path, "route": route, "typed_per_filter_config": filters})
+        json!({
+            "match": self.path,
+            "route": route,
+            "typed_per_filter_config": filters,
+            "request_headers_to_add": [{
+                "header": {"key": CLIENT_HEADER, "value": limit_key.client()},
+                "append_action": "OVERWRITE_IF_EXISTS_OR_ADD",
+            }],
+        })
     }
 
     /// Retries on another node if one is unreachable. Submitting a transaction twice is idempotent, so this applies to
@@ -469,9 +510,9 @@ impl Route {
             }],
             "host_selection_retry_max_attempts": 3,
         });
-        if self.deadline == DEADLINE && self.cluster.starts_with("read") {
+        if let Some(attempt) = self.attempt {
             policy["retry_on"] = json!("connect-failure,refused-stream,reset,gateway-error");
-            policy["per_try_timeout"] = json!("0.9s");
+            policy["per_try_timeout"] = json!(attempt);
         }
         policy
     }
@@ -578,7 +619,7 @@ fn cluster(name: &str, host: &str, port: u16, is_http2: bool) -> Value {
     });
     if is_http2 {
         cluster["typed_extension_protocol_options"] = json!({
-            "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": typed(
+            HTTP_OPTIONS: typed(
                 "extensions.upstreams.http.v3.HttpProtocolOptions",
                 json!({"explicit_http_config": {"http2_protocol_options": {
                     // Without keepalives, the connection to a host that disappeared would stay in use.
@@ -592,8 +633,19 @@ fn cluster(name: &str, host: &str, port: u16, is_http2: bool) -> Value {
 
 /// A cluster of the ready nodes. Failures are counted per cluster, so failing payments, as when the validators are
 /// unreachable, do not affect queries.
-fn nodes(name: &str, network: &str, port: u16, is_http2: bool) -> Value {
-    let mut cluster = cluster(name, &names::backends_service(network), port, is_http2);
+///
+/// REST uses HTTP/2 as well. With HTTP/1.1, each slow request would occupy one of the few connections to a node.
+fn nodes(name: &str, network: &str, port: u16) -> Value {
+    let mut cluster = cluster(name, &names::backends_service(network), port, true);
+    let options = &mut cluster["typed_extension_protocol_options"][HTTP_OPTIONS];
+    if name == STREAM_CLUSTER {
+        options["common_http_protocol_options"] = json!({"max_requests_per_connection": 1});
+    }
+    let http2 = &mut options["explicit_http_config"]["http2_protocol_options"];
+    http2["max_concurrent_streams"] = json!(STREAMS_PER_CONNECTION);
+    http2["initial_stream_window_size"] = json!(STREAM_WINDOW_BYTES);
+    // Clients that do not read must not use up the connection's window, which Envoy refills when half of it is left.
+    http2["initial_connection_window_size"] = json!(4 * STREAMS_PER_CONNECTION * STREAM_WINDOW_BYTES);
     cluster["lb_policy"] = json!("MAGLEV");
     // Disable panic mode: never route to ejected nodes, even if most are ejected.
     cluster["common_lb_config"] = json!({"healthy_panic_threshold": {"value": 0}});

@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 
 use crate::keys::request_until_keys_are_fetched;
 
-const ISSUER: &str = "https://id.example";
+pub(crate) const ISSUER: &str = "https://id.example";
 
 /// Runs `bizra-node` with this token and returns its JSON output.
 fn bizra(token: &str, arguments: &[&str]) -> Value {
@@ -26,27 +26,30 @@ fn bizra(token: &str, arguments: &[&str]) -> Value {
 }
 
 /// A gateway stack with its token issuer and the issuer's signing key.
-struct Edge {
-    stack: Stack,
+pub(crate) struct Edge {
+    pub(crate) stack: Stack,
     issuer: Issuer,
-    key: Key,
+    pub(crate) key: Key,
 }
 
 impl Edge {
-    /// Starts the stack on a separate thread, because an async test cannot block on a second runtime.
     fn start(gateways: usize, requests_per_minute: i32) -> Self {
-        std::thread::spawn(move || Self::begin(gateways, requests_per_minute)).join().unwrap()
+        Self::with_nodes(2, gateways, requests_per_minute)
     }
 
-    fn begin(gateways: usize, requests_per_minute: i32) -> Self {
+    /// Starts the stack on a separate thread, because an async test cannot block on a second runtime.
+    pub(crate) fn with_nodes(full_nodes: u16, gateways: usize, requests_per_minute: i32) -> Self {
+        std::thread::spawn(move || Self::begin(full_nodes, gateways, requests_per_minute)).join().unwrap()
+    }
+
+    fn begin(full_nodes: u16, gateways: usize, requests_per_minute: i32) -> Self {
         let key = Key::new("first");
         let issuer = Issuer::start(&[&key]);
         let gateway = json!({
             "authentication": {"issuer": ISSUER, "audiences": ["bizra"], "jwksUri": issuer.jwks_uri, "publicExplorer": true},
             "rateLimit": {"requestsPerMinute": requests_per_minute},
         });
-        let stack =
-            Stack::start(&named("BIZRA_NODE_BINARY"), &Settings { gateway, gateways, full_nodes: 2, devnet: &[] });
+        let stack = Stack::start(&named("BIZRA_NODE_BINARY"), &Settings { gateway, gateways, full_nodes, devnet: &[] });
         let edge = Self { stack, issuer, key };
         // Envoy fetches the keys and resolves the nodes in the background.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -367,7 +370,8 @@ async fn an_unresponsive_node_is_ejected_after_five_failures_and_later_restored(
         edge.stack.log(0).iter().filter(|line| line["user"] == user).map(|line| line["node"].clone()).collect()
     };
     let metric = |name: &str| edge.stack.metrics(0).count(name, &["\"read-http\""]);
-    let timeouts = || metric("envoy_cluster_upstream_rq_per_try_timeout");
+    // An attempt times out, or fails when the connection's keepalive does.
+    let timeouts = || metric("envoy_cluster_upstream_rq_retry");
     let is_ejected = || metric("envoy_cluster_outlier_detection_ejections_active") > 0;
     let hung = Value::from(edge.stack.full_node(0).to_string());
 

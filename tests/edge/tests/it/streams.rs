@@ -22,7 +22,7 @@ fn position(text: &str) -> Position {
     (height.parse().unwrap(), index.parse().unwrap())
 }
 
-/// A node accepts 64 subscribers and takes a moment to notice that one has disconnected.
+/// A node limits the subscriptions of a client and takes a moment to notice that one has disconnected.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Reads `count` events after `last` as a browser does, then disconnects. Returns no events if the node cannot serve
