@@ -11,6 +11,7 @@ use bizra_driver::light::Link;
 use bizra_ledger::PayloadBuilder;
 use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::{Block, Boundary, CHECKPOINT_INTERVAL};
 use bizra_simplex::types::{Digest, Epoch, Height, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{Certificate, Contradiction, Protocol, Record, SignedVote, Version, Vote, VoteKind};
@@ -60,7 +61,7 @@ pub(crate) fn genesis() -> LoadedGenesis {
         accounts: (1..=9).map(account).collect(),
         parameters: Parameters { epoch_blocks: EPOCH_BLOCKS, unbonding_epochs: 2, ..Parameters::default() },
     };
-    LoadedGenesis { genesis, hash: GENESIS_HASH, validators: (1..=4).map(member).collect() }
+    LoadedGenesis { genesis, policy: Policy::default(), hash: GENESIS_HASH, validators: (1..=4).map(member).collect() }
 }
 
 /// A test chain with its database, block store and ledger.
@@ -89,7 +90,7 @@ pub(crate) fn genesis_block() -> Block {
 
 pub(crate) fn open_ledger(database: &Database) -> Ledger {
     let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
-    Ledger::open(database.clone(), &genesis().genesis, GENESIS_HASH, metrics).unwrap()
+    Ledger::open(database.clone(), &genesis().genesis, Policy::default(), GENESIS_HASH, metrics).unwrap()
 }
 
 impl TestChain {

@@ -116,6 +116,7 @@ mod tests {
     use bizra_ledger::PayloadBuilder;
     use bizra_proto::ceremony::Genesis;
     use bizra_proto::parameters::Parameters;
+    use bizra_proto::policy::Policy;
     use bizra_simplex::block::Boundary;
     use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
     use bizra_simplex::{Block, Certificate, Version, Vote, VoteKind};
@@ -156,7 +157,7 @@ mod tests {
         let (validators, accounts) = (Vec::new(), Vec::new());
         let genesis = Genesis { version: 1, chain_id, time_milliseconds: 0, validators, accounts, parameters };
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
-        let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();
+        let mut ledger = Ledger::open(database.clone(), &genesis, Policy::default(), Digest([1; 32]), metrics).unwrap();
         let mut chain = vec![genesis_block];
         for height in 1..=BLOCKS {
             let (origin, sequence, payload) = (ValidatorIndex(0), height, payload(height));
@@ -204,7 +205,7 @@ mod tests {
         // The remaining data is enough to restart and continue.
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
         drop(ledger);
-        let mut ledger = Ledger::open(database.clone(), &genesis, Digest([1; 32]), metrics).unwrap();
+        let mut ledger = Ledger::open(database.clone(), &genesis, Policy::default(), Digest([1; 32]), metrics).unwrap();
         crate::state::verify_commitment(&database).unwrap();
         let parent = chain[BLOCKS as usize].digest();
         let next = Block { height: Height(BLOCKS + 1), parent, batches: Vec::new(), ..chain[BLOCKS as usize].clone() };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Protocol, Rules, Version};
-use bizra_transaction::{Action, TraceId, Transaction, TransactionId, Verify};
+use bizra_transaction::{AnyAction, AnyTransaction, TraceId, Transaction, TransactionId, Verify};
 use bytes::Bytes;
 
 use crate::accounts::BlockAccounts;
@@ -16,7 +16,9 @@ use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply}
 use crate::payload::Payload;
 use crate::receipt::Receipt;
 use crate::stored::StorageError;
-use crate::validator::{Entries, OperationContext, RECENT_BLOCKS, Registry, Report, SideEffects, StakeTotals};
+use crate::validator::{
+    Entries, OperationContext, ProofChecks, RECENT_BLOCKS, Registry, Report, SideEffects, StakeTotals,
+};
 
 /// The storage that execution reads and changes, apart from the registry and the totals.
 pub trait State {
@@ -154,7 +156,7 @@ pub fn execute<S: State>(
             recent_block: &recent_block,
             domain: surroundings.domain,
             verify: surroundings.verify,
-            signature_checks: &mut 0,
+            proof_checks: &mut ProofChecks::default(),
             notes: &mut SideEffects::default(),
         },
     };
@@ -199,9 +201,9 @@ pub fn execute<S: State>(
         receipts.push((Receipt { id, height, index, failure, trace }, place));
     }
     if height == sums.next_cutoff {
-        let before = *registry.parameters();
-        let waiting = registry.cut_off(height, (block.epoch, rules), state.entries())?;
-        let cutoff = effect::of_cutoff(&before, registry, height, waiting);
+        let before = (*registry.parameters(), registry.policy());
+        let cutoff = registry.cut_off(height, (block.epoch, rules), state.entries())?;
+        let cutoff = effect::of_cutoff(before, registry, height, cutoff);
         effects.extend(cutoff.map(|effect| (Moment::AfterTransactions, effect)));
         sums.next_cutoff = height.saturating_add(registry.parameters().epoch_blocks);
     }
@@ -214,13 +216,14 @@ fn plan(transactions: &[Ordered<'_>], accounts: &mut BlockAccounts) -> Result<Ve
     let mut steps = Vec::with_capacity(transactions.len());
     for ordered in transactions {
         let Transaction { sender, terms, action, .. } =
-            Transaction::decode(ordered.bytes).map_err(|error| invalid(&error))?;
+            AnyTransaction::decode_any(ordered.bytes).map_err(|error| invalid(&error))?;
         let slot = accounts.mention(sender);
         let action = match action {
-            Action::Transfer { recipient, amount, .. } => {
+            AnyAction::Transfer { recipient, amount, .. } => {
                 StepAction::Transfer { recipient: accounts.mention(recipient), amount }
             }
-            Action::Operation(operation) => StepAction::Operation(sender, operation),
+            AnyAction::Operation(operation) => StepAction::Operation(sender, operation),
+            AnyAction::Ballot(ballot) => StepAction::Ballot(sender, Box::new(ballot)),
         };
         let (nonce, fee, expiry_height) = (terms.nonce, terms.fee, terms.expiry_height);
         steps.push(Step { sender: slot, nonce, fee, expiry_height, action });

@@ -2,11 +2,12 @@
 //! be derived from the blocks afterwards.
 
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
 use bizra_transaction::{Address, Operation};
 
 use crate::failure::Failure;
-use crate::validator::{Member, Registry, Report, SideEffects, StakeTotals};
+use crate::validator::{CutOff, Member, Registry, Report, SideEffects, StakeTotals};
 
 /// When in a block something happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +60,20 @@ pub enum Effect {
     },
     /// Parameters approved by more than two thirds of the power take effect.
     ParametersUpdated(Parameters),
+    /// A policy approved by more than two thirds of the power takes effect.
+    PolicyUpdated(Policy),
+    /// A power limit approved by more than two thirds of the power takes effect.
+    PowerLimitUpdated {
+        /// The owner whose validator it limits.
+        owner: Address,
+        /// The limit.
+        power_max: u64,
+    },
+    /// A validator was deactivated because it missed all its turns on probation.
+    ProbationFailed {
+        /// Its owner.
+        owner: Address,
+    },
     /// The validator set of the next epoch was chosen, either at this cut-off or by the first block of a chain restart.
     ValidatorSetChosen {
         /// The epoch in which they will vote.
@@ -118,16 +133,19 @@ pub(super) fn of_report(report: Report) -> Effect {
     }
 }
 
-/// Returns the effects of the cut-off at `height`. `before` holds the parameters before the cut-off.
+/// Returns the effects of the cut-off at `height`. `before` holds the parameters and the policy before the cut-off.
 pub(super) fn of_cutoff(
-    before: &Parameters,
+    before: (Parameters, Policy),
     registry: &Registry,
     height: u64,
-    waiting: Vec<Address>,
+    CutOff { waiting, limits, failed_probation }: CutOff,
 ) -> impl Iterator<Item = Effect> {
-    let now = registry.parameters();
-    let updated = (now != before).then_some(Effect::ParametersUpdated(*now));
-    updated.into_iter().chain(of_set(registry, height, waiting))
+    let (parameters, policy) = (*registry.parameters(), registry.policy());
+    ((parameters != before.0).then_some(Effect::ParametersUpdated(parameters)).into_iter())
+        .chain((policy != before.1).then_some(Effect::PolicyUpdated(policy)))
+        .chain(limits.into_iter().map(|(owner, power_max)| Effect::PowerLimitUpdated { owner, power_max }))
+        .chain(failed_probation.into_iter().map(|owner| Effect::ProbationFailed { owner }))
+        .chain(of_set(registry, height, waiting))
 }
 
 /// Returns the effect for the validator set that was chosen at `height`.

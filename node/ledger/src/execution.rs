@@ -9,6 +9,8 @@
 //! 3. The sender can pay the fee.
 //! 4. The sender has a balance, a nonce, a stake or a validator. This prevents a fresh key from filling the log for
 //!    free.
+//! 5. From version 4: the sender's address is not of small order, the fee is at least the chain's minimum unless the
+//!    transaction is exempt, and the block has the proof checks left that the transaction needs.
 //!
 //! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
 //! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
@@ -31,7 +33,7 @@ use crate::failure::Failure;
 use crate::stored::StorageError;
 use crate::validator::{Domain, Entries, EntryKey, OperationContext, OperationError, Registry, StakeTotals};
 use bizra_simplex::planted::{Bug, planted};
-use bizra_transaction::{Address, Operation};
+use bizra_transaction::{Address, Ballot, Operation};
 
 /// Number of blocks for which a receipt of version 1 or 2 prevents its transaction from executing again. It is also the
 /// maximum distance to the expiry height under those versions.
@@ -71,6 +73,8 @@ pub enum StepAction {
     },
     /// Changes the registry on behalf of an owner.
     Operation(Address, Box<Operation>),
+    /// Casts an owner's vote.
+    Ballot(Address, Box<Ballot>),
 }
 
 /// The outcome of a transaction.
@@ -97,8 +101,13 @@ pub enum Skip {
     Expired,
     /// The sender cannot pay the fee. It may still apply.
     Unpaid,
-    /// The ledger does not know the sender. It may still apply.
+    /// The ledger does not know the sender, and the transaction may still apply. Or anybody can sign for the sender's
+    /// address, and the transaction never applies.
     UnknownSender,
+    /// The fee is below the chain's minimum. It may still apply.
+    FeeTooLow,
+    /// The block has used up the proof checks that the transaction could use. It may still apply.
+    Busy,
 }
 
 /// Everything outside of accounts that a transaction may change.
@@ -133,6 +142,9 @@ pub fn apply<E: Entries>(
     sender.nonce = sender.nonce.checked_add(1).ok_or_else(supply_exceeded)?;
     let fees = context.fees.checked_add(step.fee).ok_or_else(supply_exceeded)?;
     let verdict = perform_action(step, sender, accounts, context)?.map_or(Verdict::Applied, Verdict::Failed);
+    if verdict == Verdict::Failed(Failure::BlockBusy) && context.turn.rules.shares_proof_checks {
+        return Ok(Verdict::Skipped(Skip::Busy));
+    }
     if verdict != Verdict::Applied {
         if !context.turn.rules.charges_failures {
             return Ok(verdict);
@@ -165,24 +177,42 @@ fn check_inclusion<E: Entries>(
         (Skip::Early, Failure::BadNonce)
     } else if step.fee > sender.balance {
         (Skip::Unpaid, Failure::InsufficientBalance)
-    } else if context.turn.rules.charges_failures
-        && !is_known(accounts.address(step.sender), &sender, context.turn.entries)?
-    {
+    } else if context.turn.rules.charges_failures && !may_send(accounts.address(step.sender), &sender, &context.turn)? {
         return Ok(Some(Verdict::Skipped(Skip::UnknownSender)));
+    } else if step.fee < context.registry.policy().minimum_fee && !is_exempt(step, context.registry) {
+        return Ok(Some(Verdict::Skipped(Skip::FeeTooLow)));
     } else {
         return Ok(None);
     };
     Ok(Some(if context.turn.rules.charges_failures { Verdict::Skipped(skip) } else { Verdict::Failed(failure) }))
 }
 
-/// True if the ledger knows the sender. The owner of a genesis validator may have a stake but no balance.
-fn is_known(address: Option<Address>, account: &Account, entries: &impl Entries) -> Result<bool, StorageError> {
+/// True if the minimum fee does not apply. Owners may have no balance, and must always be able to repair the set and to
+/// lower the minimum.
+fn is_exempt(step: &Step, registry: &Registry) -> bool {
+    match step.action {
+        StepAction::Transfer { .. } => planted(Bug::MinimumFeeUnchecked),
+        StepAction::Operation(owner, _) | StepAction::Ballot(owner, _) => registry.is_privileged(owner),
+    }
+}
+
+/// True if the ledger knows the sender and only a key holder can sign for it. The owner of a genesis validator may have
+/// a stake but no balance.
+fn may_send<E: Entries>(
+    address: Option<Address>,
+    account: &Account,
+    turn: &OperationContext<'_, E>,
+) -> Result<bool, StorageError> {
+    let is_open = turn.rules.skips_small_order && address.is_some_and(|address| address.is_small_order());
+    if is_open && !planted(Bug::SmallOrderSpends) {
+        return Ok(false);
+    }
     if *account != Account::default() {
         return Ok(true);
     }
     let Some(address) = address else { return Ok(false) };
     for domain in [Domain::Stake, Domain::Validator] {
-        if entries.get(&EntryKey::of(domain, address))?.is_some() {
+        if turn.entries.get(&EntryKey::of(domain, address))?.is_some() {
             return Ok(true);
         }
     }
@@ -196,13 +226,14 @@ fn perform_action<E: Entries>(
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
-    match &step.action {
+    let ExecutionContext { money, registry, turn, .. } = context;
+    let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
             let Some(remaining) = sender.balance.checked_sub(*amount) else {
                 return Ok(Some(Failure::InsufficientBalance));
             };
             let empties = remaining == 0 && *amount > 0 && *recipient != step.sender;
-            if empties && step.fee == 0 && context.turn.rules.charges_emptying {
+            if empties && step.fee == 0 && turn.rules.charges_emptying {
                 return Ok(Some(Failure::FeeRequired));
             }
             sender.balance = remaining;
@@ -211,15 +242,17 @@ fn perform_action<E: Entries>(
             let mut paid = accounts.get(*recipient);
             paid.balance = paid.balance.checked_add(*amount).ok_or_else(supply_exceeded)?;
             accounts.set(*recipient, paid);
+            return Ok(None);
         }
         StepAction::Operation(owner, operation) => {
-            let ExecutionContext { money, registry, turn, .. } = context;
-            match registry.execute(operation, *owner, &mut sender.balance, money, turn) {
-                Ok(()) => accounts.set(step.sender, sender),
-                Err(OperationError::Failed(failure)) => return Ok(Some(failure)),
-                Err(OperationError::Storage(error)) => return Err(error),
-            }
+            registry.execute(operation, *owner, &mut sender.balance, money, turn)
         }
+        StepAction::Ballot(owner, ballot) => registry.vote(**ballot, *owner, turn.entries),
+    };
+    match result {
+        Ok(()) => accounts.set(step.sender, sender),
+        Err(OperationError::Failed(failure)) => return Ok(Some(failure)),
+        Err(OperationError::Storage(error)) => return Err(error),
     }
     Ok(None)
 }
@@ -231,17 +264,18 @@ mod tests {
 
     use super::*;
     use bizra_proto::parameters::Parameters;
+    use bizra_proto::policy::Policy;
     use bizra_simplex::Protocol;
     use bizra_simplex::types::Digest;
 
-    use crate::validator::SideEffects;
+    use crate::validator::{ProofChecks, SideEffects};
 
     /// State that contains only a stake of the account with this number.
     struct Staked(Option<u8>);
 
     impl Entries for Staked {
         fn get(&self, key: &EntryKey) -> Result<Option<Vec<u8>>, StorageError> {
-            let staked = self.0.map(|number| EntryKey::of(Domain::Stake, Address([number; 32])));
+            let staked = self.0.map(|number| EntryKey::of(Domain::Stake, Address([number + 1; 32])));
             Ok((staked == Some(*key)).then(Vec::new))
         }
 
@@ -255,16 +289,17 @@ mod tests {
         slots: Vec<Slot>,
         fees: u64,
         protocol: Protocol,
+        policy: Policy,
         staked: Option<u8>,
     }
 
     fn world(protocol: Protocol, balances: &[u64]) -> World {
         let mut accounts = BlockAccounts::default();
-        let slots: Vec<Slot> = (0..balances.len()).map(|n| accounts.mention(Address([n as u8; 32]))).collect();
+        let slots: Vec<Slot> = (0..balances.len()).map(|n| accounts.mention(Address([n as u8 + 1; 32]))).collect();
         for (&slot, &balance) in slots.iter().zip(balances) {
             accounts.set(slot, Account { balance, nonce: 0 });
         }
-        World { accounts, slots, fees: 0, protocol, staked: None }
+        World { accounts, slots, fees: 0, protocol, policy: Policy::default(), staked: None }
     }
 
     impl World {
@@ -276,7 +311,8 @@ mod tests {
             let (sender, recipient) = (self.slots[from], self.slots[to]);
             let action = StepAction::Transfer { recipient, amount };
             let step = Step { sender, nonce, fee, expiry_height: 200_000, action };
-            let mut registry = Registry::genesis(Vec::new(), Parameters::default(), &mut Staked(None)).unwrap();
+            let mut registry =
+                Registry::genesis(Vec::new(), Parameters::default(), self.policy, &mut Staked(None)).unwrap();
             let turn = OperationContext {
                 rules: self.protocol.rules(),
                 entries: &mut Staked(self.staked),
@@ -284,7 +320,7 @@ mod tests {
                 recent_block: &|_| None,
                 domain: &|_| Digest::default(),
                 verify: &bizra_transaction::verify,
-                signature_checks: &mut 0,
+                proof_checks: &mut ProofChecks::default(),
                 notes: &mut SideEffects::default(),
             };
             let mut money = StakeTotals::default();
@@ -356,6 +392,26 @@ mod tests {
 
         let mut world = self::world(Protocol::V2, &[1, 0]);
         assert_eq!(world.run(0, 1, 0, 0, 1), Verdict::Applied);
+    }
+
+    #[test]
+    fn a_transfer_below_the_minimum_fee_is_skipped() {
+        let mut world = world(Protocol::V4, &[10, 0]);
+        world.policy.minimum_fee = 2;
+        assert_eq!(world.run(0, 1, 0, 1, 1), Verdict::Skipped(Skip::FeeTooLow));
+        assert_eq!(world.run(0, 1, 0, 2, 1), Verdict::Applied);
+    }
+
+    #[test]
+    fn funds_at_the_zero_address_cannot_be_spent_from_version_4() {
+        for (protocol, expected) in
+            [(Protocol::V3, Verdict::Applied), (Protocol::V4, Verdict::Skipped(Skip::UnknownSender))]
+        {
+            let mut world = world(protocol, &[10]);
+            world.slots.push(world.accounts.mention(Address([0; 32])));
+            assert_eq!(world.run(0, 1, 0, 0, 5), Verdict::Applied);
+            assert_eq!(world.run(1, 0, 0, 0, 4), expected);
+        }
     }
 
     #[test]

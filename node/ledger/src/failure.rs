@@ -32,7 +32,7 @@ pub enum Failure {
     Jailed = 13,
     /// Another validator has this consensus key.
     KeyInUse = 14,
-    /// The key proof does not refer to one of the last 100 headers.
+    /// The key proof does not refer to one of the last 100 headers or, from protocol version 4, to the genesis.
     StaleKeyProof = 15,
     /// The consensus key did not sign this proof.
     InvalidKeyProof = 16,
@@ -61,11 +61,13 @@ pub enum Failure {
     /// The transfer would take the sender's last base unit without paying a fee. An emptied account stays in the state
     /// to keep its nonce, which costs one unit.
     FeeRequired = 28,
+    /// The chain admits validators by stake, so an approval has no meaning.
+    AdmissionByStake = 29,
 }
 
 impl Failure {
     /// Every failure, in order of its number.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 29] = [
         Self::BadNonce,
         Self::Expired,
         Self::InsufficientBalance,
@@ -94,6 +96,7 @@ impl Failure {
         Self::ProtocolVersionSignalled,
         Self::UnbondingTooShort,
         Self::FeeRequired,
+        Self::AdmissionByStake,
     ];
 
     /// Looks up a failure by its code.
@@ -132,6 +135,7 @@ impl Failure {
             Self::ProtocolVersionSignalled => "ProtocolVersionSignalled",
             Self::UnbondingTooShort => "UnbondingTooShort",
             Self::FeeRequired => "FeeRequired",
+            Self::AdmissionByStake => "AdmissionByStake",
         }
     }
 }

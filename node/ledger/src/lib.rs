@@ -30,7 +30,7 @@ pub use receipt::Receipt;
 pub use stored::{Fields, StorageError};
 pub use summary::{BlockSummary, checkpoint_of, covered, decode_checkpoint, encode_checkpoint};
 pub use validator::{
-    Domain, Entries, EntryKey, LeaderRecord, Member, OperationContext, OperationError, RECENT_BLOCKS, Registry, Report,
-    SideEffects, Stake, StakeTotals, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus, decode_turns,
-    is_reported,
+    Ballots, CutOff, Domain, Entries, EntryKey, LeaderRecord, Member, OperationContext, OperationError, Probation,
+    ProofChecks, RECENT_BLOCKS, Registry, Report, SideEffects, Stake, StakeTotals, Standing, Unbonding, Validator,
+    ValidatorSetRecord, ValidatorStatus, decode_policy, decode_turns, is_reported,
 };

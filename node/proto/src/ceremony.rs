@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::parameters::{Parameters, ParametersError};
+use crate::policy::{POLICY_PROTOCOL_VERSION, Policy};
 
 /// Domain of the proof-of-possession signature.
 const PROOF_DOMAIN: &[u8] = b"bizra/v1/proof-of-possession\0";
@@ -36,9 +37,9 @@ pub struct KeyReport {
     pub genesis_hash: Option<String>,
 }
 
-/// The genesis file.
+/// The genesis file, except for its policy; see [`GenesisFile`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", from = "GenesisFile")]
 pub struct Genesis {
     /// Format version; 1.
     pub version: u32,
@@ -49,11 +50,52 @@ pub struct Genesis {
     /// In the order that gives each validator its index.
     pub validators: Vec<GenesisValidator>,
     /// Accounts with a balance at height 0.
-    #[serde(default)]
     pub accounts: Vec<GenesisAccount>,
     /// Parameters of the ledger at height 0.
-    #[serde(default, skip_serializing_if = "Parameters::is_default")]
+    #[serde(skip_serializing_if = "Parameters::is_default")]
     pub parameters: Parameters,
+}
+
+/// The whole genesis file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "GenesisFields")]
+pub struct GenesisFile {
+    /// The fields that every protocol version has.
+    #[serde(flatten)]
+    pub genesis: Genesis,
+    /// The chain's policy at height 0. The default is omitted, so that nodes without protocol version 4 can read the
+    /// file.
+    #[serde(skip_serializing_if = "Policy::is_default")]
+    pub policy: Policy,
+}
+
+/// The fields of a genesis file. Serde cannot reject unknown fields while it reads a flattened struct.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "a genesis")]
+struct GenesisFields {
+    version: u32,
+    chain_id: String,
+    time_milliseconds: u64,
+    validators: Vec<GenesisValidator>,
+    #[serde(default)]
+    accounts: Vec<GenesisAccount>,
+    #[serde(default)]
+    parameters: Parameters,
+    #[serde(default)]
+    policy: Policy,
+}
+
+impl From<GenesisFields> for GenesisFile {
+    fn from(fields: GenesisFields) -> Self {
+        let GenesisFields { version, chain_id, time_milliseconds, validators, accounts, parameters, policy } = fields;
+        Self { genesis: Genesis { version, chain_id, time_milliseconds, validators, accounts, parameters }, policy }
+    }
+}
+
+impl From<GenesisFile> for Genesis {
+    fn from(file: GenesisFile) -> Self {
+        file.genesis
+    }
 }
 
 /// A validator of the first epoch.
@@ -175,14 +217,37 @@ pub fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     hex::decode_to_slice(text, &mut bytes).ok().map(|()| bytes)
 }
 
+impl GenesisFile {
+    /// Parses a genesis file and validates it as [`Self::check`] does.
+    pub fn parse(file: &[u8]) -> Result<Self, CeremonyError> {
+        let file: Self = serde_json::from_slice(file).map_err(|error| CeremonyError::Malformed(error.to_string()))?;
+        file.check()?;
+        Ok(file)
+    }
+
+    /// Applies [`Genesis::check`], and checks that the first protocol version supports the policy.
+    pub fn check(&self) -> Result<(), CeremonyError> {
+        self.genesis.check()?;
+        let version = self.genesis.parameters.protocol_version;
+        if version < POLICY_PROTOCOL_VERSION && !self.policy.is_default() {
+            let rule = "admission by approval and a minimum fee need version 4 or later";
+            return Err(ParametersError { field: "protocolVersion", found: version.into(), rule }.into());
+        }
+        Ok(())
+    }
+
+    /// Validates the genesis and returns the text of its file.
+    pub fn to_json(&self) -> Result<String, CeremonyError> {
+        self.check()?;
+        serde_json::to_string_pretty(self).map_err(|error| CeremonyError::Malformed(error.to_string()))
+    }
+}
+
 impl Genesis {
     /// Parses and validates a genesis file: its format, distinct keys with valid proofs, positive powers, and totals
     /// that fit 63 bits.
     pub fn parse(file: &[u8]) -> Result<Self, CeremonyError> {
-        let genesis: Self =
-            serde_json::from_slice(file).map_err(|error| CeremonyError::Malformed(error.to_string()))?;
-        genesis.check()?;
-        Ok(genesis)
+        GenesisFile::parse(file).map(Self::from)
     }
 
     /// Checks everything [`Self::parse`] checks, on a value that is about to be written.
@@ -310,6 +375,19 @@ mod tests {
     fn a_valid_genesis_survives_a_round_trip() {
         let file = serde_json::to_vec(&genesis()).unwrap();
         assert_eq!(Genesis::parse(&file), Ok(genesis()));
+    }
+
+    #[test]
+    fn a_policy_needs_version_4_and_the_default_is_omitted() {
+        let mut file = GenesisFile { genesis: genesis(), policy: Policy::default() };
+        assert_eq!(file.to_json().unwrap(), serde_json::to_string_pretty(&genesis()).unwrap());
+        file.policy.minimum_fee = 3;
+        assert!(matches!(file.to_json(), Err(CeremonyError::Parameters(_))));
+        file.genesis.parameters.protocol_version = 4;
+        let text = file.to_json().unwrap();
+        assert_eq!(GenesisFile::parse(text.as_bytes()).as_ref(), Ok(&file));
+        assert_eq!(Genesis::parse(text.as_bytes()), Ok(file.genesis));
+        assert!(GenesisFile::parse(text.replace("policy", "polity").as_bytes()).is_err());
     }
 
     #[test]

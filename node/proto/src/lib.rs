@@ -6,6 +6,7 @@ mod compatibility;
 pub mod configuration;
 pub mod exit;
 pub mod parameters;
+pub mod policy;
 pub mod text;
 
 /// Generated gRPC types, package `bizra.node.v1`.

@@ -86,6 +86,18 @@ bugs! {
     ChangeUnbounded = "change_unbounded",
     /// E4: a validator can reach a third of the power.
     ThirdHeld = "third_held",
+    /// E7: a validator gets the power of its stake without approval.
+    ApprovalUnchecked = "approval_unchecked",
+    /// E8: members on probation can reach a third of the power.
+    ProbationUncapped = "probation_uncapped",
+    /// E8: a member on probation that never leads stays in the set.
+    ProbationEndless = "probation_endless",
+    /// Anybody can spend from an address of small order.
+    SmallOrderSpends = "small_order_spends",
+    /// Any account can use up the proof checks that members' owners need.
+    ProofChecksShared = "proof_checks_shared",
+    /// A transaction below the minimum fee is included.
+    MinimumFeeUnchecked = "minimum_fee_unchecked",
     /// E4: a jailed validator stays in the set.
     JailedStays = "jailed_stays",
     /// H4: released stake is paid immediately, and again when it has unbonded.

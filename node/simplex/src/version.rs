@@ -20,6 +20,8 @@ pub enum Protocol {
     V2 = 2,
     /// An included transaction uses its nonce even if it fails (D1).
     V3 = 3,
+    /// Validators join by approval or on probation (E7, E8).
+    V4 = 4,
 }
 
 /// The rules that differ between versions.
@@ -44,14 +46,29 @@ pub struct Rules {
     pub charges_emptying: bool,
     /// A registration that was never active can be displaced by one with more stake.
     pub idle_gives_way: bool,
+    /// Members' owners can vote on the chain's policy and on power limits (E7).
+    pub has_ballots: bool,
+    /// Under admission by stake, a new member is on probation until it leads a finalized block (E8).
+    pub has_probation: bool,
+    /// A cut-off processes removals, then key rotations, then power changes, then new members (E3).
+    pub repairs_first: bool,
+    /// Members keep their power when the price of power changes.
+    pub keeps_price: bool,
+    /// A key proof may sign the genesis hash instead of a recent block, and then does not expire (E3).
+    pub accepts_genesis_proofs: bool,
+    /// Members' and approved owners have their own share of a block's proof checks, and a transaction that exceeds its
+    /// share is skipped instead of failing.
+    pub shares_proof_checks: bool,
+    /// Transactions from addresses of small order, for which anybody can sign, are skipped.
+    pub skips_small_order: bool,
 }
 
 impl Protocol {
     /// All versions, in ascending order.
-    pub const ALL: [Self; 3] = [Self::V1, Self::V2, Self::V3];
+    pub const ALL: [Self; 4] = [Self::V1, Self::V2, Self::V3, Self::V4];
 
     /// The highest version.
-    pub const LATEST: Self = Self::V3;
+    pub const LATEST: Self = Self::V4;
 
     /// Returns the protocol with this version number, if this build supports it.
     pub fn known(version: Version) -> Option<Self> {
@@ -74,16 +91,33 @@ impl Protocol {
                 keeps_unbonding: false,
                 charges_emptying: false,
                 idle_gives_way: false,
+                has_ballots: false,
+                has_probation: false,
+                repairs_first: false,
+                keeps_price: false,
+                accepts_genesis_proofs: false,
+                shares_proof_checks: false,
+                skips_small_order: false,
             },
             Self::V2 => Rules { contradictions_max: CONTRADICTIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
-                contradictions_max: CONTRADICTIONS_MAX,
                 charges_failures: true,
                 keeps_running_set: true,
                 binds_voting_stake: true,
                 keeps_unbonding: true,
                 charges_emptying: true,
                 idle_gives_way: true,
+                ..Self::V2.rules()
+            },
+            Self::V4 => Rules {
+                has_ballots: true,
+                has_probation: true,
+                repairs_first: true,
+                keeps_price: true,
+                accepts_genesis_proofs: true,
+                shares_proof_checks: true,
+                skips_small_order: true,
+                ..Self::V3.rules()
             },
         }
     }

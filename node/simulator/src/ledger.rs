@@ -9,9 +9,10 @@ use bizra_ledger::{
     RECENT_BLOCKS, Registry, Stake, State, StorageError, Validator, ValidatorSetRecord, is_reported,
 };
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Epoch, Signature};
 use bizra_simplex::{Block, Rules, Version};
-use bizra_transaction::{Address, TraceId, Transaction, TransactionId};
+use bizra_transaction::{Address, AnyTransaction, TraceId, TransactionId};
 
 use crate::accounts::{CLIENTS, address};
 use crate::keys::KeyBook;
@@ -108,7 +109,7 @@ impl Ledger {
             protocol_version: schedule.first().version().0,
         };
         let mut book = Book::default();
-        let registry = Registry::genesis(members, parameters, &mut book);
+        let registry = Registry::genesis(members, parameters, Policy::default(), &mut book);
         let account = Account { balance: BALANCE, nonce: 0 };
         let accounts: BTreeMap<Address, Account> = (0..CLIENTS.end).map(|number| (address(number), account)).collect();
         Self {
@@ -292,6 +293,6 @@ pub(crate) fn name_of(owner: usize) -> String {
 /// Returns the payload's transaction, if it has one. The ledger ignores other payloads.
 fn ordered(payload: &[u8]) -> Option<Ordered<'_>> {
     let (header, bytes) = payload.split_at_checked(PAYLOAD_HEADER)?;
-    let is_one = header.first() == Some(&VALID_PAYLOAD) && Transaction::decode(bytes).is_ok();
+    let is_one = header.first() == Some(&VALID_PAYLOAD) && AnyTransaction::decode_any(bytes).is_ok();
     is_one.then_some(Ordered { batch: 0, offset: 0, trace: TraceId::default(), bytes })
 }

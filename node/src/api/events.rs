@@ -60,6 +60,8 @@ pub fn event_json(event: &v1::Event) -> Value {
         members,
         matures_in_epoch,
         reserved_amount,
+        power_limit,
+        policy,
     } = event;
     let mut fields = Map::new();
     let mut put = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
@@ -124,6 +126,12 @@ pub fn event_json(event: &v1::Event) -> Value {
     }
     if !members.is_empty() {
         put("members", members.iter().map(|member| serde_json::json!(MemberBody::from(member.clone()))).collect());
+    }
+    if let Some(limit) = power_limit {
+        put("powerLimit", serde_json::json!(super::PowerLimitBody::from(limit.clone())));
+    }
+    if let Some(policy) = policy {
+        put("policy", serde_json::json!(super::PolicyBody::from(policy.clone())));
     }
     if let Some(parameters) = parameters {
         put(

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use bizra_ledger::Probation;
 use bizra_ledger::events::parameters_message;
 use bizra_proto::v1;
 use bizra_proto::v1::events_server::EventsServer;
@@ -26,6 +27,7 @@ use super::{Gateway, GatewayError, SHUTDOWN_GRACE, fairness};
 use crate::connections::ClientListener;
 use crate::mempool::{Admission, Naming, REQUEST_TRANSACTIONS_MAX};
 use crate::state::InclusionProof;
+use crate::state::OwnerState;
 
 /// Largest message: 1,024 transactions of the longest kind.
 const MESSAGE_MAX_BYTES: usize = 1024 * 1024;
@@ -240,6 +242,7 @@ impl Ledger for LedgerService {
             transactions: chain.transactions,
             oldest_height: chain.oldest,
             parameters: Some(parameters_message(chain.parameters)),
+            policy: Some(chain.policy.into()),
         });
         call.answer(result)
     }
@@ -297,23 +300,30 @@ impl Ledger for LedgerService {
             self.reach(&request).await?;
             let request = request.into_inner();
             let owner = Address(fixed(&request.owner, "an address")?);
-            let ((validator, stake, turns), height) = self.gateway.validator(owner, wanted(request.height)).await?;
+            let (OwnerState { validator, stake, turns, standing, ballots }, height) =
+                self.gateway.validator(owner, wanted(request.height)).await?;
             let stake_per_power = self.gateway.stake_per_power().await?;
             let unbonding = stake.unbonding.iter();
             let unbonding = unbonding.map(|part| v1::Unbonding { epoch: part.epoch, amount: part.amount }).collect();
+            let approval = |(owner, power_max): (Address, u64)| v1::PowerLimit { owner: owner.0.to_vec(), power_max };
             let stakes = v1::GetValidatorResponse {
                 height,
                 reserved_stake: stake.reserved,
                 unbonding,
                 turns_led: turns.led,
                 turns_missed: turns.missed,
+                power_limit: standing.power_limit,
+                on_probation: standing.probation == Probation::Serving,
+                probation_failed: standing.probation == Probation::Failed,
+                approvals: ballots.approvals.into_iter().map(approval).collect(),
+                policy_vote: ballots.policy.map(v1::Policy::from),
                 ..Default::default()
             };
             Ok(match validator {
                 None => stakes,
                 Some(validator) => v1::GetValidatorResponse {
                     registered: true,
-                    power: validator.power(&stake, stake_per_power),
+                    power: standing.power(&validator, &stake, stake_per_power),
                     status: validator.status.name().to_owned(),
                     node_name: validator.name,
                     consensus_key: validator.consensus_key.map(Vec::from).unwrap_or_default(),

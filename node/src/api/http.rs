@@ -7,6 +7,7 @@ use axum::extract::rejection::{BytesRejection, PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bizra_ledger::Probation;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::Checkpoint;
@@ -19,9 +20,11 @@ use super::Gateway;
 use super::problem::Problem;
 use super::queries::{FinalizedBlock, QueryError, WAIT_MAX};
 use super::trace::TRACEPARENT;
+use super::{PolicyBody, PowerLimitBody};
 use crate::block_store::BlockView;
 use crate::hexadecimal;
 use crate::state::InclusionProof;
+use crate::state::OwnerState;
 
 /// Largest request body: the longest transaction in hex, and JSON around it.
 pub(super) const BODY_MAX_BYTES: usize = 4 * 1024;
@@ -247,6 +250,16 @@ pub(super) struct ValidatorBody {
     turns_led: u64,
     /// Leader turns since the last cut-off that were missed.
     turns_missed: u64,
+    /// The approved power limit under admission by approval. 0 if the owner is not approved.
+    power_limit: String,
+    /// Whether the validator joined by stake and has not led a finalized block yet.
+    on_probation: bool,
+    /// Whether the validator was deactivated because it missed all its turns on probation.
+    probation_failed: bool,
+    /// This owner's votes for power limits that have not taken effect yet.
+    approvals: Vec<PowerLimitBody>,
+    /// This owner's vote for a policy that has not taken effect yet.
+    policy_vote: Option<PolicyBody>,
     /// Height that the response refers to.
     height: u64,
 }
@@ -272,8 +285,11 @@ pub(super) async fn validator(
     query: Result<Query<HeightQuery>, QueryRejection>,
 ) -> Result<Json<ValidatorBody>, Problem> {
     let owner = Address(path_bytes(owner, "an address")?);
-    let ((validator, stake, turns), height) = gateway.validator(owner, height(query)?).await?;
+    let (OwnerState { validator, stake, turns, standing, ballots }, height) =
+        gateway.validator(owner, height(query)?).await?;
     let unbonding = stake.unbonding.iter();
+    let approval =
+        |(owner, limit): (Address, u64)| PowerLimitBody { owner: owner.to_string(), power_max: limit.to_string() };
     Ok(Json(ValidatorBody {
         owner: owner.to_string(),
         registered: validator.is_some(),
@@ -286,6 +302,11 @@ pub(super) async fn validator(
         unbonding: unbonding.map(|part| UnbondingBody { epoch: part.epoch, amount: part.amount.to_string() }).collect(),
         turns_led: turns.led,
         turns_missed: turns.missed,
+        power_limit: standing.power_limit.to_string(),
+        on_probation: standing.probation == Probation::Serving,
+        probation_failed: standing.probation == Probation::Failed,
+        approvals: ballots.approvals.into_iter().map(approval).collect(),
+        policy_vote: ballots.policy.map(|policy| v1::Policy::from(policy).into()),
         height,
     }))
 }
@@ -531,6 +552,8 @@ pub(super) struct ChainBody {
     /// The ledger parameters currently in effect.
     #[schema(value_type = ParametersBody)]
     parameters: Parameters,
+    /// The policy currently in effect.
+    policy: PolicyBody,
 }
 
 /// Get the chain's identity and this node's finalized height.
@@ -545,6 +568,7 @@ pub(super) async fn chain(State(gateway): State<Gateway>) -> Result<Json<ChainBo
         transactions: chain.transactions,
         oldest_height: chain.oldest,
         parameters: chain.parameters,
+        policy: v1::Policy::from(chain.policy).into(),
     }))
 }
 

@@ -19,6 +19,7 @@ mod http_events;
 #[allow(unused_qualifications, reason = "caused by utoipa's macros")]
 mod light;
 mod metrics;
+mod policy;
 mod problem;
 mod queries;
 mod routes;
@@ -30,6 +31,7 @@ mod trace;
 mod turns;
 
 pub(crate) use http::MemberBody;
+pub(crate) use policy::{PolicyBody, PowerLimitBody};
 
 use std::sync::Arc;
 use std::time::Duration;

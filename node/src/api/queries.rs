@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use bizra_ledger::{Payload, Stake, Validator, ValidatorSetRecord};
+use bizra_ledger::{Payload, ValidatorSetRecord};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
+use bizra_simplex::Checkpoint;
 use bizra_simplex::types::{Digest, Height};
-use bizra_simplex::{Checkpoint, Turns};
 use bizra_transaction::{Address, TransactionId};
 use bytes::Bytes;
 
@@ -66,6 +67,7 @@ pub(super) struct Chain {
     pub(super) oldest: u64,
     /// The parameters currently in effect.
     pub(super) parameters: Parameters,
+    pub(super) policy: Policy,
 }
 
 /// Converts the result of a query at a height to its value or a [`QueryError`].
@@ -153,12 +155,12 @@ impl Gateway {
         self.pool.next_nonce(address, account.nonce)
     }
 
-    /// An owner's validator, stake and turns since the last cut-off as of a height, by default the last executed one.
+    /// The state of a validator's owner as of a height, by default the last executed one.
     pub(super) async fn validator(
         &self,
         owner: Address,
         height: Option<u64>,
-    ) -> Result<((Option<Validator>, Stake, Turns), u64), QueryError> {
+    ) -> Result<(crate::state::OwnerState, u64), QueryError> {
         at_height(self.read(move |gateway| gateway.ledger.validator(&owner, height)).await?)
     }
 
@@ -267,6 +269,7 @@ impl Gateway {
                 transactions: gateway.ledger.totals()?.transactions,
                 oldest: gateway.ledger.oldest()?,
                 parameters: gateway.ledger.parameters()?,
+                policy: gateway.ledger.policy()?,
             })
         })
         .await

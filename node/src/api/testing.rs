@@ -13,6 +13,7 @@ use bizra_driver::batch::Batch;
 use bizra_driver::light::Headers;
 use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::Block;
 use bizra_simplex::types::Height;
 use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex};
@@ -93,8 +94,14 @@ impl OneNode {
             parameters: Parameters::default(),
         };
         let registry = bizra_monitoring::Registry::new();
-        let ledger =
-            Ledger::open(database.clone(), &genesis, Digest([6; 32]), LedgerMetrics::new(&registry).unwrap()).unwrap();
+        let ledger = Ledger::open(
+            database.clone(),
+            &genesis,
+            Policy::default(),
+            Digest([6; 32]),
+            LedgerMetrics::new(&registry).unwrap(),
+        )
+        .unwrap();
         let (sender, batches) = mpsc::channel(16);
         let chain = ChainId::new(CHAIN).unwrap();
         let reader = LedgerReader::new(database.clone());

@@ -55,8 +55,11 @@ pub struct Devnet {
     #[arg(long, value_name = "COUNT")]
     pub keep_blocks: Option<u64>,
     /// Initial protocol version of a new devnet. Its nodes activate the latest version at the end of an epoch.
-    #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = clap::value_parser!(u32).range(1..=i64::from(Protocol::LATEST.version().0)))]
+    #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = super::genesis::protocol_versions())]
     pub protocol_version: u32,
+    /// The policy of a new devnet.
+    #[command(flatten)]
+    pub policy: super::genesis::PolicyOptions,
     /// First port. Each node is assigned the next ten ports and uses five of them.
     #[arg(long, value_name = "PORT", default_value_t = 27100, value_parser = clap::value_parser!(u16).range(1024..=65000))]
     pub base_port: u16,

@@ -6,8 +6,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator, KeyReport, genesis_hash};
+use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport, genesis_hash};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::{Admission, Policy};
+use bizra_simplex::Protocol;
 use clap::Args;
 use serde::Serialize;
 
@@ -42,6 +44,12 @@ pub struct GenesisCommand {
     /// Blocks per epoch: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
+    /// Protocol version of the first epoch. Every validator must support it.
+    #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = protocol_versions())]
+    pub protocol_version: u32,
+    /// The chain's policy.
+    #[command(flatten)]
+    pub policy: PolicyOptions,
     /// Time of the genesis block, in milliseconds since 1970. Defaults to now.
     #[arg(long, value_name = "MILLISECONDS")]
     pub time: Option<u64>,
@@ -51,6 +59,28 @@ pub struct GenesisCommand {
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+/// The policy of a new chain.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct PolicyOptions {
+    /// How validators join a new chain: `approval` by more than two thirds of the voting power, or by `stake` alone.
+    #[arg(long, value_name = "MODE", default_value = "stake")]
+    pub admission: Admission,
+    /// The lowest fee with which a transaction of a new chain is included, in base units.
+    #[arg(long, value_name = "AMOUNT", default_value_t = 0)]
+    pub minimum_fee: u64,
+}
+
+impl From<PolicyOptions> for Policy {
+    fn from(PolicyOptions { admission, minimum_fee }: PolicyOptions) -> Self {
+        Self { admission, minimum_fee }
+    }
+}
+
+/// Accepts the protocol versions that this build supports.
+pub(super) fn protocol_versions() -> clap::builder::RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=i64::from(Protocol::LATEST.version().0))
 }
 
 #[derive(Serialize)]
@@ -69,14 +99,41 @@ impl GenesisCommand {
         for text in &self.owners {
             set_owner(&mut validators, text)?;
         }
-        let parameters = Parameters { epoch_blocks: self.epoch_blocks, ..Parameters::default() };
+        let parameters = Parameters {
+            epoch_blocks: self.epoch_blocks,
+            protocol_version: self.protocol_version,
+            ..Parameters::default()
+        };
         let accounts = self.accounts.iter().map(|text| read_account(text)).collect::<Result<_, _>>()?;
         let time_milliseconds = genesis_time(self.time, now_milliseconds())?;
         let genesis =
             Genesis { version: 1, chain_id: self.chain_id, time_milliseconds, validators, accounts, parameters };
-        let genesis_hash = write_genesis(&genesis, &self.out)?;
-        let made = Created { chain_id: genesis.chain_id, genesis_hash, file: self.out };
+        let file = GenesisFile { genesis, policy: self.policy.into() };
+        let genesis_hash = write_genesis(&file, &self.out)?;
+        if let Some(warning) = admission_warning(&file) {
+            progress(format_args!("warning: {warning}"));
+        }
+        let made = Created { chain_id: file.genesis.chain_id, genesis_hash, file: self.out };
         self.output.print(&made, |made| format!("{}  {}", made.genesis_hash, made.file.display()))
+    }
+}
+
+/// Describes how the chain's admission mode could harm it.
+fn admission_warning(GenesisFile { genesis, policy }: &GenesisFile) -> Option<String> {
+    let power = |validator: &GenesisValidator| u128::from(validator.power().unwrap_or_default());
+    let total: u128 = genesis.validators.iter().map(power).sum();
+    let owned: u128 = genesis.validators.iter().filter(|validator| validator.owner.is_some()).map(power).sum();
+    match policy.admission {
+        Admission::Stake => Some(format!(
+            "this chain admits validators by stake, so accounts with {} base units can gain a third of the voting \
+             power and halt it; use `--admission approval` unless you trust every account holder",
+            total.div_ceil(2) * u128::from(genesis.parameters.stake_per_power)
+        )),
+        Admission::Approval => (3 * owned <= 2 * total).then(|| {
+            "validators with an --owner hold at most two thirds of the voting power, so this chain can never approve \
+             a validator"
+                .to_owned()
+        }),
     }
 }
 
@@ -107,9 +164,8 @@ fn genesis_time(given: Option<u64>, now: u64) -> Result<u64, CliError> {
 }
 
 /// Checks a genesis and writes it to a new file; returns its hash in hex.
-pub(super) fn write_genesis(genesis: &Genesis, out: &Path) -> Result<String, CliError> {
-    genesis.check().map_err(CliError::failed)?;
-    let mut file = serde_json::to_vec_pretty(genesis).map_err(CliError::failed)?;
+pub(super) fn write_genesis(genesis: &GenesisFile, out: &Path) -> Result<String, CliError> {
+    let mut file = genesis.to_json().map_err(CliError::failed)?.into_bytes();
     file.push(b'\n');
     OpenOptions::new()
         .write(true)

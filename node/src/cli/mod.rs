@@ -27,6 +27,7 @@ pub mod termination;
 pub mod transaction;
 pub mod validator;
 pub mod verify;
+mod voting;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

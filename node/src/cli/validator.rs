@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use bizra_proto::ceremony::decode_hex;
-use bizra_proto::parameters::Parameters;
 use bizra_proto::v1;
 use bizra_simplex::types::{Digest, Signature};
 use bizra_transaction::{KeyProof, Operation};
@@ -16,7 +15,9 @@ use super::files;
 use super::output::{self, JsonArgs, OutputArgs};
 use super::submission::SubmissionArgs;
 use super::termination::CliError;
-use crate::api::MemberBody;
+use super::voting::{ApproveArgs, ParametersArgs, PolicyArgs};
+use crate::api::{MemberBody, PolicyBody, PowerLimitBody};
+use crate::configuration::LoadedGenesis;
 use crate::identity::SignerFolder;
 
 /// Manage the stake of an account.
@@ -53,6 +54,12 @@ pub enum ValidatorCommand {
     Deactivate(SubmissionArgs),
     /// Queue a new consensus key.
     RotateKey(KeyArgs),
+    /// Vote for the most power that an owner's validator may have, on a chain that admits validators by approval. The
+    /// limit takes effect at the next cut-off at which more than two thirds of the voting power has approved it.
+    Approve(ApproveArgs),
+    /// Vote for an admission mode and a minimum fee. They take effect at the next cut-off at which more than two thirds
+    /// of the voting power has approved both.
+    ApprovePolicy(PolicyArgs),
     /// Approve new ledger parameters. They take effect at the next cut-off at which more than two thirds of the voting
     /// power has approved them.
     ApproveParameters(ParametersArgs),
@@ -84,6 +91,10 @@ pub struct ProveKeyArgs {
     /// Address of the owner, 64 hex digits.
     #[arg(long, value_name = "ADDRESS")]
     pub owner: String,
+    /// Sign the hash of this genesis file instead of a recent header. The proof then needs no node and does not expire,
+    /// but the chain must run protocol version 4 or later.
+    #[arg(long, value_name = "FILE")]
+    pub genesis: Option<PathBuf>,
     /// The node to query for a recent header. The proof is valid for 100 blocks.
     #[command(flatten)]
     pub node: NodeArgs,
@@ -98,17 +109,6 @@ pub struct KeyArgs {
     /// Key proof file, as printed by `validator prove-key`.
     #[arg(long, value_name = "FILE")]
     pub proof: PathBuf,
-    /// Submission options.
-    #[command(flatten)]
-    pub submission: SubmissionArgs,
-}
-
-/// Arguments of `validator approve-parameters`.
-#[derive(Args, Clone, Debug)]
-pub struct ParametersArgs {
-    /// JSON file with parameters in the genesis format. Omitted parameters keep their current values.
-    #[arg(long, value_name = "FILE")]
-    pub file: PathBuf,
     /// Submission options.
     #[command(flatten)]
     pub submission: SubmissionArgs,
@@ -169,7 +169,28 @@ struct ShownValidator {
     /// Since the last cut-off.
     turns_led: u64,
     turns_missed: u64,
+    power_limit: String,
+    on_probation: bool,
+    probation_failed: bool,
+    approvals: Vec<PowerLimitBody>,
+    policy_vote: Option<PolicyBody>,
     height: u64,
+}
+
+impl ShownValidator {
+    /// Describes the owner's approval, probation and pending votes. Each line starts with a line break.
+    fn admission_lines(&self) -> String {
+        let approval = |vote: &PowerLimitBody| format!("\nvotes for power limit {} of {}", vote.power_max, vote.owner);
+        let policy =
+            |vote: &PolicyBody| format!("\nvotes for admission {}, minimum fee {}", vote.admission, vote.minimum_fee);
+        let standing = [
+            (self.power_limit != "0").then(|| format!("\napproved for power {}", self.power_limit)),
+            self.on_probation.then(|| "\non probation until it leads a finalized block".to_owned()),
+            self.probation_failed.then(|| "\nfailed its probation; start its node, then activate it again".to_owned()),
+            self.policy_vote.as_ref().map(policy),
+        ];
+        standing.into_iter().flatten().chain(self.approvals.iter().map(approval)).collect()
+    }
 }
 
 #[derive(Serialize)]
@@ -213,40 +234,14 @@ impl ValidatorCommand {
             Self::RotateKey(KeyArgs { proof, submission }) => {
                 submit(submission, Operation::RotateConsensusKey(read_proof(&proof)?)).await
             }
-            Self::ApproveParameters(ParametersArgs { file, submission }) => {
-                let present = client::chain(&mut submission.node.connect().await?).await?.parameters;
-                let parameters = wanted_parameters(&file, present)?;
-                submit(submission, Operation::UpdateParameters(parameters)).await
-            }
+            Self::Approve(arguments) => arguments.run().await,
+            Self::ApprovePolicy(arguments) => arguments.run().await,
+            Self::ApproveParameters(arguments) => arguments.run().await,
             Self::ProveKey(arguments) => arguments.run().await,
             Self::Show(arguments) => arguments.run().await,
             Self::Set(arguments) => arguments.run().await,
         }
     }
-}
-
-/// Reads parameters from a file and fills in omitted ones with the current values.
-fn wanted_parameters(file: &Path, present: Option<v1::EventParameters>) -> Result<Parameters, CliError> {
-    let what = "a set of parameters";
-    // Parse the file alone first, to report unknown names and wrong types.
-    files::read_json::<Parameters>(file, what)?;
-    let named: serde_json::Map<String, serde_json::Value> = files::read_json(file, what)?;
-    let present = present.map_or_else(Parameters::default, |present| Parameters {
-        epoch_blocks: present.epoch_blocks,
-        unbonding_epochs: present.unbonding_epochs,
-        stake_per_power: present.stake_per_power,
-        slash_per_mille: present.slash_per_mille.try_into().unwrap_or(u16::MAX),
-        protocol_version: present.protocol_version,
-    });
-    let mut wanted = serde_json::to_value(present).map_err(CliError::failed)?;
-    for (name, value) in named {
-        wanted[name] = value;
-    }
-    let mut wanted: Parameters = serde_json::from_value(wanted).map_err(CliError::failed)?;
-    // The version never decreases. A lower value means that the file was written before an upgrade.
-    wanted.protocol_version = wanted.protocol_version.max(present.protocol_version);
-    wanted.check().map_err(CliError::failed)?;
-    Ok(wanted)
 }
 
 fn read_proof(path: &Path) -> Result<KeyProof, CliError> {
@@ -265,16 +260,21 @@ fn read_proof(path: &Path) -> Result<KeyProof, CliError> {
 impl ProveKeyArgs {
     async fn run(self) -> Result<(), CliError> {
         let owner = parse_address(&self.owner)?;
-        let chain = client::chain(&mut self.node.connect().await?).await?;
-        let block = chain.finalized_hash.try_into().map(Digest);
-        let block = block.map_err(|_| CliError::Failed("the node returned an invalid block hash".to_owned()))?;
+        let (height, block) = if let Some(file) = &self.genesis {
+            (0, LoadedGenesis::load(file).map_err(CliError::failed)?.hash)
+        } else {
+            let chain = client::chain(&mut self.node.connect().await?).await?;
+            let block = chain.finalized_hash.try_into().map(Digest);
+            let invalid = |_| CliError::Failed("the node returned an invalid block hash".to_owned());
+            (chain.finalized_height, block.map_err(invalid)?)
+        };
         let folder = SignerFolder::open(&self.data_dir, &self.volume_id).map_err(CliError::stopped)?;
         let key = folder.consensus_key().map_err(CliError::stopped)?;
         let proof = ProofFile {
             public_key: hex::encode(key.public_key()),
-            height: chain.finalized_height,
+            height,
             block: block.to_string(),
-            signature: hex::encode(key.sign(&KeyProof::message(owner, chain.finalized_height, block)).to_bytes()),
+            signature: hex::encode(key.sign(&KeyProof::message(owner, height, block)).to_bytes()),
         };
         output::json(&proof)
     }
@@ -296,6 +296,11 @@ impl ShowArgs {
             unbonding: found.unbonding.into_iter().map(|part| (part.epoch, part.amount.to_string())).collect(),
             turns_led: found.turns_led,
             turns_missed: found.turns_missed,
+            power_limit: found.power_limit.to_string(),
+            on_probation: found.on_probation,
+            probation_failed: found.probation_failed,
+            approvals: found.approvals.into_iter().map(PowerLimitBody::from).collect(),
+            policy_vote: found.policy_vote.map(PolicyBody::from),
             height: found.height,
         };
         self.output.print(&shown, |shown| {
@@ -307,13 +312,14 @@ impl ShowArgs {
             let unbonding: Vec<String> =
                 shown.unbonding.iter().map(|(epoch, amount)| format!("{amount} until epoch {epoch}")).collect();
             format!(
-                "{validator}\nstake {}  unbonding [{}]  granted power {}  turns led {} missed {}  (height {})",
+                "{validator}\nstake {}  unbonding [{}]  granted power {}  turns led {} missed {}  (height {}){}",
                 shown.reserved_stake,
                 unbonding.join(", "),
                 shown.granted_power,
                 shown.turns_led,
                 shown.turns_missed,
-                shown.height
+                shown.height,
+                shown.admission_lines()
             )
         })
     }
@@ -340,40 +346,5 @@ impl SetArgs {
             );
             std::iter::once(head).chain(rows).collect()
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    #[test]
-    fn a_file_changes_the_parameters_that_it_names_and_no_other() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("parameters.json");
-        let present = v1::EventParameters {
-            epoch_blocks: 64,
-            unbonding_epochs: 3,
-            stake_per_power: 500,
-            slash_per_mille: 70,
-            protocol_version: 3,
-        };
-        let wanted = |text: &str| {
-            std::fs::write(&file, text).unwrap();
-            wanted_parameters(&file, Some(present)).map_err(|error| error.to_string())
-        };
-        let expected = Parameters {
-            epoch_blocks: 64,
-            unbonding_epochs: 9,
-            stake_per_power: 500,
-            slash_per_mille: 70,
-            protocol_version: 3,
-        };
-        assert_eq!(wanted(r#"{"unbondingEpochs": 9}"#), Ok(expected));
-        // Written while version 2 was in force.
-        assert_eq!(wanted(r#"{"unbondingEpochs": 9, "protocolVersion": 2}"#), Ok(expected));
-        assert!(wanted(r#"{"unbonding": 9}"#).unwrap_err().contains("unbonding"));
-        assert!(wanted(r#"{"slashPerMille": 1001}"#).unwrap_err().contains("slashPerMille"));
     }
 }

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use bizra_proto::ceremony::{Genesis, decode_hex, genesis_hash};
+use bizra_proto::ceremony::{Genesis, GenesisFile, decode_hex, genesis_hash};
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Power, ValidatorIndex};
 
 use super::ConfigurationError;
@@ -13,6 +14,8 @@ use super::ConfigurationError;
 pub struct LoadedGenesis {
     /// The document.
     pub genesis: Genesis,
+    /// Its policy.
+    pub policy: Policy,
     /// SHA-256 of the file's exact bytes: the chain's identity.
     pub hash: Digest,
     /// In the order of their indices.
@@ -40,7 +43,7 @@ impl LoadedGenesis {
 
     /// Checks the bytes of a genesis file.
     pub fn parse(file: &[u8]) -> Result<Self, bizra_proto::ceremony::CeremonyError> {
-        let genesis = Genesis::parse(file)?;
+        let GenesisFile { genesis, policy } = GenesisFile::parse(file)?;
         // `parse` has validated every key and power. An invalid entry would be omitted rather than given a default.
         let validators = genesis
             .validators
@@ -53,7 +56,7 @@ impl LoadedGenesis {
                 })
             })
             .collect();
-        Ok(Self { genesis, hash: Digest(genesis_hash(file)), validators })
+        Ok(Self { genesis, policy, hash: Digest(genesis_hash(file)), validators })
     }
 
     /// Index of the validator with that key; none for a full node.

@@ -229,7 +229,12 @@ mod tests {
         };
         let member =
             |key| crate::configuration::Member { name: format!("v{key}"), public_key: [key; 32], power: Power(1) };
-        LoadedGenesis { genesis, hash: Digest([hash; 32]), validators: (1..=4).map(member).collect() }
+        LoadedGenesis {
+            genesis,
+            policy: bizra_proto::policy::Policy::default(),
+            hash: Digest([hash; 32]),
+            validators: (1..=4).map(member).collect(),
+        }
     }
 
     /// Trust in epoch 1.

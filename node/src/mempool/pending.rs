@@ -122,7 +122,7 @@ impl PendingSet {
             Skip::Early | Skip::Used => {
                 self.early.insert((pending.sender, pending.nonce), (skipped.trace, skipped.bytes.clone()));
             }
-            Skip::Unpaid | Skip::UnknownSender => {
+            Skip::Unpaid | Skip::UnknownSender | Skip::FeeTooLow | Skip::Busy => {
                 self.reject(&skipped.id, &Rejection::InsufficientBalance { balance: 0 });
             }
             Skip::Known | Skip::Expired => {}

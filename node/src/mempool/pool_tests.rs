@@ -5,6 +5,7 @@ use std::time::Duration;
 use bizra_ledger::Payload;
 use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, View};
 use bizra_simplex::{Vote, VoteKind};
 use bizra_transaction::{Equivocation, KeyProof, Operation, Terms, Transaction, Transfer};
@@ -70,7 +71,16 @@ fn world(capacity: usize) -> World {
         parameters: Parameters::default(),
     };
     let registry = bizra_monitoring::Registry::new();
-    drop(Ledger::open(database.clone(), &genesis, Digest::default(), LedgerMetrics::new(&registry).unwrap()).unwrap());
+    drop(
+        Ledger::open(
+            database.clone(),
+            &genesis,
+            Policy::default(),
+            Digest::default(),
+            LedgerMetrics::new(&registry).unwrap(),
+        )
+        .unwrap(),
+    );
     let (sender, batches) = mpsc::channel(capacity);
     let metrics = TransactionMetrics::new(&registry).unwrap();
     let (relay, relayed) = mpsc::unbounded_channel();

@@ -88,7 +88,8 @@ impl Volume {
         let (finalized, Some(certificate)) = blocks.anchor()? else { return Ok(None) };
         let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
             .map_err(|error| StorageError::Failed(format!("cannot create metrics: {error}")))?;
-        let ledger = Ledger::open(database.clone(), &self.genesis.genesis, self.genesis.hash, metrics)?;
+        let ledger =
+            Ledger::open(database.clone(), &self.genesis.genesis, self.genesis.policy, self.genesis.hash, metrics)?;
         let mut ledger = ledger.with_restarts(self.pinned.ledger());
         // Never committed.
         let mut writes = database.writes();

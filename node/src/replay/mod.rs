@@ -125,8 +125,8 @@ pub fn replay(
     }
     let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new())
         .map_err(|error| StorageError::Failed(format!("cannot create metrics: {error}")))?;
-    let mut ledger =
-        Ledger::open(target.clone(), &genesis.genesis, genesis.hash, metrics)?.with_restarts(restarts.ledger());
+    let mut ledger = Ledger::open(target.clone(), &genesis.genesis, genesis.policy, genesis.hash, metrics)?
+        .with_restarts(restarts.ledger());
     let parent = (oldest == 0).then_some(genesis_block);
     let mut report = ReplayReport { oldest, base, height: executed, ..ReplayReport::default() };
 

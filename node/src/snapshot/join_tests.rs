@@ -77,7 +77,7 @@ struct Holder {
 
 fn open_ledger(database: &Database) -> Ledger {
     let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
-    Ledger::open(database.clone(), &genesis(), HASH, metrics).unwrap()
+    Ledger::open(database.clone(), &genesis(), bizra_proto::policy::Policy::default(), HASH, metrics).unwrap()
 }
 
 impl Holder {

@@ -2,6 +2,7 @@
 
 use bizra_ledger::{Account, Domain, EntryKey, LeaderRecord, Member, Registry, StakeTotals};
 use bizra_proto::ceremony::{Genesis, decode_hex};
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Checkpoint};
 use bizra_transaction::{Address, ChainId};
@@ -69,6 +70,7 @@ pub(super) fn existing_state(bytes: &[u8], genesis: &Genesis) -> Result<State, L
 pub(super) fn write(
     database: &Database,
     genesis: &Genesis,
+    policy: Policy,
     genesis_hash: Digest,
 ) -> Result<(State, Registry), LedgerError> {
     let (state, accounts) = state(genesis)?;
@@ -81,7 +83,7 @@ pub(super) fn write(
         }
     }
     let mut entries = StateEntries::new(database.clone());
-    let registry = Registry::genesis(members(genesis)?, genesis.parameters, &mut entries)?;
+    let registry = Registry::genesis(members(genesis)?, genesis.parameters, policy, &mut entries)?;
     for (key, value) in entries.new_entries() {
         lattice.add(key, value);
     }

@@ -11,6 +11,7 @@ use bizra_ledger::{
 };
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::{Block, CHECKPOINT_INTERVAL};
 use bizra_simplex::types::{Digest, Height};
 use bizra_simplex::{Checkpoint, Rules};
@@ -123,6 +124,7 @@ impl Ledger {
     pub fn open(
         database: Database,
         genesis: &Genesis,
+        policy: Policy,
         genesis_hash: Digest,
         metrics: LedgerMetrics,
     ) -> Result<Self, LedgerError> {
@@ -131,7 +133,7 @@ impl Ledger {
                 let state = genesis::existing_state(&bytes, genesis)?;
                 (state, Registry::load(&genesis.parameters, super::state_entries::stored(&database)?)?)
             }
-            None => genesis::write(&database, genesis, genesis_hash)?,
+            None => genesis::write(&database, genesis, policy, genesis_hash)?,
         };
         metrics.executed_height.set(state.executed.cast_signed());
         failures::index(&database, state.executed)?;

@@ -2,6 +2,7 @@
 
 use bizra_ledger::PayloadBuilder;
 use bizra_proto::ceremony::GenesisAccount;
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Epoch, Signature, ValidatorIndex};
 use bizra_transaction::{Address, TraceId, Transfer};
 use bytes::Bytes;
@@ -71,7 +72,7 @@ fn world() -> World {
 fn world_of(genesis: &Genesis) -> World {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
-    let ledger = Ledger::open(database.clone(), genesis, Digest::default(), metrics()).unwrap();
+    let ledger = Ledger::open(database.clone(), genesis, Policy::default(), Digest::default(), metrics()).unwrap();
     World { database, ledger, _folder: folder }
 }
 
@@ -222,10 +223,12 @@ fn a_crash_before_the_commit_leaves_the_block_to_be_executed_again_with_the_same
     let mut lost = world.database.writes();
     let before = world.ledger.execute(&block(1, &batches), &batches, &mut lost).unwrap();
     drop(lost);
-    world.ledger = Ledger::open(world.database.clone(), &genesis(), Digest::default(), metrics()).unwrap();
+    world.ledger =
+        Ledger::open(world.database.clone(), &genesis(), Policy::default(), Digest::default(), metrics()).unwrap();
     assert_eq!(world.ledger.executed(), Height(0));
     assert_eq!(world.run(1, &batches), before);
-    world.ledger = Ledger::open(world.database.clone(), &genesis(), Digest::default(), metrics()).unwrap();
+    world.ledger =
+        Ledger::open(world.database.clone(), &genesis(), Policy::default(), Digest::default(), metrics()).unwrap();
     assert_eq!(world.ledger.executed(), Height(1));
     assert_eq!(world.balance(3), 10);
 }
@@ -244,6 +247,6 @@ fn blocks_out_of_order_or_without_bodies_are_refused() {
 fn the_ledger_of_another_chain_is_refused() {
     let world = world();
     let other = Genesis { chain_id: "demo-2".to_owned(), ..genesis() };
-    let result = Ledger::open(world.database.clone(), &other, Digest::default(), metrics());
+    let result = Ledger::open(world.database.clone(), &other, Policy::default(), Digest::default(), metrics());
     assert!(matches!(result, Err(LedgerError::AnotherChain { .. })));
 }

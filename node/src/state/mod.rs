@@ -33,7 +33,7 @@ pub use ledger::{Ledger, LedgerError};
 pub use metrics::LedgerMetrics;
 pub use proof::{InclusionProof, ProofError};
 pub use pruning::{forget_history, prune_ledger};
-pub use reader::{AtHeight, LedgerReader, Totals};
+pub use reader::{AtHeight, LedgerReader, OwnerState, Totals};
 pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};
 pub use record::TransactionRecord;
 pub use restart::{LedgerRestart, RestartError};

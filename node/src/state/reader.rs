@@ -1,7 +1,10 @@
 //! Reads of the ledger as of the last committed block. Cheap to clone; safe from any thread.
 
-use bizra_ledger::{Account, Domain, EntryKey, Receipt, Stake, StakeTotals, Validator, ValidatorSetRecord};
+use bizra_ledger::{
+    Account, Ballots, Domain, EntryKey, Receipt, Stake, StakeTotals, Standing, Validator, ValidatorSetRecord,
+};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::{Checkpoint, Turns};
 use bizra_transaction::{Address, TransactionId};
@@ -63,6 +66,21 @@ pub struct Totals {
     pub next_cutoff: u64,
 }
 
+/// What the ledger holds about an account as the owner of a validator.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OwnerState {
+    /// Its validator, if it has registered one.
+    pub validator: Option<Validator>,
+    /// Its stake.
+    pub stake: Stake,
+    /// The validator's leader turns since the last cut-off.
+    pub turns: Turns,
+    /// Its power limit and probation.
+    pub standing: Standing,
+    /// Its votes that have not taken effect.
+    pub ballots: Ballots,
+}
+
 /// Serves queries about accounts and transactions.
 #[derive(Clone)]
 pub struct LedgerReader {
@@ -94,33 +112,37 @@ impl LedgerReader {
         Ok(Parameters::decode(fixed))
     }
 
+    /// The policy in force.
+    pub fn policy(&self) -> Result<Policy, StorageError> {
+        let value = self.database.get(Family::State, &EntryKey::single(Domain::Policy).0)?;
+        value.map_or(Ok(Policy::default()), |bytes| bizra_ledger::decode_policy(&bytes))
+    }
+
     /// An account as of a height, by default the last executed one. An unknown address has an empty account.
     pub fn account(&self, address: &Address, height: Option<u64>) -> Result<AtHeight<Account>, StorageError> {
         let found = self.entry(&EntryKey::of(Domain::Account, *address), height)?;
         found.try_map(|value| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes)))
     }
 
-    /// The validator of an owner and the owner's stake as of a height, by default the last executed one.
-    pub fn validator(
-        &self,
-        owner: &Address,
-        height: Option<u64>,
-    ) -> Result<AtHeight<(Option<Validator>, Stake, Turns)>, StorageError> {
-        let found = self.entry(&EntryKey::of(Domain::Validator, *owner), height)?;
-        let nothing = |_| Ok((None, Stake::default(), Turns::default()));
-        let AtHeight::Found(_, at) = found else { return found.try_map(nothing) };
-        let stake = match self.entry(&EntryKey::of(Domain::Stake, *owner), Some(at))? {
-            AtHeight::Found(bytes, _) => bytes.map_or(Ok(Stake::default()), |bytes| Stake::decode(&bytes))?,
-            // The height was pruned between the two reads.
-            other => return other.try_map(nothing),
-        };
-        let turns = match self.entry(&EntryKey::of(Domain::Turns, *owner), Some(at))? {
-            AtHeight::Found(bytes, _) => {
-                bytes.map_or(Ok(Turns::default()), |bytes| bizra_ledger::decode_turns(&bytes))?
+    /// The state of a validator's owner as of a height, by default the last executed one.
+    pub fn validator(&self, owner: &Address, height: Option<u64>) -> Result<AtHeight<OwnerState>, StorageError> {
+        let at = height.map_or_else(|| self.totals().map(|totals| totals.height), Ok)?;
+        let mut state = OwnerState::default();
+        for domain in [Domain::Validator, Domain::Stake, Domain::Turns, Domain::Standing, Domain::Ballots] {
+            let bytes = match self.entry(&EntryKey::of(domain, *owner), Some(at))? {
+                AtHeight::Found(Some(bytes), _) => bytes,
+                AtHeight::Found(None, _) => continue,
+                unavailable => return unavailable.try_map(|_| Ok(state)),
+            };
+            match domain {
+                Domain::Validator => state.validator = Some(Validator::decode(&bytes)?),
+                Domain::Stake => state.stake = Stake::decode(&bytes)?,
+                Domain::Turns => state.turns = bizra_ledger::decode_turns(&bytes)?,
+                Domain::Standing => state.standing = Standing::decode(&bytes)?,
+                _ => state.ballots = Ballots::decode(&bytes)?,
             }
-            other => return other.try_map(nothing),
-        };
-        found.try_map(|value| Ok((value.map(|bytes| Validator::decode(&bytes)).transpose()?, stake, turns)))
+        }
+        Ok(AtHeight::Found(state, at))
     }
 
     /// The retained validator set of an epoch, or the latest computed set if `epoch` is `None`.

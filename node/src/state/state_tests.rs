@@ -6,6 +6,7 @@ use bizra_driver::batch::Batch;
 use bizra_ledger::events::BlockRecord;
 use bizra_ledger::{Domain, EntryKey, PayloadBuilder, Stake, ValidatorStatus};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::Block;
 use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{Vote, VoteKind};
@@ -50,7 +51,7 @@ fn newest_world() -> World {
     staked.validators.iter_mut().for_each(|validator| validator.stake = Some("100000".to_owned()));
     staked.parameters.protocol_version = 3;
     let metrics = || LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
-    world_of(|database| Ledger::open(database.clone(), &staked, GENESIS_HASH, metrics()).unwrap())
+    world_of(|database| Ledger::open(database.clone(), &staked, Policy::default(), GENESIS_HASH, metrics()).unwrap())
 }
 
 fn world_of(open: impl Fn(&Database) -> Ledger) -> World {
@@ -143,7 +144,7 @@ impl World {
 
     fn stake(&self, seed: u8) -> Stake {
         match self.reader().validator(&address(seed), None).unwrap() {
-            AtHeight::Found((_, stake, _), _) => stake,
+            AtHeight::Found(owner, _) => owner.stake,
             other => panic!("{other:?}"),
         }
     }
@@ -178,7 +179,8 @@ fn a_genesis_stake_is_part_of_the_supply_and_can_be_released() {
     let folder = tempfile::tempdir().unwrap();
     world.database = Database::open(folder.path()).unwrap();
     let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
-    world.ledger = Ledger::open(world.database.clone(), &staked.genesis, GENESIS_HASH, metrics).unwrap();
+    world.ledger =
+        Ledger::open(world.database.clone(), &staked.genesis, Policy::default(), GENESIS_HASH, metrics).unwrap();
     let supply = world.reader().totals().unwrap();
     assert_eq!((supply.supply, supply.staked), (9_000_000 + 100_999, 100_999));
     assert_eq!(world.stake(1), Stake { reserved: 100_999, unbonding: Vec::new() });
@@ -383,7 +385,10 @@ fn an_equivocation_jails_and_slashes_once_and_jailing_stops_before_a_third() {
     assert_eq!(world.act(1, &Operation::ActivateValidator(proof)), Some(Failure::Jailed));
     world.run_to(32);
     assert_eq!(world.set_owners(32), [address(2), address(3), address(4)]);
-    let AtHeight::Found((validator, ..), _) = world.reader().validator(&address(1), None).unwrap() else { panic!() };
+    let AtHeight::Found(super::OwnerState { validator, .. }, _) = world.reader().validator(&address(1), None).unwrap()
+    else {
+        panic!()
+    };
     assert_eq!(validator.unwrap().status, ValidatorStatus::Jailed);
 }
 

@@ -3,7 +3,7 @@
 //! | offset | width | field |
 //! | --- | --- | --- |
 //! | 0 | 1 | version, 1 |
-//! | 1 | 1 | kind: 1 = transfer, the others in [`Operation`] |
+//! | 1 | 1 | kind: 1 = transfer, the others in [`Operation`] and [`Ballot`] |
 //! | 2 | 32 | chain id, ASCII, zero-padded |
 //! | 34 | 32 | sender, an Ed25519 public key |
 //! | 66 | 8 | nonce |
@@ -23,9 +23,11 @@
 //!
 //! Integers are big-endian.
 
+use bizra_simplex::Protocol;
 use bytes::Bytes;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
+use super::ballot::Ballot;
 use super::identifier::{Address, ChainId};
 use super::operation::Operation;
 
@@ -60,8 +62,8 @@ pub enum DecodeError {
     /// A version this build does not know.
     #[error("transaction version {0} is unknown; this node reads version {VERSION}")]
     UnknownVersion(u8),
-    /// A kind this build does not know.
-    #[error("transaction kind {0} is unknown; this node supports kinds 1 to 10")]
+    /// A kind that the protocol version does not have.
+    #[error("transaction kind {0} is unknown; kinds 1 to 10 always exist, and kinds 11 and 12 need protocol version 4")]
     UnknownKind(u8),
     /// The chain id is not a zero-padded chain name.
     #[error("the chain ID must be 1 to 32 characters of a-z, 0-9 and '-', padded with zeros")]
@@ -150,6 +152,14 @@ impl Terms {
     pub fn sign(&self, operation: &Operation, key: &SigningKey) -> Result<Bytes, DecodeError> {
         sign(self, operation.kind(), key, |buffer| operation.write(buffer))
     }
+
+    /// Encodes and signs a ballot under these terms as the owner of `key`.
+    pub fn sign_ballot(&self, ballot: &Ballot, key: &SigningKey) -> Result<Bytes, DecodeError> {
+        sign(self, ballot.kind(), key, |buffer| {
+            ballot.write(buffer);
+            Ok(())
+        })
+    }
 }
 
 fn sign(
@@ -176,7 +186,7 @@ fn sign(
     Ok(Bytes::from(buffer).slice(SIGNATURE_DOMAIN.len()..))
 }
 
-/// What a transaction does.
+/// What a transaction of protocol versions 1 to 3 does. [`AnyAction`] also has the later kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action<'a> {
     /// Moves funds from the sender to a recipient.
@@ -202,23 +212,104 @@ impl Action<'_> {
     }
 }
 
+/// What a transaction of any protocol version does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AnyAction<'a> {
+    /// Moves funds from the sender to a recipient.
+    Transfer {
+        /// Receives the amount.
+        recipient: Address,
+        /// Base units.
+        amount: u64,
+        /// Any bytes.
+        memo: &'a [u8],
+    },
+    /// Changes the validator registry.
+    Operation(Box<Operation>),
+    /// Casts a vote.
+    Ballot(Ballot),
+}
+
+impl AnyAction<'_> {
+    /// Stable name of the kind, for clients.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Transfer { .. } => "Transfer",
+            Self::Operation(operation) => operation.name(),
+            Self::Ballot(ballot) => ballot.name(),
+        }
+    }
+}
+
+/// An action that may take funds from the sender's balance.
+pub trait Debit {
+    /// The amount taken, without the fee, in base units.
+    fn debit(&self) -> u64;
+}
+
+impl Debit for Operation {
+    fn debit(&self) -> u64 {
+        if let Self::ReserveStake { amount } = self { *amount } else { 0 }
+    }
+}
+
+impl Debit for Action<'_> {
+    fn debit(&self) -> u64 {
+        match self {
+            Self::Transfer { amount, .. } => *amount,
+            Self::Operation(operation) => operation.debit(),
+        }
+    }
+}
+
+impl Debit for AnyAction<'_> {
+    fn debit(&self) -> u64 {
+        match self {
+            Self::Transfer { amount, .. } => *amount,
+            Self::Operation(operation) => operation.debit(),
+            Self::Ballot(_) => 0,
+        }
+    }
+}
+
+/// A decoded transaction of any protocol version.
+pub type AnyTransaction<'a> = Transaction<'a, AnyAction<'a>>;
+
 /// A decoded transaction: its fields, and views into its bytes. Decoding does not check the signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Transaction<'a> {
+pub struct Transaction<'a, A = Action<'a>> {
     /// The account that pays and whose key must have signed.
     pub sender: Address,
     /// Chain, nonce, fee and expiry.
     pub terms: Terms,
     /// What it does.
-    pub action: Action<'a>,
+    pub action: A,
     /// The signature, unchecked.
     pub signature: [u8; SIGNATURE_BYTES],
     signed: &'a [u8],
 }
 
 impl<'a> Transaction<'a> {
-    /// Decodes one transaction that fills `bytes` exactly. Never panics.
+    /// Decodes one transaction of the kinds that [`Action`] has. Use [`AnyTransaction::decode_any`] for all kinds.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        let Transaction { sender, terms, action, signature, signed } = AnyTransaction::decode_for(bytes, Protocol::V3)?;
+        let action = match action {
+            AnyAction::Transfer { recipient, amount, memo } => Action::Transfer { recipient, amount, memo },
+            AnyAction::Operation(operation) => Action::Operation(operation),
+            AnyAction::Ballot(ballot) => return Err(DecodeError::UnknownKind(ballot.kind())),
+        };
+        Ok(Self { sender, terms, action, signature, signed })
+    }
+}
+
+impl<'a> AnyTransaction<'a> {
+    /// Decodes one transaction of any kind that this build knows.
+    pub fn decode_any(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode_for(bytes, Protocol::LATEST)
+    }
+
+    /// Decodes one transaction that fills `bytes` exactly and whose kind exists in this protocol version. Never panics.
+    pub fn decode_for(bytes: &'a [u8], protocol: Protocol) -> Result<Self, DecodeError> {
         if bytes.len() > TRANSACTION_MAX_BYTES {
             return Err(DecodeError::TooLarge(bytes.len()));
         }
@@ -233,9 +324,14 @@ impl<'a> Transaction<'a> {
         let nonce = u64::from_be_bytes(take(&mut rest)?);
         let fee = u64::from_be_bytes(take(&mut rest)?);
         let expiry_height = u64::from_be_bytes(take(&mut rest)?);
-        let action = match kind {
-            TRANSFER => Self::decode_transfer(&mut rest)?,
-            kind => Action::Operation(Box::new(Operation::read(kind, &mut rest)?)),
+        let action = if kind == TRANSFER {
+            Self::decode_transfer(&mut rest)?
+        } else if protocol.rules().has_ballots
+            && let Some(ballot) = Ballot::read(kind, &mut rest)?
+        {
+            AnyAction::Ballot(ballot)
+        } else {
+            AnyAction::Operation(Box::new(Operation::read(kind, &mut rest)?))
         };
         let signature = take(&mut rest)?;
         if !rest.is_empty() {
@@ -249,7 +345,7 @@ impl<'a> Transaction<'a> {
         Ok(Self { sender, terms: Terms { chain, nonce, fee, expiry_height }, action, signature, signed })
     }
 
-    fn decode_transfer(rest: &mut &'a [u8]) -> Result<Action<'a>, DecodeError> {
+    fn decode_transfer(rest: &mut &'a [u8]) -> Result<AnyAction<'a>, DecodeError> {
         let recipient = Address(take(rest)?);
         let amount = u64::from_be_bytes(take(rest)?);
         let memo_length = usize::from(u16::from_be_bytes(take(rest)?));
@@ -258,19 +354,14 @@ impl<'a> Transaction<'a> {
         }
         let (memo, tail) = rest.split_at_checked(memo_length).ok_or(DecodeError::Truncated)?;
         *rest = tail;
-        Ok(Action::Transfer { recipient, amount, memo })
+        Ok(AnyAction::Transfer { recipient, amount, memo })
     }
+}
 
+impl<'a, A: Debit> Transaction<'a, A> {
     /// Returns the amount debited immediately from the sender's balance, in base units; `None` on overflow.
     pub fn cost(&self) -> Option<u64> {
-        let amount = match &self.action {
-            Action::Transfer { amount, .. } => *amount,
-            Action::Operation(operation) => match **operation {
-                Operation::ReserveStake { amount } => amount,
-                _ => 0,
-            },
-        };
-        self.terms.fee.checked_add(amount)
+        self.terms.fee.checked_add(self.action.debit())
     }
 
     /// The message the signature is over, in two parts.

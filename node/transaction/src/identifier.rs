@@ -1,8 +1,10 @@
 //! Fixed-size identifiers of chains, accounts, transactions and traces.
 
 use std::fmt;
+use std::sync::LazyLock;
 
 use bizra_proto::ceremony::{self, CHAIN_ID_MAX_BYTES};
+use curve25519_dalek::constants::EIGHT_TORSION;
 use ring::digest::{Context, SHA256};
 
 const TRANSACTION_ID_DOMAIN: &[u8] = b"bizra/v1/transaction-id\0";
@@ -76,6 +78,25 @@ impl fmt::Debug for ChainId {
 pub struct Address(pub [u8; 32]);
 lower_hex!(Address);
 
+impl Address {
+    /// True if the address encodes a curve point of small order, as 64 zeros do. Under ZIP-215, anybody can make a valid
+    /// signature for such an address.
+    pub fn is_small_order(&self) -> bool {
+        /// The y coordinates of the eight points, and the non-canonical encodings of 0 and 1, which are p and p + 1.
+        static COORDINATES: LazyLock<Vec<[u8; 32]>> = LazyLock::new(|| {
+            let above_p = [0xed, 0xee].map(|low| std::array::from_fn(|index| if index == 0 { low } else { 0xff }));
+            EIGHT_TORSION.iter().map(|point| point.compress().0).chain(above_p).map(without_sign).collect()
+        });
+        COORDINATES.contains(&without_sign(self.0))
+    }
+}
+
+/// Clears the bit of an encoded point that holds the sign of x.
+fn without_sign(mut point: [u8; 32]) -> [u8; 32] {
+    point[31] &= 0x7f;
+    point
+}
+
 /// Identifies a signed transaction: the domain-separated SHA-256 of all its bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId(pub [u8; 32]);
@@ -103,6 +124,22 @@ lower_hex!(TraceId);
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn every_encoding_of_a_point_of_small_order_is_recognized() {
+        use curve25519_dalek::edwards::CompressedEdwardsY;
+        // All coordinates near 0 and near p, and those of the eight points, with both signs.
+        let near = (0..=u8::MAX).flat_map(|low| [0, 0xff].map(|rest| std::array::from_fn(|at| [low, rest][at.min(1)])));
+        let coordinates = near.chain(EIGHT_TORSION.map(|point| point.compress().0)).map(without_sign);
+        let mut small = std::collections::BTreeSet::new();
+        for (mut bytes, sign) in coordinates.flat_map(|bytes| [(bytes, 0), (bytes, 0x80)]) {
+            bytes[31] |= sign;
+            let expected = CompressedEdwardsY(bytes).decompress().is_some_and(|point| point.is_small_order());
+            assert_eq!(Address(bytes).is_small_order(), expected, "{}", Address(bytes));
+            small.extend(expected.then_some(bytes));
+        }
+        assert_eq!(small.len(), 14, "ZIP-215 lists 14 encodings");
+    }
 
     #[test]
     fn a_chain_id_survives_padding_and_has_one_form_only() {

@@ -162,7 +162,7 @@ fn signing_record(data: &[u8]) {
 
 /// Encoded transactions.
 fn transaction(data: &[u8]) {
-    let _ = Transaction::decode(data);
+    let _ = (Transaction::decode(data), bizra_transaction::AnyTransaction::decode_any(data));
 }
 
 /// Payloads of batches, checked as a validator checks those of its peers.

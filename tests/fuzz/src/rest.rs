@@ -14,6 +14,7 @@ use bizra_node::state::{Ledger, LedgerMetrics, LedgerReader};
 use bizra_node::storage::Database;
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
 use bizra_transaction::ChainId;
@@ -68,7 +69,7 @@ fn edge() -> Result<Edge, Box<dyn std::error::Error>> {
     let hash = Digest([6; 32]);
     let registry = bizra_monitoring::Registry::new();
     let blocks = BlockStore::open(database.clone(), Block::genesis(hash, 0))?;
-    Ledger::open(database.clone(), &genesis, hash, LedgerMetrics::new(&registry)?)?;
+    Ledger::open(database.clone(), &genesis, Policy::default(), hash, LedgerMetrics::new(&registry)?)?;
     let reader = LedgerReader::new(database.clone());
     let blocks = Arc::new(blocks);
     // The writer is dropped, so no events arrive and subscriptions end.

@@ -4,10 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::Version;
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex, View};
 
-use bizra_transaction::{Action, Address, Operation, TraceId, TransactionId};
+use bizra_transaction::{Address, AnyAction, Operation, TraceId, TransactionId};
 
 use crate::failure::Failure;
 use crate::validator::Member;
@@ -93,7 +94,7 @@ event_kinds! {
     ValidatorDeregistered,
     /// A validator requested to join the set from the next epoch.
     ValidatorActivated,
-    /// A validator requested to leave the set.
+    /// A validator requested to leave the set, or failed its probation.
     ValidatorDeactivated,
     /// A validator requested a new consensus key.
     ConsensusKeyRotated,
@@ -105,6 +106,16 @@ event_kinds! {
     ParametersApproved,
     /// Parameters approved by more than two thirds of the power take effect.
     ParametersUpdated,
+    /// A member's owner voted for a policy.
+    PolicyApproved,
+    /// A policy approved by more than two thirds of the power takes effect.
+    PolicyUpdated,
+    /// A member's owner voted for an owner's power limit.
+    PowerLimitApproved,
+    /// A power limit approved by more than two thirds of the power takes effect.
+    PowerLimitUpdated,
+    /// A validator missed all its turns on probation. `ValidatorDeactivated` follows.
+    ProbationFailed,
     /// The validator set of the next epoch was chosen at a cut-off.
     ValidatorSetChosen,
     /// This is the last block of its epoch.
@@ -122,11 +133,13 @@ impl EventKind {
 
 /// Which kinds of events a subscriber wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EventFilter(u32);
+pub struct EventFilter(u128);
+
+const _: () = assert!(EventKind::ALL.len() <= u128::BITS as usize, "the filter has one bit for each kind");
 
 impl Default for EventFilter {
     fn default() -> Self {
-        Self(u32::MAX)
+        Self(u128::MAX)
     }
 }
 
@@ -201,14 +214,15 @@ pub struct Request {
     pub memo: Vec<u8>,
 }
 
-impl From<&Action<'_>> for Request {
-    fn from(action: &Action<'_>) -> Self {
+impl From<&AnyAction<'_>> for Request {
+    fn from(action: &AnyAction<'_>) -> Self {
         let base = Self { kind: action.name(), ..Self::default() };
         match action {
-            Action::Transfer { recipient, amount, memo } => {
+            AnyAction::Transfer { recipient, amount, memo } => {
                 Self { recipient: Some(*recipient), amount: Some(*amount), memo: memo.to_vec(), ..base }
             }
-            Action::Operation(operation) => match **operation {
+            AnyAction::Ballot(_) => base,
+            AnyAction::Operation(operation) => match **operation {
                 Operation::ReserveStake { amount } | Operation::ReleaseStake { amount } => {
                     Self { amount: Some(amount), ..base }
                 }
@@ -242,6 +256,11 @@ pub enum EventData {
     ReportRefused { owner: Address, consensus_key: [u8; 32], failure: Failure },
     ParametersApproved { owner: Address, parameters: Parameters },
     ParametersUpdated { parameters: Parameters },
+    PolicyApproved { voter: Address, policy: Policy },
+    PolicyUpdated { policy: Policy },
+    PowerLimitApproved { voter: Address, owner: Address, power_max: u64 },
+    PowerLimitUpdated { owner: Address, power_max: u64 },
+    ProbationFailed { owner: Address },
     ValidatorSetChosen { epoch: u64, hash: Digest, members: u16, power: u64, waiting: Vec<Address>, named: Vec<Member> },
     EpochEnded { epoch: Epoch, next_validators: Digest },
     BlockFinalized { epoch: Epoch, transactions: u32, failed: u32, skipped: u32 },
@@ -283,6 +302,11 @@ impl EventData {
             Self::ReportRefused { .. } => EventKind::ReportRefused,
             Self::ParametersApproved { .. } => EventKind::ParametersApproved,
             Self::ParametersUpdated { .. } => EventKind::ParametersUpdated,
+            Self::PolicyApproved { .. } => EventKind::PolicyApproved,
+            Self::PolicyUpdated { .. } => EventKind::PolicyUpdated,
+            Self::PowerLimitApproved { .. } => EventKind::PowerLimitApproved,
+            Self::PowerLimitUpdated { .. } => EventKind::PowerLimitUpdated,
+            Self::ProbationFailed { .. } => EventKind::ProbationFailed,
             Self::ValidatorSetChosen { .. } => EventKind::ValidatorSetChosen,
             Self::EpochEnded { .. } => EventKind::EpochEnded,
             Self::BlockFinalized { .. } => EventKind::BlockFinalized,

@@ -63,9 +63,9 @@ impl From<Event> for v1::Event {
             EventData::ValidatorRegistered { owner, node_name } => {
                 Self { account: owner.0.to_vec(), node_name, ..base }
             }
-            EventData::ValidatorDeregistered { owner } | EventData::ValidatorDeactivated { owner } => {
-                Self { account: owner.0.to_vec(), ..base }
-            }
+            EventData::ProbationFailed { owner }
+            | EventData::ValidatorDeregistered { owner }
+            | EventData::ValidatorDeactivated { owner } => Self { account: owner.0.to_vec(), ..base },
             EventData::ValidatorActivated { owner, consensus_key }
             | EventData::ConsensusKeyRotated { owner, consensus_key } => {
                 Self { account: owner.0.to_vec(), consensus_key: consensus_key.to_vec(), ..base }
@@ -88,6 +88,15 @@ impl From<Event> for v1::Event {
             }
             EventData::ParametersUpdated { parameters } => {
                 Self { parameters: Some(parameters_message(parameters)), ..base }
+            }
+            EventData::PolicyApproved { voter, policy } => {
+                Self { account: voter.0.to_vec(), policy: Some(policy.into()), ..base }
+            }
+            EventData::PolicyUpdated { policy } => Self { policy: Some(policy.into()), ..base },
+            EventData::PowerLimitApproved { voter: account, owner, power_max }
+            | EventData::PowerLimitUpdated { owner: account @ owner, power_max } => {
+                let power_limit = Some(v1::PowerLimit { owner: owner.0.to_vec(), power_max });
+                Self { account: account.0.to_vec(), power_limit, ..base }
             }
             EventData::ValidatorSetChosen { epoch, hash, members, power, waiting, named } => Self {
                 epoch: Some(epoch),

@@ -9,8 +9,8 @@
 //! 2. `BlockCreated`, `BlockValidated` and `ConsensusReached`, then `ValidatorJailed` or `ReportRefused` for each
 //!    equivocation that the block itself reports.
 //! 3. For each transaction, either `TransactionApplied` followed by its changes, or `TransactionFailed`.
-//! 4. At the cut-off of an epoch, `ParametersUpdated` (if they changed) and `ValidatorSetChosen`. In the last block of
-//!    an epoch, `EpochEnded`.
+//! 4. At the cut-off of an epoch, `ParametersUpdated`, `PolicyUpdated`, `PowerLimitUpdated` and `ProbationFailed` where
+//!    they apply, then `ValidatorSetChosen`. In the last block of an epoch, `EpochEnded`.
 //! 5. `BlockFinalized`.
 
 mod event;

@@ -2,12 +2,12 @@
 //!
 //! | width | field |
 //! | --- | --- |
-//! | 1 | version: 3. Older records have 1, or 2 if failed transactions used their nonce and paid their fee, and omit the next two fields |
+//! | 1 | version: 3, or 4 if the number of effects needs four bytes. Older records have 1, or 2 if failed transactions used their nonce and paid their fee, and omit the next two fields |
 //! | 1 | 1 if failed transactions used their nonce and paid their fee |
 //! | 8 | views skipped between the parent's view and the block's |
 //! | 4 | number of runs |
 //! | 5 each | verdict (1: 0 applied, 255 skipped, else the failure code), number of consecutive transactions (4) |
-//! | 2 | number of effects |
+//! | 2 or 4 | number of effects |
 //! | each | moment (4): 0 before the transactions, 2^32 - 1 after them, else the index of a receipt plus 1; kind (1), body |
 //!
 //! | kind | body |
@@ -21,10 +21,14 @@
 //! | 7 validator jailed | as 2, then the reserved part of the slashed amount (8) |
 //! | 8 validator set chosen | as 4, then each member in its stored form: owner (32), consensus key (32), power (8), reputation (2), turns led (8) and missed (8), length of the name (1), name |
 //! | 9 stake matures | epoch (8) |
+//! | 10 policy updated | policy (9) |
+//! | 11 power limit updated | owner (32), limit (8) |
+//! | 12 probation failed | owner (32) |
 //!
 //! Adjacent runs have different verdicts, no run is empty, and effects are in the order in which they happened.
 
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::block::BATCHES_PER_BLOCK_MAX;
 use bizra_simplex::types::Digest;
 
@@ -40,6 +44,8 @@ use crate::validator::Member;
 const VERSION_1: u8 = 1;
 const VERSION_2: u8 = 2;
 const VERSION: u8 = 3;
+/// Every stake release has an effect, so a block can have more effects than two bytes can count.
+const VERSION_MANY_EFFECTS: u8 = 4;
 const APPLIED: u8 = 0;
 const SKIPPED: u8 = u8::MAX;
 const BEFORE: u32 = 0;
@@ -130,9 +136,11 @@ impl BlockRecord {
 
     /// The stored form.
     pub fn encode(&self) -> Vec<u8> {
+        let few_effects = u16::try_from(self.effects.len()).ok();
         let mut bytes = match (self.skipped_views, self.charges_failures) {
             (None, false) => vec![VERSION_1],
             (None, true) => vec![VERSION_2],
+            (Some(_), charges_failures) if few_effects.is_none() => vec![VERSION_MANY_EFFECTS, charges_failures.into()],
             (Some(_), charges_failures) => vec![VERSION, charges_failures.into()],
         };
         bytes.extend(self.skipped_views.into_iter().flat_map(u64::to_be_bytes));
@@ -141,9 +149,10 @@ impl BlockRecord {
             bytes.push(verdict.number());
             bytes.extend_from_slice(&count.to_be_bytes());
         }
-        // The count fits 16 bits: the limit on signature checks allows only a few dozen operations with effects per
-        // block.
-        bytes.extend_from_slice(&(self.effects.len() as u16).to_be_bytes());
+        match few_effects {
+            Some(count) => bytes.extend_from_slice(&count.to_be_bytes()),
+            None => bytes.extend_from_slice(&(self.effects.len() as u32).to_be_bytes()),
+        }
         for (moment, effect) in &self.effects {
             let moment = match moment {
                 Moment::BeforeTransactions => BEFORE,
@@ -160,10 +169,11 @@ impl BlockRecord {
     /// Decodes the stored form. Never panics, and a decoded record encodes to the same bytes.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = Fields(bytes);
-        let (charges_failures, skipped_views) = match fields.u8()? {
+        let version = fields.u8()?;
+        let (charges_failures, skipped_views) = match version {
             VERSION_1 => (false, None),
             VERSION_2 => (true, None),
-            VERSION => match fields.u8()? {
+            VERSION | VERSION_MANY_EFFECTS => match fields.u8()? {
                 charged @ 0..=1 => (charged == 1, Some(fields.u64()?)),
                 _ => return None,
             },
@@ -180,7 +190,11 @@ impl BlockRecord {
             record.runs.push((verdict, count));
         }
         let mut last = Moment::BeforeTransactions;
-        for _ in 0..fields.u16()? {
+        let effects = match version {
+            VERSION_MANY_EFFECTS => fields.u32().filter(|count| *count > u16::MAX.into())?,
+            _ => fields.u16()?.into(),
+        };
+        for _ in 0..effects {
             let moment = match fields.u32()? {
                 BEFORE => Moment::BeforeTransactions,
                 AFTER => Moment::AfterTransactions,
@@ -242,6 +256,19 @@ fn write_effect(bytes: &mut Vec<u8>, effect: &Effect) {
             bytes.push(9);
             bytes.extend_from_slice(&epoch.to_be_bytes());
         }
+        Effect::PolicyUpdated(policy) => {
+            bytes.push(10);
+            bytes.extend_from_slice(&policy.encode());
+        }
+        Effect::PowerLimitUpdated { owner, power_max } => {
+            bytes.push(11);
+            bytes.extend_from_slice(&owner.0);
+            bytes.extend_from_slice(&power_max.to_be_bytes());
+        }
+        Effect::ProbationFailed { owner } => {
+            bytes.push(12);
+            bytes.extend_from_slice(&owner.0);
+        }
     }
 }
 
@@ -277,6 +304,24 @@ fn read_effect(fields: &mut Fields<'_>) -> Option<Effect> {
         }
         6 => Effect::RegistrationDisplaced { owner: Address(fields.take()?) },
         9 => Effect::StakeMatures { epoch: fields.u64()? },
+        10 => Effect::PolicyUpdated(Policy::decode(&fields.take()?)?),
+        11 => Effect::PowerLimitUpdated { owner: Address(fields.take()?), power_max: fields.u64()? },
+        12 => Effect::ProbationFailed { owner: Address(fields.take()?) },
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_full_of_stake_releases_has_a_readable_record() {
+        for releases in [u32::from(u16::MAX), u32::from(u16::MAX) + 1] {
+            let effects = (0..releases).map(|index| (Moment::With(index), Effect::StakeMatures { epoch: 9 })).collect();
+            let runs = vec![(Verdict::Applied, releases)];
+            let record = BlockRecord { charges_failures: true, skipped_views: Some(0), runs, effects };
+            assert!(BlockRecord::decode(&record.encode()) == Some(record), "{releases} releases");
+        }
+    }
 }

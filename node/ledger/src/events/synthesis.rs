@@ -3,7 +3,7 @@
 
 use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
-use bizra_transaction::{Action, Address, Operation, Transaction, TransactionId};
+use bizra_transaction::{Address, AnyAction, AnyTransaction, Ballot, Operation, Transaction, TransactionId};
 use bytes::Bytes;
 
 use super::event::{Event, EventData, Position, ProposalInfo, Request, TransactionRef};
@@ -136,7 +136,7 @@ impl BlockEvents {
         &mut self,
         batch: usize,
         body: impl FnOnce(&Digest) -> Result<Option<Bytes>, StorageError>,
-        mut each: impl FnMut(&mut Self, Verdict, TransactionRef, Transaction<'_>) -> Result<(), StorageError>,
+        mut each: impl FnMut(&mut Self, Verdict, TransactionRef, AnyTransaction<'_>) -> Result<(), StorageError>,
     ) -> Result<(), SynthesisError> {
         let Some(&digest) = self.block.batches.get(batch) else { return Ok(()) };
         let payload = body(&digest)?.ok_or(SynthesisError::MissingBody(digest))?;
@@ -144,7 +144,7 @@ impl BlockEvents {
             StorageError::Corrupt(format!("batch {digest} of a finalized block is invalid: {what}"))
         };
         for entry in Payload::parse(&payload).map_err(|error| invalid(&error))?.entries() {
-            let transaction = Transaction::decode(entry.transaction).map_err(|error| invalid(&error))?;
+            let transaction = AnyTransaction::decode_any(entry.transaction).map_err(|error| invalid(&error))?;
             let verdict = self.cursor.verdict(&self.record);
             let verdict =
                 verdict.ok_or_else(|| self.corrupt_record("counts fewer transactions than the block orders"))?;
@@ -200,12 +200,22 @@ impl BlockEvents {
             let (nonce, fee) = (terms.nonce, terms.fee);
             this.push(events, Some(of), EventData::TransactionApplied { sender, nonce, fee, kind: action.name() });
             match action {
-                Action::Transfer { recipient, amount, memo } => {
+                AnyAction::Transfer { recipient, amount, memo } => {
                     let memo = memo.to_vec();
                     this.push(events, Some(of), EventData::Transferred { sender, recipient, amount, memo });
                     Ok(())
                 }
-                Action::Operation(operation) => this.operation(events, of, sender, *operation),
+                AnyAction::Operation(operation) => this.operation(events, of, sender, *operation),
+                AnyAction::Ballot(ballot) => {
+                    let data = match ballot {
+                        Ballot::UpdatePolicy(policy) => EventData::PolicyApproved { voter: sender, policy },
+                        Ballot::ApproveValidator { owner, power_max } => {
+                            EventData::PowerLimitApproved { voter: sender, owner, power_max }
+                        }
+                    };
+                    this.push(events, Some(of), data);
+                    Ok(())
+                }
             }
         })
     }
@@ -271,6 +281,14 @@ impl BlockEvents {
                 }
                 (AfterTransactions, Effect::ParametersUpdated(parameters), _) => {
                     EventData::ParametersUpdated { parameters }
+                }
+                (AfterTransactions, Effect::PolicyUpdated(policy), _) => EventData::PolicyUpdated { policy },
+                (AfterTransactions, Effect::PowerLimitUpdated { owner, power_max }, _) => {
+                    EventData::PowerLimitUpdated { owner, power_max }
+                }
+                (AfterTransactions, Effect::ProbationFailed { owner }, _) => {
+                    self.push(events, None, EventData::ProbationFailed { owner });
+                    EventData::ValidatorDeactivated { owner }
                 }
                 (
                     BeforeTransactions | AfterTransactions,

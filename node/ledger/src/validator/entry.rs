@@ -20,10 +20,16 @@ pub enum Domain {
     RecentBlocks = b'h',
     /// Leader turns since the last cut-off, by owner.
     Turns = b'l',
+    /// An owner's power limit, probation and price of power, by owner.
+    Standing = b'n',
+    /// The policy in force, unless it is the default.
+    Policy = b'o',
     /// The parameters in force.
     Parameters = b'p',
     /// Parameters that a validator's owner has approved, by owner.
     Approval = b'q',
+    /// The ballots of a member's owner that have not taken effect, by owner.
+    Ballots = b'r',
     /// The stake of an account, by address.
     Stake = b's',
     /// The ledger's totals and counters.

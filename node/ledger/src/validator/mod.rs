@@ -4,18 +4,27 @@
 //! their changes. The inputs are owners' [`Operation`](bizra_transaction::Operation)s, the proposers and equivocation
 //! reports of blocks, and each epoch's cut-off. The outputs are [`ValidatorSetRecord`]s.
 
+mod cut_off;
 mod entry;
 mod next_set;
+mod proof_checks;
 mod record;
 mod registry;
 mod reports;
 mod reputation;
+mod stake;
+mod standing;
 mod versions;
+mod voting;
 
+pub use cut_off::CutOff;
 pub use entry::{Domain, Entries, EntryKey};
+pub use proof_checks::ProofChecks;
 pub use record::{Member, Stake, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus};
 pub use registry::{OperationContext, OperationError, RECENT_BLOCKS, Registry, SideEffects, StakeTotals};
 pub use reports::Report;
 pub use reports::is_reported;
 pub use reputation::LeaderRecord;
 pub use reputation::decode_turns;
+pub use standing::{Probation, Standing};
+pub use voting::{Ballots, decode_policy};

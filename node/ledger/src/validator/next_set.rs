@@ -1,15 +1,19 @@
 //! Computes the next epoch's validator set from the current set and the requested changes (E3, E4). Pure.
 //!
-//! Jailed members leave immediately. Other changes are applied in request order, as long as:
+//! Jailed members leave immediately. Other changes are applied in request order. From protocol version 4, removals
+//! come first, then key rotations, power changes and new members, so that newcomers cannot delay a repair. A change
+//! is applied as long as:
 //! - all changes together, including jailings, stay below a third of both the old and the new total power (E3);
-//! - no member leaves a set of four or fewer, and no member reaches a third of the power (E4).
+//! - no member leaves a set of four or fewer, and no member reaches a third of the power (E4);
+//! - members on probation together stay below a third of the power (E8).
 //!
 //! A change that does not fit stays queued for the next epoch. A network that started with fewer than four validators,
-//! or with a validator that holds a third, keeps running and may grow: E4 forbids only changes for the worse.
+//! or with a validator that holds a third, keeps running and may grow: E4 and E8 forbid only changes for the worse.
 
 use std::collections::BTreeSet;
 
 use bizra_proto::ceremony::VALIDATORS_MAX;
+use bizra_simplex::Rules;
 use bizra_simplex::planted::{Bug, planted};
 
 use super::record::{Member, ValidatorSetRecord};
@@ -31,6 +35,8 @@ pub(super) struct RequestedChange {
     pub(super) owner: Address,
     pub(super) queued_at: u64,
     pub(super) member: Option<Member>,
+    /// The validator is on probation, or will be if it joins.
+    pub(super) on_probation: bool,
 }
 
 fn total(members: &[Member]) -> u128 {
@@ -47,20 +53,39 @@ fn cost(old: Option<&Member>, new: Option<&Member>) -> u128 {
     }
 }
 
-/// E4: a member may hold a third or more only if it held at least the same share before.
-fn no_member_gains_a_third(before: &[Member], after: &[Member]) -> bool {
-    let (total_before, total_after) = (total(before), total(after));
-    after.iter().all(|member| {
-        let power = u128::from(member.power);
-        let had = before.iter().find(|old| old.owner == member.owner).map_or(0, |old| u128::from(old.power));
-        3 * power < total_after || power * total_before <= had * total_after
-    })
+/// True if the selected members together hold less than a third of the power, or no larger share than before.
+fn gains_no_third(before: &[Member], after: &[Member], selected: impl Fn(&Member) -> bool) -> bool {
+    let held = |members: &[Member]| -> u128 {
+        members.iter().filter(|member| selected(member)).map(|member| u128::from(member.power)).sum()
+    };
+    3 * held(after) < total(after) || held(after) * total(before) <= held(before) * total(after)
+}
+
+/// The kinds of changes, in the order in which they are processed.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ChangeKind {
+    Removal,
+    Rotation,
+    Power,
+    Join,
+}
+
+impl RequestedChange {
+    fn kind(&self, current: &ValidatorSetRecord) -> ChangeKind {
+        match (current.of_owner(&self.owner), &self.member) {
+            (_, None) => ChangeKind::Removal,
+            (Some(old), Some(new)) if old.consensus_key != new.consensus_key => ChangeKind::Rotation,
+            (Some(_), Some(_)) => ChangeKind::Power,
+            (None, Some(_)) => ChangeKind::Join,
+        }
+    }
 }
 
 pub(super) fn next_members(
     current: &ValidatorSetRecord,
     jailed: &BTreeSet<Address>,
     mut wanted: Vec<RequestedChange>,
+    rules: Rules,
 ) -> NextMembers {
     let old_total = total(&current.members);
     let mut members = current.members.clone();
@@ -72,7 +97,11 @@ pub(super) fn next_members(
     }
     let mut spent = old_total - total(&members);
     let mut queued = Vec::new();
-    wanted.sort_by_key(|change| (change.queued_at, change.owner));
+    let on_probation: BTreeSet<Address> =
+        wanted.iter().filter(|change| change.on_probation).map(|change| change.owner).collect();
+    wanted.sort_by_cached_key(|change| {
+        (rules.repairs_first.then(|| change.kind(current)), change.queued_at, change.owner)
+    });
     for RequestedChange { owner, member, .. } in wanted {
         let position = members.iter().position(|member| member.owner == owner);
         let old = position.and_then(|position| members.get(position));
@@ -92,8 +121,15 @@ pub(super) fn next_members(
             (3 * (spent + cost) < old_total && 3 * (spent + cost) < new_total) || planted(Bug::ChangeUnbounded);
         let enough = changed.len() >= members.len() || changed.len() >= MEMBERS_MIN;
         let fits = changed.len() <= VALIDATORS_MAX && i64::try_from(new_total).is_ok();
-        let shared = no_member_gains_a_third(&members, &changed) || planted(Bug::ThirdHeld);
-        if within_a_third && enough && fits && shared {
+        let shared = || {
+            changed.iter().all(|each| gains_no_third(&members, &changed, |member| member.owner == each.owner))
+                || planted(Bug::ThirdHeld)
+        };
+        let proven = || {
+            gains_no_third(&members, &changed, |member| on_probation.contains(&member.owner))
+                || planted(Bug::ProbationUncapped)
+        };
+        if within_a_third && enough && fits && proven() && shared() {
             spent += cost;
             members = changed;
         } else {
@@ -105,6 +141,7 @@ pub(super) fn next_members(
 
 #[cfg(test)]
 mod tests {
+    use bizra_simplex::Protocol;
     use proptest::prelude::*;
 
     use super::super::reputation::LeaderRecord;
@@ -121,16 +158,21 @@ mod tests {
     }
 
     fn join(owner: u8, queued_at: u64, power: u64) -> RequestedChange {
-        RequestedChange { owner: Address([owner; 32]), queued_at, member: Some(member(owner, owner, power)) }
+        RequestedChange {
+            owner: Address([owner; 32]),
+            queued_at,
+            member: Some(member(owner, owner, power)),
+            on_probation: false,
+        }
     }
 
     fn leave(owner: u8) -> RequestedChange {
-        RequestedChange { owner: Address([owner; 32]), queued_at: 0, member: None }
+        RequestedChange { member: None, ..join(owner, 0, 0) }
     }
 
     fn next(current: &ValidatorSetRecord, jailed: &[u8], wanted: Vec<RequestedChange>) -> (Vec<u8>, Vec<u8>) {
         let jailed = jailed.iter().map(|&owner| Address([owner; 32])).collect();
-        let NextMembers { members, queued } = next_members(current, &jailed, wanted);
+        let NextMembers { members, queued } = next_members(current, &jailed, wanted, Protocol::LATEST.rules());
         (members.iter().map(|member| member.owner.0[0]).collect(), queued.iter().map(|owner| owner.0[0]).collect())
     }
 
@@ -140,8 +182,8 @@ mod tests {
         assert_eq!(next(&four, &[], vec![join(6, 8, 1), join(5, 7, 1)]), (vec![1, 2, 3, 4, 5], vec![6]));
         // Exactly a third of the old total is too much.
         assert_eq!(next(&set(&[1; 3]), &[], vec![join(4, 1, 1)]), (vec![1, 2, 3], vec![4]));
-        let rotated = RequestedChange { owner: Address([2; 32]), queued_at: 3, member: Some(member(2, 99, 1)) };
-        let result = next_members(&four, &BTreeSet::new(), vec![rotated]);
+        let rotated = RequestedChange { member: Some(member(2, 99, 1)), ..join(2, 3, 0) };
+        let result = next_members(&four, &BTreeSet::new(), vec![rotated], Protocol::LATEST.rules());
         assert_eq!((result.members[1].consensus_key, result.members.len()), ([99; 32], 4));
     }
 
@@ -167,6 +209,31 @@ mod tests {
         assert_eq!(next(&set(&[1; 4]), &[2], vec![join(5, 1, 1)]), (vec![1, 3, 4], vec![5]));
     }
 
+    #[test]
+    fn repairs_come_before_older_requests_to_join() {
+        let wanted = || vec![join(6, 1, 1), RequestedChange { member: Some(member(2, 99, 1)), ..join(2, 8, 0) }];
+        let five = set(&[1; 5]);
+        assert_eq!(next(&five, &[], wanted()).1, [6]);
+        let removal = RequestedChange { queued_at: 9, ..leave(3) };
+        assert_eq!(next(&five, &[], wanted().into_iter().chain([removal]).collect()), (vec![1, 2, 4, 5], vec![2, 6]));
+        assert_eq!(next_members(&five, &BTreeSet::new(), wanted(), Protocol::V3.rules()).queued, [Address([2; 32])]);
+    }
+
+    #[test]
+    fn no_change_brings_members_on_probation_to_a_third() {
+        let serving = |owner, power| RequestedChange { on_probation: true, ..join(owner, 1, power) };
+        // Joining, raising the power, and the departure of a proven member.
+        assert_eq!(next(&set(&[1; 5]), &[], vec![serving(5, 1), serving(6, 1)]).1, [6]);
+        let seven = set(&[10; 7]);
+        assert_eq!(next(&seven, &[], vec![serving(6, 10), serving(7, 14)]).1, [0_u8; 0]);
+        assert_eq!(next(&seven, &[], vec![serving(6, 10), serving(7, 15)]).1, [7]);
+        assert_eq!(next(&seven, &[], vec![serving(6, 10), serving(7, 10), leave(1)]).1, [1]);
+        // After a jailing, they may already hold a third. A change that lowers their share is still made.
+        let jailed =
+            next(&set(&[10, 10, 10, 10, 10, 10, 10]), &[1], vec![serving(6, 10), serving(7, 9), serving(5, 10)]);
+        assert_eq!(jailed.1, [0_u8; 0]);
+    }
+
     proptest! {
         #[test]
         fn every_next_set_keeps_the_limits(
@@ -178,9 +245,9 @@ mod tests {
             let wanted = changes.into_iter().filter(|(owner, ..)| seen.insert(*owner)).map(|(owner, power, key, at)| {
                 let key = if key { owner } else { owner + 100 };
                 let member = (power > 0).then(|| member(owner, key, power));
-                RequestedChange { owner: Address([owner; 32]), queued_at: at, member }
+                RequestedChange { member, ..join(owner, at, 0) }
             }).collect();
-            let next = next_members(&current, &BTreeSet::new(), wanted).members;
+            let next = next_members(&current, &BTreeSet::new(), wanted, Protocol::LATEST.rules()).members;
             let find = |members: &[Member], owner: u8| members.iter().find(|m| m.owner.0[0] == owner).cloned();
             let changed: u128 = (1..14)
                 .map(|owner| cost(find(&current.members, owner).as_ref(), find(&next, owner).as_ref())).sum();

@@ -49,13 +49,6 @@ pub struct Validator {
     pub queued_at: u64,
 }
 
-impl Validator {
-    /// Returns the granted power plus the power from stake.
-    pub fn power(&self, stake: &Stake, stake_per_power: u64) -> u64 {
-        self.granted_power.saturating_add(stake.reserved / stake_per_power.max(1))
-    }
-}
-
 /// An account's funds that back a validator and can be slashed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stake {
@@ -102,7 +95,7 @@ pub struct ValidatorSetRecord {
     pub members: Vec<Member>,
 }
 
-fn corrupt(what: &str) -> StorageError {
+pub(super) fn corrupt(what: &str) -> StorageError {
     StorageError::Corrupt(format!("{what} in the validator registry cannot be decoded"))
 }
 

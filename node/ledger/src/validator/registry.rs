@@ -1,22 +1,25 @@
-//! The in-memory registry of validators, retained validator sets and parameters, and the rules that change them.
+//! The in-memory registry of validators, retained validator sets, parameters and votes, and the operations that
+//! register, activate and jail a validator.
 //!
-//! Its size is bounded: at most [`REGISTERED_MAX`] validators, and the sets of the unbonding period. Stakes grow with
-//! the number of owners, so they stay in the database.
+//! Its size is bounded: at most [`REGISTERED_MAX`] validators, and the sets of the unbonding period.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::Policy;
 use bizra_simplex::Rules;
-use bizra_simplex::block::CONTRADICTION_EPOCHS;
 use bizra_simplex::planted::{Bug, planted};
 use bizra_simplex::types::{Digest, Epoch};
 
 use super::entry::{Domain, Entries, EntryKey};
-use super::next_set::{self, RequestedChange};
-use super::record::{Member, Stake, Unbonding, Validator, ValidatorSetRecord, ValidatorStatus};
+use super::proof_checks::ProofChecks;
+use super::record::{Member, Stake, Validator, ValidatorSetRecord, ValidatorStatus};
 use super::reputation::TurnCounts;
+use super::stake::{exceeded, read_stake, slash, write_stake};
+use super::standing::Standing;
 use super::versions;
+use super::voting::{Ballots, decode_policy};
 use crate::failure::Failure;
 use crate::stored::StorageError;
 use bizra_transaction::{Address, Equivocation, KeyProof, Operation, Verify};
@@ -24,14 +27,8 @@ use bizra_transaction::{Address, Equivocation, KeyProof, Operation, Verify};
 /// Maximum number of registered validators. Bounds the work of a cut-off.
 const REGISTERED_MAX: usize = 1_024;
 
-/// Maximum number of parts of one stake that unbond at the same time. Bounds the size of a stake.
-const UNBONDING_MAX: usize = 32;
-
 /// How far back a key proof may refer (E3), in blocks.
 pub const RECENT_BLOCKS: u64 = 100;
-
-/// Maximum number of signature checks per block, at 50 µs each. If an attacker orders more, the excess operations fail.
-const SIGNATURE_CHECKS_MAX: u32 = 64;
 
 /// The cost of reading the stakes of all registered validators, in signature checks.
 const STAKE_SCAN_COST_CHECKS: u32 = 16;
@@ -81,7 +78,7 @@ pub struct OperationContext<'a, E> {
     /// How signatures are checked.
     pub verify: Verify<'a>,
     /// Signature checks made in this block.
-    pub signature_checks: &'a mut u32,
+    pub proof_checks: &'a mut ProofChecks,
     /// Collects side effects for the event log.
     pub notes: &'a mut SideEffects,
 }
@@ -97,15 +94,19 @@ pub struct SideEffects {
     pub matures: Option<u64>,
 }
 
-/// The registered validators, retained validator sets, parameters and parameter approvals.
+/// The registered validators, retained validator sets, parameters, policy and votes.
 #[derive(Clone, Debug)]
 pub struct Registry {
-    validators: BTreeMap<Address, Validator>,
-    sets: BTreeMap<u64, Arc<ValidatorSetRecord>>,
-    approvals: BTreeMap<Address, Parameters>,
-    parameters: Parameters,
+    pub(super) validators: BTreeMap<Address, Validator>,
+    pub(super) standings: BTreeMap<Address, Standing>,
+    pub(super) sets: BTreeMap<u64, Arc<ValidatorSetRecord>>,
+    /// The parameters that each owner votes for.
+    pub(super) approvals: BTreeMap<Address, Parameters>,
+    pub(super) ballots: BTreeMap<Address, Ballots>,
+    pub(super) parameters: Parameters,
+    pub(super) policy: Policy,
     /// The unbonding period that the genesis guarantees, in epochs.
-    unbonding_min: u32,
+    pub(super) unbonding_min: u32,
     /// The version that each consensus key last signaled.
     pub(super) signals: BTreeMap<[u8; 32], u32>,
     /// Leader turns since the last cut-off.
@@ -123,13 +124,29 @@ fn decode_parameters(bytes: &[u8]) -> Result<Parameters, StorageError> {
 }
 
 impl Registry {
+    fn empty(genesis: &Parameters) -> Self {
+        Self {
+            validators: BTreeMap::new(),
+            standings: BTreeMap::new(),
+            sets: BTreeMap::new(),
+            approvals: BTreeMap::new(),
+            ballots: BTreeMap::new(),
+            parameters: *genesis,
+            policy: Policy::default(),
+            unbonding_min: genesis.unbonding_epochs,
+            signals: BTreeMap::new(),
+            turn_counts: TurnCounts::default(),
+        }
+    }
+
     /// Creates the genesis registry from members and their stakes, and writes its entries to `entries`.
     pub fn genesis(
         staked: Vec<(Member, u64)>,
         parameters: Parameters,
+        policy: Policy,
         entries: &mut impl Entries,
     ) -> Result<Self, StorageError> {
-        let mut validators = BTreeMap::new();
+        let mut registry = Self::empty(&parameters);
         let mut members = Vec::with_capacity(staked.len());
         for (member, reserved) in staked {
             let validator = Validator {
@@ -143,18 +160,16 @@ impl Registry {
                 let stake = Stake { reserved, unbonding: Vec::new() };
                 entries.set(EntryKey::of(Domain::Stake, member.owner), Some(stake.encode()))?;
             }
-            entries.set(EntryKey::of(Domain::Validator, member.owner), Some(validator.encode()))?;
-            validators.insert(member.owner, validator);
+            registry.put(member.owner, validator, entries)?;
             members.push(member);
         }
         let version = parameters.protocol_version;
         let set = ValidatorSetRecord { epoch: 0, cutoff: 0, version, members };
         entries.set(EntryKey::numbered(Domain::ValidatorSet, 0), Some(set.encode()))?;
         entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
-        let sets = BTreeMap::from([(0, Arc::new(set))]);
-        let (approvals, signals, turn_counts) = (BTreeMap::new(), BTreeMap::new(), TurnCounts::default());
-        let unbonding_min = parameters.unbonding_epochs;
-        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_counts })
+        registry.set_policy(policy, &set, entries)?;
+        registry.sets.insert(0, Arc::new(set));
+        Ok(registry)
     }
 
     /// Loads the registry from stored entries. `genesis` holds the chain's initial parameters.
@@ -162,8 +177,8 @@ impl Registry {
         genesis: &Parameters,
         entries: impl Iterator<Item = Result<(EntryKey, Vec<u8>), StorageError>>,
     ) -> Result<Self, StorageError> {
-        let (mut validators, mut sets, mut approvals) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (mut parameters, mut signals, mut turn_counts) = (None, BTreeMap::new(), TurnCounts::default());
+        let (mut registry, mut parameters) = (Self::empty(genesis), None);
+        let Self { validators, standings, sets, approvals, ballots, policy, signals, turn_counts, .. } = &mut registry;
         for entry in entries {
             let (key, value) = entry?;
             let owner = Address(key.id());
@@ -178,6 +193,13 @@ impl Registry {
                 domain if domain == Domain::Approval as u8 => {
                     approvals.insert(owner, decode_parameters(&value)?);
                 }
+                domain if domain == Domain::Standing as u8 => {
+                    standings.insert(owner, Standing::decode(&value)?);
+                }
+                domain if domain == Domain::Ballots as u8 => {
+                    ballots.insert(owner, Ballots::decode(&value)?);
+                }
+                domain if domain == Domain::Policy as u8 => *policy = decode_policy(&value)?,
                 domain if domain == Domain::Signal as u8 => {
                     signals.insert(key.id(), versions::decode(&value)?);
                 }
@@ -187,12 +209,14 @@ impl Registry {
                 _ => {}
             }
         }
-        let parameters = parameters.ok_or_else(|| missing("parameters"))?;
-        if sets.is_empty() {
-            return Err(missing("validator set"));
-        }
-        let unbonding_min = genesis.unbonding_epochs;
-        Ok(Self { validators, sets, approvals, parameters, unbonding_min, signals, turn_counts })
+        registry.parameters = parameters.ok_or_else(|| missing("parameters"))?;
+        registry.latest()?;
+        Ok(registry)
+    }
+
+    /// The policy in force.
+    pub fn policy(&self) -> Policy {
+        self.policy
     }
 
     /// The parameters in force.
@@ -260,27 +284,11 @@ impl Registry {
                 let validator = self.active(owner)?;
                 let inactive =
                     Validator { status: ValidatorStatus::Inactive, queued_at: turn.height, ..validator.clone() };
-                self.put(owner, inactive, turn.entries)
+                Ok(self.put(owner, inactive, turn.entries)?)
             }
-            Operation::ReportEquivocation(evidence) => self.report(evidence, money, turn),
+            Operation::ReportEquivocation(evidence) => self.report(evidence, Some(owner), money, turn),
             Operation::UpdateParameters(parameters) => {
-                if self.latest()?.of_owner(&owner).is_none() {
-                    return Err(Failure::NotAValidator.into());
-                }
-                if parameters.protocol_version != self.parameters.protocol_version {
-                    // Owners cannot know which versions nodes support, so the nodes signal it themselves (P1).
-                    return Err(Failure::ProtocolVersionSignalled.into());
-                }
-                if parameters.epoch_blocks != self.parameters.epoch_blocks {
-                    // Consensus derives epochs from this length before anything is executed.
-                    return Err(Failure::EpochLengthFixed.into());
-                }
-                if turn.rules.keeps_unbonding && parameters.unbonding_epochs < self.unbonding_min {
-                    return Err(Failure::UnbondingTooShort.into());
-                }
-                turn.entries.set(EntryKey::of(Domain::Approval, owner), Some(parameters.encode().to_vec()))?;
-                self.approvals.insert(owner, *parameters);
-                Ok(())
+                self.approve_parameters(parameters, owner, turn.rules, turn.entries)
             }
         }
     }
@@ -298,81 +306,33 @@ impl Registry {
         }
     }
 
-    fn put(&mut self, owner: Address, validator: Validator, entries: &mut impl Entries) -> Result<(), OperationError> {
+    pub(super) fn put(
+        &mut self,
+        owner: Address,
+        validator: Validator,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
         entries.set(EntryKey::of(Domain::Validator, owner), Some(validator.encode()))?;
         self.validators.insert(owner, validator);
         Ok(())
     }
 
-    fn reserve<E: Entries>(
+    /// Deletes a registration, and with it the owner's approval.
+    fn remove(&mut self, owner: Address, entries: &mut impl Entries) -> Result<(), StorageError> {
+        entries.set(EntryKey::of(Domain::Validator, owner), None)?;
+        self.validators.remove(&owner);
+        self.change_standing(owner, entries, |standing| *standing = Standing::default())
+    }
+
+    /// Counts signature checks for a transaction of `sender`, or for a report in the block itself.
+    fn count_checks<E>(
         &self,
-        owner: Address,
-        amount: u64,
-        balance: &mut u64,
-        money: &mut StakeTotals,
+        sender: Option<Address>,
+        checks: u32,
         turn: &mut OperationContext<'_, E>,
-    ) -> Result<(), OperationError> {
-        let mut stake = read_stake(turn.entries, owner)?;
-        let mature = take_mature(&mut stake, self.latest()?.epoch, self.bound_stake(owner, turn.rules)?);
-        let available = balance.checked_add(mature).ok_or_else(exceeded)?;
-        let rest = available.checked_sub(amount).ok_or(Failure::InsufficientBalance)?;
-        stake.reserved = stake.reserved.checked_add(amount).ok_or_else(exceeded)?;
-        let staked = money.staked.checked_sub(mature).and_then(|staked| staked.checked_add(amount));
-        (*balance, money.staked) = (rest, staked.ok_or_else(exceeded)?);
-        write_stake(turn.entries, owner, &stake)
-    }
-
-    fn release<E: Entries>(
-        &self,
-        owner: Address,
-        amount: u64,
-        balance: &mut u64,
-        money: &mut StakeTotals,
-        turn: &mut OperationContext<'_, E>,
-    ) -> Result<(), OperationError> {
-        let mut stake = read_stake(turn.entries, owner)?;
-        let latest = self.latest()?;
-        let mature = take_mature(&mut stake, latest.epoch, self.bound_stake(owner, turn.rules)?);
-        stake.reserved = stake.reserved.checked_sub(amount).ok_or(Failure::InsufficientStake)?;
-        if let Some(validator) = self.validators.get(&owner)
-            && amount > 0
-            && self.power(validator, &stake) == 0
-        {
-            // A registration without power would occupy a name and a registry slot for free.
-            return Err(Failure::StakeInUse.into());
-        }
-        if amount > 0 {
-            // The stake still counts in the latest set, so its unbonding period starts in the following epoch.
-            let epoch = latest.epoch.saturating_add(1).saturating_add(self.parameters.unbonding_epochs.into());
-            match stake.unbonding.last_mut() {
-                Some(last) if last.epoch >= epoch => {
-                    last.amount = last.amount.checked_add(amount).ok_or_else(exceeded)?;
-                }
-                _ => stake.unbonding.push(Unbonding { epoch, amount }),
-            }
-            if stake.unbonding.len() > UNBONDING_MAX {
-                return Err(Failure::TooManyReleases.into());
-            }
-            turn.notes.matures = Some(epoch);
-        }
-        let paid = if planted(Bug::ReleasePaidTwice) { mature + amount } else { mature };
-        let paid = balance.checked_add(paid).zip(money.staked.checked_sub(mature));
-        (*balance, money.staked) = paid.ok_or_else(exceeded)?;
-        write_stake(turn.entries, owner, &stake)
-    }
-
-    /// Returns the stake that backs an owner's power in the latest set. A power reduction may be deferred to a later
-    /// epoch (E3, E4), and the stake must remain slashable while the validator has the higher power.
-    fn bound_stake(&self, owner: Address, rules: Rules) -> Result<u64, StorageError> {
-        let power = self.latest()?.of_owner(&owner).map_or(0, |member| member.power);
-        let granted = self.validators.get(&owner).map_or(0, |validator| validator.granted_power);
-        let bound = power.saturating_sub(granted).saturating_mul(self.parameters.stake_per_power);
-        Ok(if rules.binds_voting_stake { bound } else { 0 })
-    }
-
-    fn power(&self, validator: &Validator, stake: &Stake) -> u64 {
-        let power = validator.power(stake, self.parameters.stake_per_power);
-        if planted(Bug::PowerCountedTwice) { power.saturating_mul(2) } else { power }
+    ) -> Result<(), Failure> {
+        let shares = turn.rules.shares_proof_checks && !planted(Bug::ProofChecksShared);
+        turn.proof_checks.count(sender.filter(|sender| shares && self.is_privileged(*sender)), checks)
     }
 
     fn register<E: Entries>(
@@ -388,7 +348,7 @@ impl Registry {
             return Err(Failure::NameTaken.into());
         }
         let stake = read_stake(turn.entries, owner)?;
-        let displaced = self.registration_to_displace(name, &stake, turn)?;
+        let displaced = self.registration_to_displace(owner, name, &stake, turn)?;
         let validator = Validator {
             name: name.to_owned(),
             status: ValidatorStatus::Inactive,
@@ -396,22 +356,23 @@ impl Registry {
             granted_power: 0,
             queued_at: turn.height,
         };
-        if self.power(&validator, &stake) == 0 {
+        if self.power(owner, &validator, &stake) == 0 {
             return Err(Failure::InsufficientStake.into());
         }
         if let Some(idle) = displaced {
-            turn.entries.set(EntryKey::of(Domain::Validator, idle), None)?;
-            self.validators.remove(&idle);
+            self.remove(idle, turn.entries)?;
             turn.notes.displaced = displaced;
         }
-        self.put(owner, validator, turn.entries)
+        Ok(self.put(owner, validator, turn.entries)?)
     }
 
     /// Returns the owner whose registration must be removed for a new one with this name and stake. A small, refundable
     /// stake must not be enough to squat on a name or a registry slot, so a validator that was never active is
-    /// displaced by a registration with more stake.
+    /// displaced by a registration with more stake. An approved owner displaces any unapproved validator outside the
+    /// set, whatever its stake, and is never displaced.
     fn registration_to_displace<E: Entries>(
         &self,
+        owner: Address,
         name: &str,
         stake: &Stake,
         turn: &mut OperationContext<'_, E>,
@@ -425,15 +386,19 @@ impl Registry {
         if !turn.rules.idle_gives_way {
             return Err(failure.into());
         }
-        if failure == Failure::RegistryFull {
-            count_checks(turn.signature_checks, STAKE_SCAN_COST_CHECKS)?;
+        let mut conflicting = self.validators.iter().filter(|(other, validator)| {
+            (failure == Failure::RegistryFull || is_named(validator)) && !self.is_approved(**other)
+        });
+        if self.is_approved(owner) {
+            let running: BTreeSet<Address> = self.running_members()?.map(|member| member.owner).collect();
+            let outside = conflicting.find(|(other, _)| !running.contains(other));
+            return outside.map(|(other, _)| Some(*other)).ok_or_else(|| failure.into());
         }
-        let conflicts = |validator: &Validator| failure == Failure::RegistryFull || is_named(validator);
+        if failure == Failure::RegistryFull {
+            self.count_checks(None, STAKE_SCAN_COST_CHECKS, turn)?;
+        }
         let mut poorest = None;
-        for (&idle, validator) in &self.validators {
-            if validator.consensus_key.is_some() || !conflicts(validator) {
-                continue;
-            }
+        for (&idle, _) in conflicting.filter(|(_, validator)| validator.consensus_key.is_none()) {
             let reserved = read_stake(turn.entries, idle)?.reserved;
             if reserved < poorest.map_or(stake.reserved, |(least, _)| least) {
                 poorest = Some((reserved, idle));
@@ -459,9 +424,7 @@ impl Registry {
         if validator.status == ValidatorStatus::Active || votes {
             return Err(Failure::StillValidating.into());
         }
-        turn.entries.set(EntryKey::of(Domain::Validator, owner), None)?;
-        self.validators.remove(&owner);
-        Ok(())
+        Ok(self.remove(owner, turn.entries)?)
     }
 
     /// Activates the validator with this consensus key from the next epoch.
@@ -481,13 +444,16 @@ impl Registry {
         if turn.entries.get(&EntryKey::new(Domain::Punished, key))?.is_some() {
             return Err(Failure::Jailed.into());
         }
-        if self.power(&validator, &read_stake(turn.entries, owner)?) == 0 {
+        if self.power(owner, &validator, &read_stake(turn.entries, owner)?) == 0 {
             return Err(Failure::InsufficientStake.into());
         }
-        if (turn.recent_block)(proof.height) != Some(proof.block) {
+        let signs_genesis = proof.height == 0 && proof.block == (turn.domain)(Epoch(0));
+        if !(signs_genesis && turn.rules.accepts_genesis_proofs)
+            && (turn.recent_block)(proof.height) != Some(proof.block)
+        {
             return Err(Failure::StaleKeyProof.into());
         }
-        count_checks(turn.signature_checks, 1)?;
+        self.count_checks(Some(owner), 1, turn)?;
         if !proof.is_valid_by(owner, turn.verify) {
             return Err(Failure::InvalidKeyProof.into());
         }
@@ -496,7 +462,7 @@ impl Registry {
         }
         let status = ValidatorStatus::Active;
         let active = Validator { status, consensus_key: Some(key), queued_at: turn.height, ..validator };
-        self.put(owner, active, turn.entries)
+        Ok(self.put(owner, active, turn.entries)?)
     }
 
     /// Implements the injected bug [`Bug::RotationTooEarly`].
@@ -511,6 +477,7 @@ impl Registry {
     pub(super) fn report<E: Entries>(
         &mut self,
         evidence: &Equivocation,
+        reporter: Option<Address>,
         money: &mut StakeTotals,
         turn: &mut OperationContext<'_, E>,
     ) -> Result<(), OperationError> {
@@ -522,7 +489,7 @@ impl Registry {
         if turn.entries.get(&punished)?.is_some() {
             return Err(Failure::AlreadyPunished.into());
         }
-        count_checks(turn.signature_checks, 2)?;
+        self.count_checks(reporter, 2, turn)?;
         if !evidence.is_valid_by((turn.domain)(evidence.first.0.epoch), turn.verify) {
             return Err(Failure::InvalidEvidence.into());
         }
@@ -546,7 +513,7 @@ impl Registry {
         Ok(())
     }
 
-    fn is_jailed(&self, owner: &Address) -> bool {
+    pub(super) fn is_jailed(&self, owner: &Address) -> bool {
         self.validators.get(owner).is_some_and(|validator| validator.status == ValidatorStatus::Jailed)
     }
 
@@ -560,186 +527,6 @@ impl Registry {
         let power: u128 = jailed.map(|member| u128::from(member.power)).sum();
         Ok(3 * power < u128::from(latest.total()))
     }
-
-    /// Processes an epoch's cut-off: adopts sufficiently approved parameters and computes the next set. `epoch` and
-    /// `rules` are those of the block at `height`. Returns the owners whose change did not fit.
-    pub fn cut_off(
-        &mut self,
-        height: u64,
-        (epoch, rules): (Epoch, Rules),
-        entries: &mut impl Entries,
-    ) -> Result<Vec<Address>, StorageError> {
-        let latest = Arc::clone(self.latest()?);
-        self.adopt_parameters(&latest, rules, entries)?;
-        let mut wanted = Vec::new();
-        let mut jailed = BTreeSet::new();
-        for (&owner, validator) in &self.validators {
-            let stake = read_stake(entries, owner)?;
-            let power = self.power(validator, &stake);
-            let key = validator.consensus_key.filter(|_| validator.status == ValidatorStatus::Active && power > 0);
-            if validator.status == ValidatorStatus::Jailed {
-                jailed.insert(owner);
-                continue;
-            }
-            let conduct = latest.of_owner(&owner).map(|member| member.conduct).unwrap_or_default();
-            let name = validator.name.clone();
-            let member = key.map(|consensus_key| Member { owner, name, consensus_key, power, conduct });
-            wanted.push(RequestedChange { owner, queued_at: validator.queued_at, member });
-        }
-        let next_set::NextMembers { mut members, queued } = next_set::next_members(&latest, &jailed, wanted);
-        self.update_reputations(&mut members, entries)?;
-        let version = self.next_version(&latest, &members);
-        if version != self.parameters.protocol_version {
-            self.parameters.protocol_version = version;
-            entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))?;
-        }
-        self.prune_signals(&members, entries)?;
-        let set = ValidatorSetRecord { epoch: latest.epoch.saturating_add(1), cutoff: height, version, members };
-        entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
-        // Evidence for an epoch remains valid as long as the stakes that backed that epoch are unbonding.
-        let oldest = set.epoch.saturating_sub(u64::from(self.parameters.unbonding_epochs) + 2);
-        let needed = epoch.0.saturating_sub(CONTRADICTION_EPOCHS);
-        let oldest = if rules.keeps_running_set { oldest.min(needed) } else { oldest };
-        self.sets.insert(set.epoch, Arc::new(set));
-        while let Some((&epoch, _)) = self.sets.first_key_value().filter(|(epoch, _)| **epoch < oldest) {
-            entries.set(EntryKey::numbered(Domain::ValidatorSet, epoch), None)?;
-            self.sets.remove(&epoch);
-        }
-        Ok(queued)
-    }
-
-    /// Applies the owners' restart of the chain with this validator set, after a block of epoch `ended` (E6). Sets of
-    /// epochs that have not begun are removed. A validator that is not in the set is inactive until its owner activates
-    /// it again. A member has the power given in the set, unless its stake alone gives more at the next cut-off.
-    pub fn restart(
-        &mut self,
-        set: ValidatorSetRecord,
-        ended: u64,
-        entries: &mut impl Entries,
-    ) -> Result<(), StorageError> {
-        // Turns of the interrupted epoch are irrelevant to the new leaders.
-        self.update_reputations(&mut [], entries)?;
-        let never_begun: Vec<u64> = self.sets.keys().copied().filter(|epoch| *epoch > ended).collect();
-        for epoch in never_begun {
-            entries.set(EntryKey::numbered(Domain::ValidatorSet, epoch), None)?;
-            self.sets.remove(&epoch);
-        }
-        if self.parameters.protocol_version != set.version {
-            self.parameters.protocol_version = set.version;
-            entries.set(EntryKey::single(Domain::Parameters), Some(self.parameters.encode().to_vec()))?;
-        }
-        let height = set.cutoff;
-        let mut next = BTreeMap::new();
-        for (owner, known) in std::mem::take(&mut self.validators) {
-            if set.of_owner(&owner).is_some() {
-                continue;
-            }
-            if set.members.iter().any(|member| member.name == known.name) {
-                // Another owner's node has the name now.
-                entries.set(EntryKey::of(Domain::Validator, owner), None)?;
-                continue;
-            }
-            let taken = |key: &[u8; 32]| set.members.iter().any(|member| member.consensus_key == *key);
-            let status = match known.status {
-                ValidatorStatus::Active => ValidatorStatus::Inactive,
-                status => status,
-            };
-            let consensus_key = known.consensus_key.filter(|key| !taken(key));
-            next.insert(owner, Validator { status, consensus_key, queued_at: height, ..known });
-        }
-        for member in &set.members {
-            let stake = read_stake(entries, member.owner)?;
-            let staked = stake.reserved / self.parameters.stake_per_power.max(1);
-            let validator = Validator {
-                name: member.name.clone(),
-                status: ValidatorStatus::Active,
-                consensus_key: Some(member.consensus_key),
-                granted_power: member.power.saturating_sub(staked),
-                queued_at: height,
-            };
-            next.insert(member.owner, validator);
-        }
-        for (owner, validator) in &next {
-            entries.set(EntryKey::of(Domain::Validator, *owner), Some(validator.encode()))?;
-        }
-        self.validators = next;
-        entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
-        self.sets.insert(set.epoch, Arc::new(set));
-        Ok(())
-    }
-
-    fn adopt_parameters(
-        &mut self,
-        latest: &ValidatorSetRecord,
-        rules: Rules,
-        entries: &mut impl Entries,
-    ) -> Result<(), StorageError> {
-        let power = |owner: &Address| latest.of_owner(owner).map_or(0, |member| u128::from(member.power));
-        // An approval may predate the current protocol version and its rules.
-        let protocol_version = self.parameters.protocol_version;
-        let unbonding_min = if rules.keeps_unbonding { self.unbonding_min } else { 0 };
-        for approved in self.approvals.values_mut() {
-            approved.protocol_version = protocol_version;
-            approved.unbonding_epochs = approved.unbonding_epochs.max(unbonding_min);
-        }
-        let adopted = self.approvals.values().copied().find(|wanted| {
-            let approving = self.approvals.iter().filter(|(_, approved)| *approved == wanted);
-            3 * approving.map(|(owner, _)| power(owner)).sum::<u128>() > 2 * u128::from(latest.total())
-        });
-        if let Some(parameters) = adopted {
-            entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
-            self.parameters = parameters;
-        }
-        let done = |owner: &Address| adopted.is_some() || latest.of_owner(owner).is_none();
-        let settled: Vec<Address> = self.approvals.keys().copied().filter(done).collect();
-        for owner in settled {
-            entries.set(EntryKey::of(Domain::Approval, owner), None)?;
-            self.approvals.remove(&owner);
-        }
-        Ok(())
-    }
-}
-
-fn exceeded() -> OperationError {
-    OperationError::Storage(StorageError::Corrupt("stakes exceed the supply".to_owned()))
-}
-
-fn count_checks(checks: &mut u32, more: u32) -> Result<(), Failure> {
-    *checks = checks.saturating_add(more);
-    if *checks > SIGNATURE_CHECKS_MAX { Err(Failure::BlockBusy) } else { Ok(()) }
-}
-
-pub(super) fn read_stake(entries: &impl Entries, owner: Address) -> Result<Stake, StorageError> {
-    let value = entries.get(&EntryKey::of(Domain::Stake, owner))?;
-    value.map_or(Ok(Stake::default()), |bytes| Stake::decode(&bytes))
-}
-
-fn write_stake(entries: &mut impl Entries, owner: Address, stake: &Stake) -> Result<(), OperationError> {
-    let value = (*stake != Stake::default()).then(|| stake.encode());
-    Ok(entries.set(EntryKey::of(Domain::Stake, owner), value)?)
-}
-
-/// Withdraws the stake that has unbonded by `epoch`, but leaves at least `bound`.
-fn take_mature(stake: &mut Stake, epoch: u64, bound: u64) -> u64 {
-    let free = stake.total().saturating_sub(bound);
-    let mut taken = 0;
-    for part in stake.unbonding.iter_mut().filter(|part| part.epoch <= epoch) {
-        let paid = part.amount.min(free - taken);
-        part.amount -= paid;
-        taken += paid;
-    }
-    // A part that was slashed to zero also stays until its epoch, because it is part of the state.
-    stake.unbonding.retain(|part| part.amount > 0 || part.epoch > epoch);
-    taken
-}
-
-/// Slashes `per_mille` thousandths of every part, rounded down, and returns the total.
-fn slash(stake: &mut Stake, per_mille: u16) -> u64 {
-    let before = stake.total();
-    let keep = |amount: u64| amount - (u128::from(amount) * u128::from(per_mille.min(1_000)) / 1_000) as u64;
-    stake.reserved = keep(stake.reserved);
-    stake.unbonding.iter_mut().for_each(|part| part.amount = keep(part.amount));
-    before - stake.total()
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ impl World {
         let mut entries = MemoryEntries::default();
         let (name, conduct) = ("first".to_owned(), LeaderRecord::default());
         let first = Member { owner: address(FIRST), name, consensus_key: [1; 32], power: 1_000, conduct };
-        let registry = Registry::genesis(vec![(first, 0)], parameters, &mut entries).unwrap();
+        let registry = Registry::genesis(vec![(first, 0)], parameters, Policy::default(), &mut entries).unwrap();
         Self { registry, entries, rules: Protocol::LATEST.rules(), notes: SideEffects::default() }
     }
 
@@ -40,7 +40,7 @@ impl World {
             recent_block: &|_| None,
             domain: &|_| Digest::default(),
             verify: &|_, _, _| false,
-            signature_checks: &mut 0,
+            proof_checks: &mut ProofChecks::default(),
             notes: &mut self.notes,
         };
         let mut money = StakeTotals { staked: u64::from(u32::MAX), slashed: 0 };

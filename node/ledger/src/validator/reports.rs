@@ -42,7 +42,7 @@ impl Registry {
         let evidence =
             Equivocation { public_key, first: (first.vote, first.signature), second: (second.vote, second.signature) };
         let before = money.slashed;
-        let failure = match self.report(&evidence, money, turn) {
+        let failure = match self.report(&evidence, None, money, turn) {
             Ok(()) => None,
             Err(OperationError::Failed(failure)) => Some(failure),
             Err(OperationError::Storage(error)) => return Err(error),

@@ -12,8 +12,9 @@ use bizra_simplex::types::View;
 use bizra_simplex::{Block, Reputation, Turns, ValidatorSet};
 
 use super::entry::{Domain, Entries, EntryKey};
-use super::record::Member;
+use super::record::{Member, corrupt};
 use super::registry::Registry;
+use super::standing::Probation;
 use crate::stored::{Fields, StorageError};
 use bizra_transaction::Address;
 
@@ -34,10 +35,6 @@ pub(super) struct TurnCounts {
     last: (u64, u64),
     /// The cached leader schedule for the epoch of the last executed block.
     leaders: Option<(u64, ValidatorSet)>,
-}
-
-fn corrupt(what: &str) -> StorageError {
-    StorageError::Corrupt(format!("{what} in the validator registry cannot be decoded"))
 }
 
 /// Two numbers, big-endian.
@@ -70,6 +67,11 @@ impl TurnCounts {
         Ok(())
     }
 
+    /// Returns an owner's turns since the last cut-off.
+    pub(super) fn of(&self, owner: Address) -> Turns {
+        self.turns.get(&owner).copied().unwrap_or_default()
+    }
+
     fn count(
         &mut self,
         owner: Address,
@@ -100,12 +102,16 @@ impl Registry {
                 counts.count(member.owner, (0, missed), entries)?;
             }
         }
-        if let Some(proposer) = set.members.get(usize::from(block.proposer.0)) {
+        let proposer = set.members.get(usize::from(block.proposer.0));
+        if let Some(proposer) = proposer {
             counts.count(proposer.owner, (1, 0), entries)?;
         }
         counts.last = (epoch, view.0);
         counts.leaders = Some((epoch, leaders));
         entries.set(EntryKey::single(Domain::LastView), Some(encode(counts.last)))?;
+        if let Some(proposer) = proposer {
+            self.change_standing(proposer.owner, entries, |standing| standing.probation = Probation::None)?;
+        }
         Ok(view.0.saturating_sub(after.0).saturating_sub(1))
     }
 

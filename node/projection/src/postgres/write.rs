@@ -306,7 +306,14 @@ async fn put_registry(
             (key, failure) = (Some(consensus_key.as_slice()), Some(why.reason()));
             (owner, None)
         }
-        EventData::ParametersApproved { owner, .. } => (owner, None),
+        EventData::PowerLimitUpdated { owner, power_max } => {
+            amount = Some(Number(*power_max));
+            (owner, None)
+        }
+        EventData::ParametersApproved { owner, .. }
+        | EventData::PolicyApproved { voter: owner, .. }
+        | EventData::PowerLimitApproved { voter: owner, .. }
+        | EventData::ProbationFailed { owner } => (owner, None),
         _ => return Ok(()),
     };
     let owner = owner.0.as_slice();

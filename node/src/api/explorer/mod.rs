@@ -257,7 +257,7 @@ async fn account(
         let Path(address) = address?;
         let address = Address(bytes(&address, "an address")?);
         let (account, height) = gateway.account(address, None).await?;
-        let ((validator, stake, turns), _) = gateway.validator(address, None).await?;
+        let (crate::state::OwnerState { validator, stake, turns, .. }, _) = gateway.validator(address, None).await?;
         let next_nonce = gateway.next_nonce(&address, &account);
         let before = before.and_then(|before| before.parse().ok());
         // If the history is unavailable, the rest of the page is still rendered.
@@ -294,7 +294,7 @@ impl Gateway {
         let certificate = self.blocks.finalized_headers(height.max(Height(1)))?.map(|headers| headers.finalization);
         let voters = set.into_iter().flat_map(|set| set.members).zip(0..).map(|(member, index)| {
             let turns = match self.ledger.validator(&member.owner, None)? {
-                crate::state::AtHeight::Found((_, _, turns), _) => turns,
+                crate::state::AtHeight::Found(owner, _) => owner.turns,
                 _ => Turns::default(),
             };
             let signed = certificate

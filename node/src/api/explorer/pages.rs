@@ -6,7 +6,7 @@ use bizra_ledger::Member;
 use bizra_proto::v1;
 use bizra_simplex::Turns;
 use bizra_simplex::types::Epoch;
-use bizra_transaction::{Action, Transaction};
+use bizra_transaction::{AnyAction, AnyTransaction, Transaction};
 use maud::{DOCTYPE, Markup, html};
 
 use super::{AccountDetails, Head, Listed, Sets, TRANSACTIONS_PER_PAGE, Voter};
@@ -180,7 +180,7 @@ fn row(one: &Listed) -> Markup {
 }
 
 pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
-    let decoded = encoded.and_then(|bytes| Transaction::decode(bytes).ok());
+    let decoded = encoded.and_then(|bytes| AnyTransaction::decode_any(bytes).ok());
     html! {
         h1 { "Transaction" }
         dl {
@@ -190,7 +190,7 @@ pub(super) fn transaction(receipt: &Receipt, encoded: Option<&[u8]>) -> Markup {
             @if let Some(Transaction { sender, terms, action, .. }) = &decoded {
                 dt { "Kind" } dd { (action.name()) }
                 dt { "From" } dd { (link("accounts", &sender.to_string(), &sender.to_string())) }
-                @if let Action::Transfer { recipient, amount, memo } = action {
+                @if let AnyAction::Transfer { recipient, amount, memo } = action {
                     dt { "To" } dd { (link("accounts", &recipient.to_string(), &recipient.to_string())) }
                     dt { "Amount" } dd { (amount) }
                     @if !memo.is_empty() { dt { "Memo" } dd { (text(memo)) } }
@@ -316,6 +316,8 @@ pub(super) fn parameters(chain: &Chain) -> Markup {
             dt { "Chain" } dd { (chain.id) }
             dt { "Genesis" } dd { code { (chain.genesis_hash) } }
             dt { "Protocol version" } dd { (parameters.protocol_version) }
+            dt { "Validator admission" } dd { (chain.policy.admission) }
+            dt { "Minimum fee" } dd { (chain.policy.minimum_fee) }
             dt { "Blocks per epoch" } dd { (parameters.epoch_blocks) }
             dt { "Unbonding" } dd { (parameters.unbonding_epochs) " epochs" }
             dt { "Stake per unit of power" } dd { (parameters.stake_per_power) }

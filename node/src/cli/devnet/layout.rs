@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator, KeyReport};
+use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport};
 use bizra_proto::parameters::Parameters;
 use bizra_simplex::types::Digest;
 
@@ -81,7 +81,15 @@ impl Layout {
             });
             let (epoch_blocks, protocol_version) = (options.epoch_blocks, options.protocol_version);
             let parameters = Parameters { epoch_blocks, protocol_version, ..Parameters::default() };
-            create_genesis(&genesis_file, options.chain_id(), validators.collect(), accounts, parameters)?;
+            let genesis = Genesis {
+                version: 1,
+                chain_id: options.chain_id().to_owned(),
+                time_milliseconds: now_milliseconds(),
+                validators: validators.collect(),
+                accounts,
+                parameters,
+            };
+            write_genesis(&GenesisFile { genesis, policy: options.policy.into() }, &genesis_file)?;
         }
         let genesis = LoadedGenesis::load(&genesis_file).map_err(CliError::failed)?;
         check_same_network(&genesis, options.chain_id(), voting, &dir)?;
@@ -171,24 +179,6 @@ fn key_report(dir: &Path, name: &str, chain_id: &str) -> Result<KeyReport, CliEr
 fn account(path: &Path) -> Result<String, CliError> {
     let key = if path.exists() { owner_key::read(path)? } else { owner_key::create(path)? };
     Ok(owner_key::address(&key).to_string())
-}
-
-fn create_genesis(
-    path: &Path,
-    chain_id: &str,
-    validators: Vec<GenesisValidator>,
-    accounts: Vec<GenesisAccount>,
-    parameters: Parameters,
-) -> Result<(), CliError> {
-    let genesis = Genesis {
-        version: 1,
-        chain_id: chain_id.to_owned(),
-        time_milliseconds: now_milliseconds(),
-        validators,
-        accounts,
-        parameters,
-    };
-    write_genesis(&genesis, path).map(drop)
 }
 
 /// Checks that the directory of an earlier run has the same chain ID and validators.
@@ -281,6 +271,7 @@ mod tests {
             epoch_blocks: 64,
             keep_blocks: None,
             protocol_version: 1,
+            policy: crate::cli::genesis::PolicyOptions::default(),
             base_port: 27100,
             opaque: false,
             stop_on_stdin_close: false,

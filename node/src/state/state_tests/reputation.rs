@@ -36,7 +36,7 @@ impl World {
 
     fn turns(&self, seed: u8) -> Turns {
         match self.reader().validator(&address(seed), None).unwrap() {
-            AtHeight::Found((_, _, turns), _) => turns,
+            AtHeight::Found(owner, _) => owner.turns,
             other => panic!("{other:?}"),
         }
     }

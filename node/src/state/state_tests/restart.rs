@@ -89,7 +89,7 @@ fn a_restart_is_executed_with_the_first_block_after_it() {
 
     // Excluded owners become inactive and keep their funds. The new owner holds the name.
     let status = |world: &World, owner: u8| match world.reader().validator(&address(owner), None).unwrap() {
-        AtHeight::Found((validator, ..), _) => validator.map(|validator| validator.status),
+        AtHeight::Found(owner, _) => owner.validator.map(|validator| validator.status),
         other => panic!("{other:?}"),
     };
     assert_eq!(status(&world, 2), None);

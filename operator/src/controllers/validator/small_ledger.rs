@@ -224,7 +224,13 @@ mod tests {
             };
             let unbonding_epochs = UNBONDING as u32;
             let parameters = Parameters { stake_per_power: 1, unbonding_epochs, ..Parameters::default() };
-            let registry = Registry::genesis(OTHERS.map(other).collect(), parameters, &mut entries).unwrap();
+            let registry = Registry::genesis(
+                OTHERS.map(other).collect(),
+                parameters,
+                bizra_proto::policy::Policy::default(),
+                &mut entries,
+            )
+            .unwrap();
             let mut real = Self { registry, entries, balance: BALANCE, totals: StakeTotals::default(), height: 0 };
             real.cut_off();
             real
@@ -245,7 +251,7 @@ mod tests {
                 recent_block: &|_| Some(Digest([1; 32])),
                 domain: &|_| Digest::default(),
                 verify: &|_, _, _| true,
-                signature_checks: &mut 0,
+                proof_checks: &mut bizra_ledger::ProofChecks::default(),
                 notes: &mut SideEffects::default(),
             };
             match self.registry.execute(operation, OWNER, &mut self.balance, &mut self.totals, &mut turn) {

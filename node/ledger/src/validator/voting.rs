@@ -1,0 +1,262 @@
+//! The votes of members' owners on parameters, the policy and power limits (E7). A value takes effect at the first
+//! cut-off at which the owners of more than two thirds of the latest set's power vote for it. A later vote replaces the
+//! same owner's earlier vote on that subject, and the votes of an owner who has left the set are deleted.
+
+use std::collections::BTreeMap;
+
+use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::{Admission, Policy};
+use bizra_simplex::Rules;
+use bizra_transaction::{Address, Ballot};
+
+use super::entry::{Domain, Entries, EntryKey};
+use super::record::{ValidatorSetRecord, corrupt};
+use super::registry::{OperationError, Registry};
+use super::stake::read_stake;
+use super::standing::{KeptPrice, Probation};
+use crate::failure::Failure;
+use crate::stored::{Fields, StorageError};
+
+const VERSION: u8 = 1;
+
+/// Maximum number of pending approvals of one voter. Bounds the state and the work of a cut-off.
+const APPROVALS_MAX: usize = 16;
+
+/// The ballots of one owner that have not taken effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ballots {
+    /// The policy that it votes for.
+    pub policy: Option<Policy>,
+    /// The owners and power limits that it votes for, oldest first.
+    pub approvals: Vec<(Address, u64)>,
+}
+
+impl Ballots {
+    /// The stored form: a version byte, 0 or 1 and the policy, then each owner and limit.
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = vec![VERSION, self.policy.is_some().into()];
+        bytes.extend(self.policy.iter().flat_map(Policy::encode));
+        for (owner, limit) in &self.approvals {
+            bytes.extend_from_slice(&owner.0);
+            bytes.extend_from_slice(&limit.to_be_bytes());
+        }
+        bytes
+    }
+
+    /// Reads the stored form.
+    pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let mut fields = Fields(bytes);
+        let mut read = || {
+            fields.version(VERSION)?;
+            let policy = match fields.u8()? {
+                0 => None,
+                1 => Some(Policy::decode(&fields.take()?)?),
+                _ => return None,
+            };
+            let mut approvals = Vec::new();
+            while fields.end().is_none() {
+                approvals.push((Address(fields.take()?), fields.u64()?));
+            }
+            Some(Self { policy, approvals })
+        };
+        read().ok_or_else(|| corrupt("an owner's ballots"))
+    }
+}
+
+/// Reads the stored policy.
+pub fn decode_policy(bytes: &[u8]) -> Result<Policy, StorageError> {
+    bytes.try_into().ok().and_then(Policy::decode).ok_or_else(|| corrupt("the policy"))
+}
+
+/// True if these voters hold more than two thirds of the set's power.
+fn is_supermajority<'a>(set: &ValidatorSetRecord, voters: impl Iterator<Item = &'a Address>) -> bool {
+    let power: u128 = voters.filter_map(|voter| set.of_owner(voter)).map(|member| u128::from(member.power)).sum();
+    3 * power > 2 * u128::from(set.total())
+}
+
+impl Registry {
+    /// Records a ballot. A vote for the value in force withdraws the voter's pending vote on that subject.
+    pub fn vote(&mut self, ballot: Ballot, voter: Address, entries: &mut impl Entries) -> Result<(), OperationError> {
+        if self.latest()?.of_owner(&voter).is_none() {
+            return Err(Failure::NotAValidator.into());
+        }
+        let mut ballots = self.ballots.get(&voter).cloned().unwrap_or_default();
+        match ballot {
+            Ballot::UpdatePolicy(policy) => ballots.policy = (policy != self.policy).then_some(policy),
+            Ballot::ApproveValidator { .. } if self.policy.admission == Admission::Stake => {
+                return Err(Failure::AdmissionByStake.into());
+            }
+            Ballot::ApproveValidator { owner, power_max } => {
+                ballots.approvals.retain(|(candidate, _)| *candidate != owner);
+                if power_max != self.standing(owner).power_limit {
+                    ballots.approvals.push((owner, power_max));
+                }
+                ballots.approvals.drain(..ballots.approvals.len().saturating_sub(APPROVALS_MAX));
+            }
+        }
+        Ok(self.put_ballots(voter, ballots, entries)?)
+    }
+
+    fn put_ballots(
+        &mut self,
+        voter: Address,
+        ballots: Ballots,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
+        let key = EntryKey::of(Domain::Ballots, voter);
+        if ballots == Ballots::default() {
+            self.ballots.remove(&voter);
+            return entries.set(key, None);
+        }
+        entries.set(key, Some(ballots.encode()))?;
+        self.ballots.insert(voter, ballots);
+        Ok(())
+    }
+
+    /// Changes the pending ballots of every voter.
+    fn change_ballots(
+        &mut self,
+        entries: &mut impl Entries,
+        change: impl Fn(Address, &mut Ballots),
+    ) -> Result<(), StorageError> {
+        for (voter, mut ballots) in std::mem::take(&mut self.ballots) {
+            change(voter, &mut ballots);
+            self.put_ballots(voter, ballots, entries)?;
+        }
+        Ok(())
+    }
+
+    /// Adopts the policy and the power limits that have enough votes, and returns those limits.
+    pub(super) fn adopt_ballots(
+        &mut self,
+        latest: &ValidatorSetRecord,
+        entries: &mut impl Entries,
+    ) -> Result<Vec<(Address, u64)>, StorageError> {
+        let policy = self.ballots.values().filter_map(|ballots| ballots.policy).find(|wanted| {
+            let voters = self.ballots.iter().filter(|(_, ballots)| ballots.policy == Some(*wanted));
+            is_supermajority(latest, voters.map(|(voter, _)| voter))
+        });
+        if let Some(policy) = policy {
+            self.set_policy(policy, latest, entries)?;
+        }
+        let mut voters = BTreeMap::<(Address, u64), Vec<Address>>::new();
+        for (voter, ballots) in &self.ballots {
+            ballots.approvals.iter().for_each(|approval| voters.entry(*approval).or_default().push(*voter));
+        }
+        voters.retain(|_, voters| is_supermajority(latest, voters.iter()));
+        let limits: Vec<(Address, u64)> = voters.into_keys().collect();
+        for &(owner, limit) in &limits {
+            self.change_standing(owner, entries, |standing| standing.power_limit = limit)?;
+        }
+        self.change_ballots(entries, |voter, ballots| {
+            let is_member = latest.of_owner(&voter).is_some();
+            ballots.policy = ballots.policy.filter(|_| is_member && policy.is_none());
+            ballots.approvals.retain(|(owner, _)| is_member && limits.iter().all(|(settled, _)| settled != owner));
+        })?;
+        Ok(limits)
+    }
+
+    /// Puts a policy in force while `set` is the latest set.
+    pub(super) fn set_policy(
+        &mut self,
+        policy: Policy,
+        set: &ValidatorSetRecord,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
+        let before = std::mem::replace(&mut self.policy, policy);
+        entries.set(EntryKey::single(Domain::Policy), (!policy.is_default()).then(|| policy.encode().to_vec()))?;
+        if before.admission == policy.admission { Ok(()) } else { self.reset_admission(set, entries) }
+    }
+
+    /// Ends every probation, approval and pending approval. Under admission by approval, the power of each member of
+    /// `set` becomes its limit.
+    pub(super) fn reset_admission(
+        &mut self,
+        set: &ValidatorSetRecord,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
+        let by_approval = self.policy.admission == Admission::Approval;
+        let members = set.members.iter().map(|member| member.owner);
+        for owner in self.standings.keys().copied().chain(members).collect::<Vec<_>>() {
+            let limit = set.of_owner(&owner).filter(|_| by_approval).map_or(0, |member| member.power);
+            self.change_standing(owner, entries, |standing| {
+                (standing.power_limit, standing.probation) = (limit, Probation::None);
+            })?;
+        }
+        self.change_ballots(entries, |_, ballots| ballots.approvals.clear())
+    }
+
+    /// Records a vote for parameters.
+    pub(super) fn approve_parameters(
+        &mut self,
+        parameters: &Parameters,
+        owner: Address,
+        rules: Rules,
+        entries: &mut impl Entries,
+    ) -> Result<(), OperationError> {
+        if self.latest()?.of_owner(&owner).is_none() {
+            return Err(Failure::NotAValidator.into());
+        }
+        if parameters.protocol_version != self.parameters.protocol_version {
+            // Owners cannot know which versions nodes support, so the nodes signal it themselves (P1).
+            return Err(Failure::ProtocolVersionSignalled.into());
+        }
+        if parameters.epoch_blocks != self.parameters.epoch_blocks {
+            // Consensus derives epochs from this length before anything is executed.
+            return Err(Failure::EpochLengthFixed.into());
+        }
+        if rules.keeps_unbonding && parameters.unbonding_epochs < self.unbonding_min {
+            return Err(Failure::UnbondingTooShort.into());
+        }
+        entries.set(EntryKey::of(Domain::Approval, owner), Some(parameters.encode().to_vec()))?;
+        self.approvals.insert(owner, *parameters);
+        Ok(())
+    }
+
+    /// Lets the stake of each member keep the power that it has at the current price. Without this, a new price would
+    /// change all powers at once, which E3 would spread over epochs or never allow.
+    fn keep_prices(&mut self, latest: &ValidatorSetRecord, entries: &mut impl Entries) -> Result<(), StorageError> {
+        let price = self.parameters.stake_per_power;
+        for member in &latest.members {
+            let stake = read_stake(entries, member.owner)?.reserved;
+            self.change_standing(member.owner, entries, |standing| {
+                standing.kept = KeptPrice { stake, power: standing.staked_power(stake, price) };
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Adopts the parameters that have enough votes.
+    pub(super) fn adopt_parameters(
+        &mut self,
+        latest: &ValidatorSetRecord,
+        rules: Rules,
+        entries: &mut impl Entries,
+    ) -> Result<(), StorageError> {
+        // An approval may predate the current protocol version and its rules.
+        let protocol_version = self.parameters.protocol_version;
+        let unbonding_min = if rules.keeps_unbonding { self.unbonding_min } else { 0 };
+        for approved in self.approvals.values_mut() {
+            approved.protocol_version = protocol_version;
+            approved.unbonding_epochs = approved.unbonding_epochs.max(unbonding_min);
+        }
+        let adopted = self.approvals.values().copied().find(|wanted| {
+            let approving = self.approvals.iter().filter(|(_, approved)| *approved == wanted);
+            is_supermajority(latest, approving.map(|(owner, _)| owner))
+        });
+        if let Some(parameters) = adopted {
+            if rules.keeps_price && parameters.stake_per_power != self.parameters.stake_per_power {
+                self.keep_prices(latest, entries)?;
+            }
+            entries.set(EntryKey::single(Domain::Parameters), Some(parameters.encode().to_vec()))?;
+            self.parameters = parameters;
+        }
+        let done = |owner: &Address| adopted.is_some() || latest.of_owner(owner).is_none();
+        let settled: Vec<Address> = self.approvals.keys().copied().filter(done).collect();
+        for owner in settled {
+            entries.set(EntryKey::of(Domain::Approval, owner), None)?;
+            self.approvals.remove(&owner);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,98 @@
+//! The votes that members' owners cast from protocol version 4, and the encoding of their bodies. Integers are
+//! big-endian.
+//!
+//! | kind | body |
+//! | --- | --- |
+//! | 11 approve validator | owner (32), power limit (8) |
+//! | 12 update policy | [`Policy`] (9) |
+
+use bizra_proto::policy::Policy;
+
+use super::codec::{DecodeError, take};
+use super::identifier::Address;
+
+const APPROVE_VALIDATOR: u8 = 11;
+const UPDATE_POLICY: u8 = 12;
+
+/// A vote by the owner of a member. It takes effect at the first cut-off at which more than two thirds of the power
+/// vote for the same value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ballot {
+    /// Sets the most voting power that an owner's validator can have under admission by approval (E7).
+    ApproveValidator {
+        /// The account that owns the validator, or will register it.
+        owner: Address,
+        /// The limit. 0 removes the validator from the set.
+        power_max: u64,
+    },
+    /// Changes the chain's policy.
+    UpdatePolicy(Policy),
+}
+
+impl Ballot {
+    /// The kind number in the encoding.
+    pub fn kind(&self) -> u8 {
+        match self {
+            Self::ApproveValidator { .. } => APPROVE_VALIDATOR,
+            Self::UpdatePolicy(_) => UPDATE_POLICY,
+        }
+    }
+
+    /// Stable name for clients.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::ApproveValidator { .. } => "ApproveValidator",
+            Self::UpdatePolicy(_) => "UpdatePolicy",
+        }
+    }
+
+    pub(crate) fn write(&self, buffer: &mut Vec<u8>) {
+        match self {
+            Self::ApproveValidator { owner, power_max } => {
+                buffer.extend_from_slice(&owner.0);
+                buffer.extend_from_slice(&power_max.to_be_bytes());
+            }
+            Self::UpdatePolicy(policy) => buffer.extend_from_slice(&policy.encode()),
+        }
+    }
+
+    /// Reads a body. Returns `None`, and reads nothing, if the kind is not a ballot.
+    pub(crate) fn read(kind: u8, rest: &mut &[u8]) -> Result<Option<Self>, DecodeError> {
+        Ok(Some(match kind {
+            APPROVE_VALIDATOR => {
+                Self::ApproveValidator { owner: Address(take(rest)?), power_max: u64::from_be_bytes(take(rest)?) }
+            }
+            UPDATE_POLICY => Self::UpdatePolicy(Policy::decode(&take(rest)?).ok_or(DecodeError::MalformedBody)?),
+            _ => return Ok(None),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use bizra_proto::policy::Admission;
+    use bizra_simplex::Protocol;
+    use ed25519_zebra::SigningKey;
+
+    use super::*;
+    use crate::{AnyAction, AnyTransaction, ChainId, Terms, Transaction};
+
+    #[test]
+    fn ballots_exist_from_version_4_and_their_encoding_never_changes() {
+        let terms = Terms { chain: ChainId::new("c").unwrap(), nonce: 1, fee: 2, expiry_height: 3 };
+        let approval = Ballot::ApproveValidator { owner: Address([7; 32]), power_max: 5 };
+        let policy = Ballot::UpdatePolicy(Policy { admission: Admission::Approval, minimum_fee: 9 });
+        for (ballot, kind, body) in
+            [(approval, 11, format!("{}0000000000000005", "07".repeat(32))), (policy, 12, "010000000000000009".into())]
+        {
+            let bytes = terms.sign_ballot(&ballot, &SigningKey::from([1; 32])).unwrap();
+            assert_eq!((bytes[1], hex::encode(&bytes[90..bytes.len() - 64])), (kind, body));
+            let decoded = AnyTransaction::decode_for(&bytes, Protocol::V4).unwrap();
+            assert_eq!((decoded.cost(), decoded.terms, decoded.action), (Some(2), terms, AnyAction::Ballot(ballot)));
+            assert_eq!(AnyTransaction::decode_for(&bytes, Protocol::V3), Err(DecodeError::UnknownKind(kind)));
+            assert_eq!(Transaction::decode(&bytes), Err(DecodeError::UnknownKind(kind)));
+        }
+        assert_eq!(Ballot::read(12, &mut &[2; 9][..]), Err(DecodeError::MalformedBody));
+    }
+}
