@@ -11,7 +11,7 @@ use bizra_proto::port::on_this_host;
 use bizra_proto::v1::NodeStatus;
 use bizra_proto::v1::history_client::HistoryClient;
 use bizra_simplex::types::Height;
-use bizra_simplex::{Block, Protocol};
+use bizra_simplex::{Block, Protocol, Version};
 use bizra_transaction::ChainId;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -164,12 +164,14 @@ impl Node {
                 Err(_) => Role::Refuses,
             }
         });
+        let protocol = |status: &NodeStatus| Protocol::known(Version(status.protocol_version)).unwrap_or(Protocol::V1);
+        let mode = (role, follow(status.clone(), protocol));
         let reader = LedgerReader::new(database.clone());
         let (of_chain, genesis_hash) = (restarts.consensus(), genesis.hash);
         let domains: VoteDomains = Arc::new(move |epoch| of_chain.domain(genesis_hash, epoch));
         let (to_relay, outgoing) = mpsc::unbounded_channel();
         let outlets = Outlets { consensus: outbound, relay: to_relay };
-        let pool = TransactionPool::start((chain, domains), reader.clone(), outlets, role, transaction_metrics)?;
+        let pool = TransactionPool::start((chain, domains), reader.clone(), outlets, mode, transaction_metrics)?;
         let (shutdown, stopping) = watch::channel(false);
         network.open_relay(relay_endpoint(pool.clone(), stopping.clone()));
         let (finality, origin, spans) = (pool.clone(), pool.clone(), traces.clone());

@@ -13,8 +13,6 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::Notify;
-
 /// Returns the address under which a client is counted. IPv6 addresses are reduced to their /64 prefix, because one
 /// client may control all 2^64 addresses in it.
 pub(crate) fn client_prefix(address: IpAddr) -> IpAddr {
@@ -72,7 +70,6 @@ pub(crate) struct Shares(Arc<Resource>);
 struct Resource {
     reserved: usize,
     usage: Mutex<Usage>,
-    released: Notify,
 }
 
 struct Usage {
@@ -91,7 +88,7 @@ pub(crate) struct Share {
 impl Shares {
     pub(crate) fn new(total: usize) -> Self {
         let usage = Mutex::new(Usage { free: total, held: HashMap::new() });
-        Self(Arc::new(Resource { reserved: total / 5, usage, released: Notify::new() }))
+        Self(Arc::new(Resource { reserved: total / 5, usage }))
     }
 
     fn usage(&self) -> MutexGuard<'_, Usage> {
@@ -119,17 +116,6 @@ impl Shares {
         })
     }
 
-    /// Waits until the client's share allows the amount, which must be less than half of the total.
-    pub(crate) async fn take_when_allowed(&self, client: Client, amount: usize) -> Share {
-        loop {
-            let released = self.0.released.notified();
-            if let Some(share) = self.take(client, amount) {
-                return share;
-            }
-            released.await;
-        }
-    }
-
     /// True if no client holds anything.
     #[cfg(test)]
     pub(crate) fn is_unused(&self) -> bool {
@@ -147,16 +133,12 @@ impl Drop for Share {
                 _ => drop(usage.held.remove(&account)),
             }
         }
-        drop(usage);
-        self.shares.0.released.notify_waiters();
     }
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use futures::FutureExt as _;
-
     use super::*;
 
     fn host(number: u8) -> Client {
@@ -206,13 +188,9 @@ mod tests {
     }
 
     #[test]
-    fn large_amounts_leave_room_for_small_ones_and_wait_for_a_release() {
+    fn large_amounts_leave_room_for_small_ones() {
         let shares = Shares::new(16_384);
-        let mut held: Vec<_> = (0..50).filter_map(|number| shares.take(host(number), 1_024)).collect();
+        let _held: Vec<_> = (0..50).filter_map(|number| shares.take(host(number), 1_024)).collect();
         assert!(shares.take(host(50), 100).is_some());
-        let mut waiting = Box::pin(shares.take_when_allowed(host(51), 1_024));
-        assert!((&mut waiting).now_or_never().is_none());
-        held.pop();
-        assert!(waiting.now_or_never().is_some());
     }
 }

@@ -14,6 +14,7 @@ mod failure;
 pub mod merkle;
 mod payload;
 mod receipt;
+pub mod retry;
 mod stored;
 mod summary;
 mod validator;

@@ -166,6 +166,16 @@ bugs! {
     ClaimUnchecked = "claim_unchecked",
     /// S5: a validator signs before any peer has responded.
     ClaimNotAwaited = "claim_not_awaited",
+    /// Retry rule: a node reports expiry before it looks for a receipt.
+    ExpiryBeforeReceipt = "expiry_before_receipt",
+    /// Retry rule: a node without the history takes a missing receipt as proof.
+    HistoryAssumed = "history_assumed",
+    /// Retry rule: a client believes a single node.
+    OneNodeBelieved = "one_node_believed",
+    /// Retry rule: a client takes `NonceTaken` as proof that the other transaction will be applied.
+    PendingRivalWins = "pending_rival_wins",
+    /// Retry rule: a client ignores the transactions that it signed earlier with the same nonce.
+    EarlierVersionIgnored = "earlier_version_ignored",
 }
 
 #[cfg(feature = "planted")]

@@ -121,7 +121,7 @@ pub async fn serve_grpc(
 }
 
 /// Request metadata key for the lowest height at which a query may be answered. The REST equivalent is `minHeight`.
-const MIN_HEIGHT: &str = "bizra-min-height";
+pub(crate) const MIN_HEIGHT: &str = "bizra-min-height";
 
 /// Implements the Ledger service on top of a gateway.
 pub struct LedgerService {
@@ -367,7 +367,7 @@ impl From<QueryError> for Status {
     fn from(error: QueryError) -> Self {
         let message = error.to_string();
         match error {
-            QueryError::NotFound(_) => Self::not_found(message),
+            QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => Self::not_found(message),
             QueryError::Pruned { .. } | QueryError::Future { .. } => Self::out_of_range(message),
             QueryError::Busy => Self::resource_exhausted(message),
             QueryError::Storage(_) => Self::internal(message),

@@ -66,6 +66,8 @@ impl From<&Rejection> for Problem {
             Rejection::Malformed(_)
             | Rejection::WrongChain { .. }
             | Rejection::InvalidProof
+            | Rejection::SmallOrderSender
+            | Rejection::FeeTooLow { .. }
             | Rejection::InvalidSignature
             | Rejection::Expired { .. }
             | Rejection::ExpiryTooFar { .. } => StatusCode::BAD_REQUEST,
@@ -73,7 +75,9 @@ impl From<&Rejection> for Problem {
             | Rejection::NonceTaken { .. }
             | Rejection::Repeated { .. }
             | Rejection::NonceTooHigh { .. }
+            | Rejection::UnknownSender
             | Rejection::InsufficientBalance { .. } => StatusCode::CONFLICT,
+            Rejection::Pruned { .. } => StatusCode::GONE,
             Rejection::Busy => StatusCode::TOO_MANY_REQUESTS,
             Rejection::TimedOut | Rejection::NotAValidator | Rejection::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
@@ -85,7 +89,8 @@ impl From<QueryError> for Problem {
     fn from(error: QueryError) -> Self {
         let retry = matches!(error, QueryError::Future { .. } | QueryError::Behind { .. } | QueryError::HistoryAway);
         let (status, reason) = match error {
-            QueryError::NotFound(_) => (StatusCode::NOT_FOUND, "NotFound"),
+            // Not 410: the transaction may be pending, and clients poll on 404.
+            QueryError::NotFound(_) | QueryError::NoReceiptSince { .. } => (StatusCode::NOT_FOUND, "NotFound"),
             QueryError::Pruned { .. } => (StatusCode::GONE, "Pruned"),
             QueryError::Future { .. } => (StatusCode::NOT_FOUND, "FutureHeight"),
             // Not 503, which would make proxies eject the node: any client can request any height.

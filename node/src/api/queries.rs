@@ -26,6 +26,11 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 pub(super) enum QueryError {
     #[error("{0}")]
     NotFound(&'static str),
+    #[error(
+        "this node keeps heights from {oldest} on, and no finalized transaction in them has this id; it may be \
+         pending or in an older block, which a node with longer retention can tell"
+    )]
+    NoReceiptSince { oldest: u64 },
     #[error("this node keeps heights from {oldest} on; query a node with longer retention")]
     Pruned { oldest: u64 },
     #[error("the last executed height is {executed}; retry later")]
@@ -129,7 +134,15 @@ impl Gateway {
                 return Ok(found);
             }
         }
-        Err(QueryError::NotFound("no finalized transaction has this id"))
+        self.no_receipt().await
+    }
+
+    /// The error for a missing receipt. Call it after the lookup, so that it accounts for pruning in between.
+    async fn no_receipt<T>(&self) -> Result<T, QueryError> {
+        Err(match self.read(|gateway| gateway.ledger.oldest()).await? {
+            0 => QueryError::NotFound("no finalized transaction has this id; it may still be pending"),
+            oldest => QueryError::NoReceiptSince { oldest },
+        })
     }
 
     fn find_transaction(&self, id: TransactionId) -> Result<Option<FinalizedTransaction>, StorageError> {
@@ -200,7 +213,7 @@ impl Gateway {
             Ok(Some((proof, height, gateway.ledger.totals()?.height, gateway.ledger.oldest()?)))
         });
         match found.await? {
-            None => Err(QueryError::NotFound("no finalized transaction has this id")),
+            None => self.no_receipt().await,
             Some((Some(proof), ..)) => Ok(proof),
             Some((None, height, executed, _)) if checkpoint_of(height) > executed => {
                 Err(QueryError::Future { executed })

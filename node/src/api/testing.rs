@@ -110,7 +110,7 @@ impl OneNode {
             (chain, Arc::new(|_| Digest::default())),
             reader.clone(),
             Outlets { consensus: sender, relay: mpsc::unbounded_channel().0 },
-            watch::channel(Role::Orders).1,
+            (watch::channel(Role::Orders).1, watch::channel(bizra_simplex::Protocol::LATEST).1),
             metrics,
         )
         .unwrap();

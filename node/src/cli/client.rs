@@ -6,6 +6,7 @@ use clap::Args;
 use tonic::transport::Uri;
 
 use super::termination::CliError;
+use crate::api::MIN_HEIGHT;
 use crate::light::{Credentials, Remote, endpoint, no_answer, root_cause};
 
 /// The remedy appended to address errors.
@@ -86,6 +87,21 @@ pub(super) async fn account(
     address: [u8; 32],
 ) -> Result<v1::GetAccountResponse, CliError> {
     account_at(client, address, 0).await
+}
+
+/// Like [`account`], after the node has had a moment to reach `height`.
+pub(super) async fn recent_account(
+    client: &mut LedgerClient<Remote>,
+    address: [u8; 32],
+    height: u64,
+) -> Result<v1::GetAccountResponse, CliError> {
+    let mut request = tonic::Request::new(v1::GetAccountRequest { address: address.to_vec(), height: 0 });
+    request.metadata_mut().insert(MIN_HEIGHT, height.into());
+    match client.get_account(request).await {
+        // The height may belong to another chain.
+        Err(status) if status.code() == tonic::Code::FailedPrecondition => account(client, address).await,
+        result => result.map(tonic::Response::into_inner).map_err(refused),
+    }
 }
 
 /// Returns an account at a height. 0 means the node's last finalized block.

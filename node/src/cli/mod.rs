@@ -28,6 +28,7 @@ pub mod transaction;
 pub mod validator;
 pub mod verify;
 mod voting;
+mod witnesses;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

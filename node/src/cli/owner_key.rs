@@ -10,6 +10,7 @@ use bizra_proto::ceremony::decode_hex;
 use bizra_proto::text;
 use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
+use rustix::fs::XattrFlags;
 use zeroize::Zeroizing;
 
 use super::output::progress;
@@ -22,6 +23,9 @@ const FILE_MAX_BYTES: u64 = 1024;
 const LOCK_POLL: Duration = Duration::from_millis(5);
 /// Maximum wait for other processes that send with the same key file.
 const LOCK_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Extended attribute of a key file with the height of the key's last finalized transaction.
+const HEIGHT_ATTRIBUTE: &str = "user.bizra.height";
 
 /// A key and the file it was read from.
 pub(super) struct OwnerKey {
@@ -52,6 +56,19 @@ impl OwnerKey {
             progress(format_args!("warning: others can read the key {path}; `chmod 600 {path}` restricts it to you"));
         }
         Ok(Self { key: SigningKey::from(*secret), file })
+    }
+
+    /// Notes the height of the key's last transaction, if the file system allows it. The next command may reach a node
+    /// that is slightly behind, and must not read a used nonce there.
+    pub(super) fn note_height(&self, height: u64) {
+        let _ = rustix::fs::fsetxattr(&self.file, HEIGHT_ATTRIBUTE, &height.to_be_bytes(), XattrFlags::empty());
+    }
+
+    /// Returns the noted height, or 0.
+    pub(super) fn noted_height(&self) -> u64 {
+        let mut bytes = [0_u8; 8];
+        let read = rustix::fs::fgetxattr(&self.file, HEIGHT_ATTRIBUTE, &mut bytes[..]);
+        if read == Ok(8) { u64::from_be_bytes(bytes) } else { 0 }
     }
 
     /// Locks the key file until `self` is dropped, waiting for other senders first. Without the lock, concurrent

@@ -23,7 +23,7 @@ pub(super) struct Receipt {
     /// `Admitted`, `Applied` or `Failed`.
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    height: Option<u64>,
+    pub(super) height: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     index: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,7 +34,7 @@ pub(super) struct Receipt {
 
 impl Receipt {
     /// The status of a transaction that a node has admitted for ordering.
-    pub(super) fn admitted(id: TransactionId) -> Self {
+    pub(super) fn admitted(id: &impl ToString) -> Self {
         Self { id: id.to_string(), status: "Admitted", height: None, index: None, failure: None, transaction: None }
     }
 

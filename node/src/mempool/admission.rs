@@ -2,164 +2,22 @@
 //! signature. The sequencer then checks nonce order. It reserves nonces only for valid transactions, so a forgery
 //! cannot take another sender's nonce.
 
-use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bizra_ledger::RECEIPT_BLOCKS;
+use bizra_simplex::Protocol;
 use bizra_simplex::types::{Digest, Epoch};
-use bizra_transaction::{Action, Address, ChainId, DecodeError, Operation, Transaction, TransactionId};
+use bizra_transaction::{Address, AnyAction, AnyTransaction, ChainId, Operation, TransactionId};
 use bytes::Bytes;
 
 use super::metrics::TransactionMetrics;
 use super::pending::{self, PendingSet};
+use super::rejection::Rejection;
 use super::signatures::{Item, SignatureChecker};
+use super::standing::{self, Finding, Seen};
 use crate::state::{Account, LedgerReader};
 use crate::storage::StorageError;
-
-/// Why a transaction was rejected, or dropped after admission.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
-    /// The bytes are not a transaction.
-    #[error(transparent)]
-    Malformed(#[from] DecodeError),
-    /// It is meant for another chain.
-    #[error("the transaction is for chain {found}, but this node is on chain {expected}")]
-    WrongChain {
-        /// The chain it names.
-        found: ChainId,
-        /// The chain of this node.
-        expected: ChainId,
-    },
-    /// The signature is not valid for this sender and these bytes.
-    #[error("the signature is not valid for this sender and transaction")]
-    InvalidSignature,
-    /// A key proof or report in it is not signed by the key that it names. Validators would otherwise have to check it
-    /// in each block.
-    #[error("the key proof or report in the transaction is not signed by the key that it names")]
-    InvalidProof,
-    /// No future block may include it.
-    #[error("the transaction expired at height {expiry_height}; sign it again with a later expiry height")]
-    Expired {
-        /// Its expiry height.
-        expiry_height: u64,
-    },
-    /// The ledger would reject it until long after its client has stopped waiting.
-    #[error(
-        "the expiry height {expiry_height} is too far ahead; sign the transaction again with one of at most {latest}"
-    )]
-    ExpiryTooFar {
-        /// Its expiry height.
-        expiry_height: u64,
-        /// The highest expiry height that is currently accepted.
-        latest: u64,
-    },
-    /// A later transaction of the sender was applied: this one is a replay, or its nonce was used twice.
-    #[error("the sender's next nonce is {expected}, but the transaction has a lower one")]
-    NonceTooLow {
-        /// The sender's nonce.
-        expected: u64,
-    },
-    /// Another transaction of the sender with this nonce is pending.
-    #[error("another transaction with nonce {nonce} is pending; wait for its receipt or use the next nonce")]
-    NonceTaken {
-        /// Its nonce.
-        nonce: u64,
-    },
-    /// The sender's preceding transactions did not reach this node.
-    #[error(
-        "the sender's next nonce is {expected}, but no transaction with that nonce has arrived; submit an account's \
-         transactions to one node, in nonce order"
-    )]
-    NonceTooHigh {
-        /// The nonce that it waited for.
-        expected: u64,
-    },
-    /// The sender cannot pay the fees of all its pending transactions or, if none is pending, the cost of this one.
-    #[error("the sender's balance of {balance} does not cover the amount and fee")]
-    InsufficientBalance {
-        /// The sender's balance, base units.
-        balance: u64,
-    },
-    /// The same bytes are pending on the same stream, whose client identifies transactions by number.
-    #[error("the transaction is already pending as number {number} of this stream; its result uses that number")]
-    Repeated {
-        /// The earlier number.
-        number: u64,
-    },
-    /// The node is at capacity.
-    #[error("the node is busy; submit again in a moment")]
-    Busy,
-    /// Admitted, but not finalized within the time limit. It may still be ordered.
-    #[error("the transaction was not finalized in time; read its receipt later or submit it again")]
-    TimedOut,
-    /// A node that does not vote does not order transactions. Clients get this only from versions that do not relay.
-    #[error("this node is not a validator; submit to a validator")]
-    NotAValidator,
-    /// The node is stopping, or cannot read its ledger.
-    #[error("the node cannot admit transactions now; submit to another validator")]
-    Unavailable,
-}
-
-impl Rejection {
-    /// Stable name for clients and metrics.
-    pub fn reason(&self) -> &'static str {
-        match self {
-            Self::Malformed(error) => error.reason(),
-            Self::WrongChain { .. } => "WrongChain",
-            Self::InvalidSignature => "InvalidSignature",
-            Self::InvalidProof => "InvalidProof",
-            Self::Expired { .. } => "Expired",
-            Self::ExpiryTooFar { .. } => "ExpiryTooFar",
-            Self::NonceTooLow { .. } => "NonceTooLow",
-            Self::NonceTaken { .. } => "NonceTaken",
-            Self::NonceTooHigh { .. } => "NonceTooHigh",
-            Self::InsufficientBalance { .. } => "InsufficientBalance",
-            Self::Repeated { .. } => "Repeated",
-            Self::Busy => "Busy",
-            Self::TimedOut => "TimedOut",
-            Self::NotAValidator => "NotAValidator",
-            Self::Unavailable => "Unavailable",
-        }
-    }
-
-    /// True if the same bytes may be admitted a moment later, or by another node.
-    pub fn is_transient(&self) -> bool {
-        matches!(
-            self,
-            Self::NonceTooHigh { .. } | Self::Busy | Self::TimedOut | Self::NotAValidator | Self::Unavailable
-        )
-    }
-
-    /// The rejection's numeric detail, in a form that nodes of other versions can read.
-    pub(crate) fn number(&self) -> u64 {
-        match *self {
-            Self::Expired { expiry_height } => expiry_height,
-            Self::ExpiryTooFar { latest, .. } => latest,
-            Self::NonceTooLow { expected } | Self::NonceTooHigh { expected } => expected,
-            Self::NonceTaken { nonce } => nonce,
-            Self::InsufficientBalance { balance } => balance,
-            _ => 0,
-        }
-    }
-
-    /// Converts a peer's rejection of a transaction that passed this node's checks. A reason that depends on the peer's
-    /// height, or that is unknown here, is treated as transient.
-    pub(crate) fn from_peer(reason: &str, number: u64) -> Self {
-        let known = [
-            Self::InvalidSignature,
-            Self::InvalidProof,
-            Self::Expired { expiry_height: number },
-            Self::NonceTooLow { expected: number },
-            Self::NonceTaken { nonce: number },
-            Self::NonceTooHigh { expected: number },
-            Self::InsufficientBalance { balance: number },
-            Self::Busy,
-            Self::TimedOut,
-        ];
-        known.into_iter().find(|rejection| rejection.reason() == reason).unwrap_or(Self::Unavailable)
-    }
-}
 
 /// The admission result of one submitted transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,7 +31,7 @@ pub struct Admission {
 impl Admission {
     /// Rejects `bytes`, which need not be a valid transaction.
     pub(super) fn refuse(bytes: &[u8], rejection: Rejection) -> Self {
-        let id = Transaction::decode(bytes).is_ok().then(|| TransactionId::of(bytes));
+        let id = AnyTransaction::decode_any(bytes).is_ok().then(|| TransactionId::of(bytes));
         Self { id, result: Err(rejection) }
     }
 }
@@ -205,7 +63,30 @@ struct Candidate<'a> {
     /// Its index in the round.
     place: usize,
     validated: Validated,
-    transaction: Transaction<'a>,
+    transaction: AnyTransaction<'a>,
+}
+
+/// The chain's minimum fee during one round.
+struct MinimumFee<'a> {
+    ledger: &'a LedgerReader,
+    amount: u64,
+    /// The owners of the latest validator set, read when first needed.
+    members: Option<Vec<Address>>,
+}
+
+impl MinimumFee<'_> {
+    /// True for the operations and ballots of members' and approved owners, as in execution.
+    fn is_exempt(&mut self, transaction: &AnyTransaction<'_>) -> Result<bool, StorageError> {
+        if let AnyAction::Transfer { .. } = transaction.action {
+            return Ok(false);
+        }
+        if self.members.is_none() {
+            let members = self.ledger.validator_set(None)?.into_iter().flat_map(|set| set.members);
+            self.members = Some(members.map(|member| member.owner).collect());
+        }
+        let is_member = self.members.as_ref().is_some_and(|members| members.contains(&transaction.sender));
+        Ok(is_member || self.ledger.is_approved(&transaction.sender)?)
+    }
 }
 
 /// Maps an epoch to the signing domain of its votes: the genesis hash, unless the owners have restarted the chain.
@@ -215,6 +96,8 @@ pub type VoteDomains = Arc<dyn Fn(Epoch) -> Digest + Send + Sync>;
 pub(super) struct Checks<'a> {
     pub(super) chain: ChainId,
     pub(super) domains: &'a VoteDomains,
+    /// The version of the current epoch. Versions only add kinds, so a batch stays valid in later epochs.
+    pub(super) protocol: Protocol,
     pub(super) finalized_height: u64,
     pub(super) ledger: &'a LedgerReader,
     pub(super) metrics: &'a TransactionMetrics,
@@ -272,19 +155,14 @@ impl Checks<'_> {
     }
 
     fn decode<'b>(&self, place: usize, bytes: &'b Bytes) -> Result<Candidate<'b>, Rejection> {
-        let transaction = Transaction::decode(bytes)?;
+        let transaction = AnyTransaction::decode_for(bytes, self.protocol)?;
         let terms = &transaction.terms;
         let expiry_height = terms.expiry_height;
         if terms.chain != self.chain {
             return Err(Rejection::WrongChain { found: terms.chain, expected: self.chain });
         }
-        if expiry_height <= self.finalized_height {
-            return Err(Rejection::Expired { expiry_height });
-        }
-        // Counted from the next block, which is the first that can include the transaction.
-        let latest = self.finalized_height.saturating_add(1 + RECEIPT_BLOCKS);
-        if expiry_height > latest {
-            return Err(Rejection::ExpiryTooFar { expiry_height, latest });
+        if transaction.sender.is_small_order() {
+            return Err(Rejection::SmallOrderSender);
         }
         let validated = Validated {
             id: TransactionId::of(bytes),
@@ -299,32 +177,46 @@ impl Checks<'_> {
 
     /// Checks candidates against receipts and accounts.
     fn check_state(&self, candidates: &[Candidate<'_>]) -> Result<Vec<Verdict>, StorageError> {
-        let senders: Vec<_> = candidates.iter().map(|candidate| candidate.validated.sender).collect();
-        let accounts = self.ledger.accounts(&senders)?;
-        // Nearly all candidates have an unused nonce, which makes a receipt lookup unnecessary.
-        let all = self.ledger.has_free_failures(self.finalized_height)?;
-        let may_be_finalized =
-            |(candidate, account): &(&Candidate<'_>, &Account)| all || candidate.validated.nonce < account.nonce;
-        let to_look_up =
-            candidates.iter().zip(&accounts).filter(may_be_finalized).map(|(candidate, _)| candidate.validated.id);
-        let to_look_up: Vec<_> = to_look_up.collect();
-        let finalized = self.ledger.finalized(&to_look_up)?;
-        let finalized: HashSet<_> = to_look_up.iter().zip(finalized).filter(|(_, is)| *is).map(|(id, _)| *id).collect();
-        let evaluate = |(candidate, account): (&Candidate<'_>, Account)| {
-            if finalized.contains(&candidate.validated.id) {
-                Verdict::Final(candidate.validated.id)
-            } else if candidate.validated.nonce < account.nonce {
-                Verdict::Refused(Rejection::NonceTooLow { expected: account.nonce })
-            } else {
-                Verdict::Validated(candidate.validated, account)
-            }
+        let transactions: Vec<_> = candidates.iter().map(|candidate| candidate.validated).collect();
+        let findings = standing::read(self.ledger, self.finalized_height, &transactions, Seen::Never)?;
+        let mut fees = MinimumFee { ledger: self.ledger, amount: self.ledger.policy()?.minimum_fee, members: None };
+        let evaluate = |(candidate, (finding, account)): (&Candidate<'_>, (Finding, Account))| {
+            Ok(match finding {
+                Finding::Executed => Verdict::Final(candidate.validated.id),
+                Finding::Closed(rejection) => Verdict::Refused(rejection),
+                Finding::Open => match self.obstacle(candidate, account, &mut fees)? {
+                    Some(rejection) => Verdict::Refused(rejection),
+                    None => Verdict::Validated(candidate.validated, account),
+                },
+            })
         };
-        Ok(candidates.iter().zip(accounts).map(evaluate).collect())
+        candidates.iter().zip(findings).map(evaluate).collect()
+    }
+
+    /// Returns the reason that the next block would not include a transaction whose nonce is unused.
+    fn obstacle(
+        &self,
+        candidate: &Candidate<'_>,
+        account: Account,
+        fees: &mut MinimumFee<'_>,
+    ) -> Result<Option<Rejection>, StorageError> {
+        let Validated { sender, fee, cost, expiry_height, .. } = candidate.validated;
+        // Counted from the next block, which is the first that can include the transaction.
+        let latest = self.finalized_height.saturating_add(1 + RECEIPT_BLOCKS);
+        Ok(if expiry_height > latest {
+            Some(Rejection::ExpiryTooFar { expiry_height, latest })
+        } else if account == Account::default() && !self.ledger.is_owner(&sender)? {
+            Some(if cost == Some(0) { Rejection::UnknownSender } else { Rejection::InsufficientBalance { balance: 0 } })
+        } else if fee < fees.amount && !fees.is_exempt(&candidate.transaction)? {
+            Some(Rejection::FeeTooLow { minimum: fees.amount })
+        } else {
+            None
+        })
     }
 
     /// True if the operation's key proof or report is signed by the consensus key that it names.
-    fn is_proven(&self, transaction: &Transaction<'_>) -> bool {
-        let Action::Operation(operation) = &transaction.action else { return true };
+    fn is_proven(&self, transaction: &AnyTransaction<'_>) -> bool {
+        let AnyAction::Operation(operation) = &transaction.action else { return true };
         match &**operation {
             Operation::ActivateValidator(proof) | Operation::RotateConsensusKey(proof) => {
                 proof.is_valid(transaction.sender)

@@ -7,9 +7,10 @@ use ahash::HashMap;
 use bizra_transaction::TransactionId;
 use tokio::sync::oneshot;
 
-use super::admission::{Admission, Rejection};
+use super::admission::Admission;
 use super::events::{EventSink, StreamEvent};
 use super::metrics::TransactionMetrics;
+use super::rejection::Rejection;
 use crate::state::LedgerReader;
 
 /// The destination of a request's results.
@@ -137,26 +138,30 @@ impl Answers {
         self.relayed.remove(id).unwrap_or_default()
     }
 
-    /// Rejects a whole request because of the node's own condition.
-    pub(super) fn refuse(&mut self, reply: Reply, transactions: &[bytes::Bytes], rejection: &Rejection) {
-        for (to, bytes) in self.expect(reply, transactions.len()).into_iter().zip(transactions) {
-            self.answer(to, Admission::refuse(bytes, rejection.clone()));
+    /// Answers the submitters of a relayed transaction that was finalized before a validator responded.
+    pub(super) fn answer_relayed_final(&mut self, id: TransactionId) {
+        for to in self.take_relayed(&id) {
+            self.answer_final(to, id);
         }
     }
 
     /// Sends the queued results to each stream, in order.
-    pub(super) fn deliver(&mut self) {
+    pub(super) fn deliver_admissions(&mut self) {
         for (sink, admissions) in std::mem::take(&mut self.streams).into_values() {
             sink.send(StreamEvent::Admissions(admissions));
         }
+    }
+
+    /// Sends the queued results, and then the receipts of the transactions that were already finalized.
+    pub(super) fn deliver(&mut self) {
+        self.deliver_admissions();
         for (sink, id) in std::mem::take(&mut self.past) {
             let record = self.ledger.transaction(&id).inspect_err(|error| {
                 tracing::error!(%error, transaction = %id, "cannot read the receipt of a finalized transaction");
             });
             match record {
                 Ok(Some(record)) => sink.send(StreamEvent::Receipts(vec![(sink.number, record.receipt)])),
-                // The transaction timed out while it was being relayed.
-                _ => sink.reject(id, Rejection::TimedOut),
+                _ => sink.reject(id, Rejection::Unavailable),
             }
         }
     }

@@ -1,51 +1,126 @@
-//! Limits the number of admitted transactions that wait for finality. Admitting more than the chain can finalize soon
-//! would only add latency, so it is better to reject them immediately.
+//! The two limits on admitted transactions, both derived from the rate of finality (Little's law).
+//!
+//! The *backlog* is everything that is pending, and senders share it ([`Occupancy`]). The *window* is the part that
+//! consensus holds. Consensus orders a validator's batches in sequence, so only a short window lets a new sender
+//! overtake the senders that fill the backlog.
 
 use std::time::{Duration, Instant};
 
 /// Target wait for finality of the last transaction in the backlog.
 const WAIT_TARGET: Duration = Duration::from_secs(2);
 
-/// Minimum limit, which absorbs a burst after an idle period or during a short stall of the chain.
+/// Minimum backlog limit, which absorbs a burst after an idle period or during a short stall of the chain.
 const BACKLOG_MIN: usize = 8_192;
 
-/// Maximum limit at any rate. Each transaction takes about 200 bytes.
-const BACKLOG_MAX: usize = 262_144;
+/// Maximum pending transactions at any rate. Each takes about 200 bytes, and up to 708 more until it is packed.
+pub(super) const BACKLOG_MAX: usize = 262_144;
 
-/// Counts the locally admitted transactions that were finalized, in windows of [`WAIT_TARGET`]. A backlog of that size
-/// takes about one window to drain (Little's law).
+/// Transactions that each sender may have pending even if other senders have filled the backlog.
+pub(super) const SENDER_SHARE_MIN: usize = 32;
+
+/// Target wait for finality of the last transaction in the window, unless the network itself is slower.
+const WINDOW_TARGET: Duration = Duration::from_millis(250);
+
+/// Period over which the rate for the window is measured.
+const WINDOW_PERIOD: Duration = Duration::from_millis(500);
+
+/// Minimum size of the window.
+pub(super) const WINDOW_MIN: usize = 1_024;
+
+/// Counts events in consecutive periods.
+struct Rate {
+    period: Duration,
+    start: Instant,
+    in_this_period: usize,
+    in_last_period: usize,
+}
+
+impl Rate {
+    fn new(period: Duration, now: Instant) -> Self {
+        Self { period, start: now, in_this_period: 0, in_last_period: 0 }
+    }
+
+    fn record(&mut self, now: Instant) {
+        self.turn(now);
+        self.in_this_period = self.in_this_period.saturating_add(1);
+    }
+
+    fn per_period(&mut self, now: Instant) -> usize {
+        self.turn(now);
+        self.in_this_period.max(self.in_last_period)
+    }
+
+    fn turn(&mut self, now: Instant) {
+        let elapsed = now.saturating_duration_since(self.start);
+        if elapsed < self.period {
+            return;
+        }
+        let next_is_over = elapsed >= self.period * 2;
+        self.in_last_period = if next_is_over { 0 } else { self.in_this_period };
+        self.in_this_period = 0;
+        self.start = if next_is_over { now } else { self.start + self.period };
+    }
+}
+
+/// Measures how fast the locally admitted transactions are finalized.
 pub(super) struct Backlog {
-    window_start: Instant,
-    in_this_window: usize,
-    in_last_window: usize,
+    slow: Rate,
+    fast: Rate,
+    /// The time to finality while the window is empty.
+    idle_latency: Option<Duration>,
 }
 
 impl Backlog {
     pub(super) fn new(now: Instant) -> Self {
-        Self { window_start: now, in_this_window: 0, in_last_window: 0 }
+        Self { slow: Rate::new(WAIT_TARGET, now), fast: Rate::new(WINDOW_PERIOD, now), idle_latency: None }
     }
 
     /// Counts one finalized transaction.
     pub(super) fn record_finalized(&mut self, now: Instant) {
-        self.turn(now);
-        self.in_this_window = self.in_this_window.saturating_add(1);
+        self.slow.record(now);
+        self.fast.record(now);
+    }
+
+    /// Records the time to finality of a transaction that entered an empty window. The estimate rises slowly, so that
+    /// one stall does not widen the window.
+    pub(super) fn record_idle_latency(&mut self, latency: Duration) {
+        self.idle_latency = Some(self.idle_latency.map_or(latency, |known| latency.min(known + known / 4)));
     }
 
     /// The current backlog limit.
     pub(super) fn limit(&mut self, now: Instant) -> usize {
-        self.turn(now);
-        self.in_this_window.max(self.in_last_window).clamp(BACKLOG_MIN, BACKLOG_MAX)
+        self.slow.per_period(now).clamp(BACKLOG_MIN, BACKLOG_MAX / 2)
     }
 
-    fn turn(&mut self, now: Instant) {
-        let elapsed = now.saturating_duration_since(self.window_start);
-        if elapsed < WAIT_TARGET {
-            return;
-        }
-        let next_is_over = elapsed >= WAIT_TARGET * 2;
-        self.in_last_window = if next_is_over { 0 } else { self.in_this_window };
-        self.in_this_window = 0;
-        self.window_start = if next_is_over { now } else { self.window_start + WAIT_TARGET };
+    /// The current size of the window. It grows while transactions are finalized faster than the target.
+    pub(super) fn window(&mut self, now: Instant) -> usize {
+        let target = (self.idle_latency.unwrap_or_default() * 2).clamp(WINDOW_TARGET, WAIT_TARGET);
+        let size = self.fast.per_period(now) as u128 * target.as_millis() / WINDOW_PERIOD.as_millis();
+        (size as usize).max(WINDOW_MIN)
+    }
+}
+
+/// How full the backlog is.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Occupancy {
+    pub(super) pending: usize,
+    /// The number of senders with pending transactions.
+    pub(super) senders: usize,
+    pub(super) limit: usize,
+}
+
+impl Occupancy {
+    /// True if any sender may add a transaction.
+    pub(super) fn is_open(&self) -> bool {
+        self.pending < self.limit.min(BACKLOG_MAX / 2)
+    }
+
+    /// True if a sender that holds `own` slots may add a transaction. Idle capacity goes to any sender. Beyond the
+    /// limit, a sender gets an equal share. The last half of the slots is reserved for senders that hold none.
+    pub(super) fn has_room_for(&self, own: usize) -> bool {
+        let share =
+            if self.pending < BACKLOG_MAX / 2 { SENDER_SHARE_MIN.max(self.limit / self.senders.max(1)) } else { 1 };
+        self.is_open() || own < share && self.pending < BACKLOG_MAX
     }
 }
 
@@ -65,10 +140,10 @@ mod tests {
         finalize(&mut backlog, 20_000, start + WAIT_TARGET / 2);
         assert_eq!(backlog.limit(start + WAIT_TARGET / 2), 20_000);
         finalize(&mut backlog, 100, start + WAIT_TARGET);
-        assert_eq!(backlog.limit(start + WAIT_TARGET), 20_000, "the last full window counts");
-        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MIN, "a slow window, then the limit follows");
-        finalize(&mut backlog, BACKLOG_MAX + 1, start + WAIT_TARGET * 2);
-        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MAX);
+        assert_eq!(backlog.limit(start + WAIT_TARGET), 20_000, "the last full period counts");
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MIN, "a slow period, then the limit follows");
+        finalize(&mut backlog, BACKLOG_MAX, start + WAIT_TARGET * 2);
+        assert_eq!(backlog.limit(start + WAIT_TARGET * 2), BACKLOG_MAX / 2);
     }
 
     #[test]
@@ -76,6 +151,36 @@ mod tests {
         let start = Instant::now();
         let mut backlog = Backlog::new(start);
         finalize(&mut backlog, 20_000, start);
-        assert_eq!(backlog.limit(start + WAIT_TARGET * 3), BACKLOG_MIN);
+        let later = start + WAIT_TARGET * 3;
+        assert_eq!((backlog.limit(later), backlog.window(later)), (BACKLOG_MIN, WINDOW_MIN));
+    }
+
+    /// The chain finalizes a whole window per round trip, up to its capacity of 40,000 transactions per second.
+    #[test]
+    fn the_window_grows_to_the_capacity_of_fast_and_slow_networks_and_no_further() {
+        for milliseconds in [50, 200, 700] {
+            let (mut now, latency) = (Instant::now(), Duration::from_millis(milliseconds));
+            let mut backlog = Backlog::new(now);
+            backlog.record_idle_latency(latency);
+            let capacity = 40 * milliseconds as usize;
+            for _ in 0..20 {
+                let count = backlog.window(now).min(capacity);
+                now += latency;
+                finalize(&mut backlog, count, now);
+            }
+            let window = backlog.window(now);
+            assert!((capacity..=10_000.max(capacity * 3)).contains(&window), "{window} at {latency:?}");
+        }
+    }
+
+    #[test]
+    fn a_full_backlog_still_has_a_share_for_every_sender() {
+        let occupancy = |pending, senders| Occupancy { pending, senders, limit: BACKLOG_MIN };
+        assert!(occupancy(BACKLOG_MIN - 1, 1).has_room_for(BACKLOG_MIN - 1), "one sender may use idle capacity");
+        assert!(!occupancy(BACKLOG_MIN, 1).has_room_for(BACKLOG_MIN));
+        assert!(occupancy(12_000, 2).has_room_for(4_095) && !occupancy(12_000, 2).has_room_for(4_096));
+        assert!(occupancy(32_000, 1_000).has_room_for(31) && !occupancy(32_000, 1_000).has_room_for(32));
+        assert!(occupancy(200_000, 9_000).has_room_for(0) && !occupancy(200_000, 9_000).has_room_for(1));
+        assert!(!occupancy(BACKLOG_MAX, 200_000).has_room_for(0));
     }
 }

@@ -6,17 +6,19 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use bizra_ledger::PayloadBuilder;
-use bizra_transaction::{TraceId, TransactionId};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::admission::{Admission, Checks, Rejection, Verdict};
-use super::answers::{AnswerTo, Answers, Reply};
-use super::pending;
+use super::admission::{Admission, Checks, Verdict};
+use super::answers::Answers;
+use super::intake::{Intake, Item, ROUND_MAX, Selection};
+use super::pending::{self, Doubt};
 use super::pool::{Input, Request, Shared};
-use super::relaying::{Answer, Role};
+use super::rejection::Rejection;
+use super::relaying::{Answer, Outgoing, Relayed, Role};
 use super::sequencer::{Round, Sequencer, Submission};
-use super::signatures::{SIGNATURES_AT_ONCE_MAX, SignatureChecker};
+use super::settlement;
+use super::signatures::SignatureChecker;
 
 /// Batching window, measured from the first submission. A batch is sent after this time plus the time of its checks.
 const COLLECT_TIME: Duration = Duration::from_millis(10);
@@ -42,6 +44,9 @@ const CHECKS_TIME_SLOW: Duration = Duration::from_micros(600);
 /// Retry interval for a batch that consensus had no capacity for.
 const STALLED_RETRY: Duration = Duration::from_millis(5);
 
+/// Maximum inputs that are read between two rounds.
+const INPUTS_PER_ROUND_MAX: usize = 16_384;
+
 /// Interval between scans for pending transactions to drop.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -56,15 +61,12 @@ pub struct PackedBatch {
 pub(super) struct Batcher {
     shared: Arc<Shared>,
     outbound: mpsc::Sender<PackedBatch>,
-    /// Unchecked requests. Only streams wait here for long, and the queue capacity that they hold applies backpressure
-    /// to their clients.
-    waiting: VecDeque<Request>,
+    intake: Intake,
     sequencer: Sequencer,
-    /// The height at which held transactions were last reevaluated.
+    /// The height at which held and parked transactions were last reevaluated.
     sequenced_at: u64,
     answers: Answers,
-    /// Admitted batches that consensus had no capacity for. Admission pauses while there are any, so they never exceed
-    /// one round of submissions.
+    /// Admitted batches that consensus had no capacity for. The window limits their size.
     stalled: VecDeque<PackedBatch>,
     released_at: Instant,
     signatures: SignatureChecker,
@@ -78,7 +80,7 @@ impl Batcher {
         Self {
             shared,
             outbound,
-            waiting: VecDeque::new(),
+            intake: Intake::default(),
             sequencer: Sequencer::default(),
             sequenced_at: 0,
             answers,
@@ -91,99 +93,120 @@ impl Batcher {
 
     /// Runs until all handles of the pool are dropped.
     pub(super) fn run(mut self, inputs: &Receiver<Input>) {
+        let mut has_checked = false;
         loop {
-            match inputs.recv_timeout(self.timeout()) {
-                Ok(Input::Request(first)) => self.collect(first, inputs),
-                Ok(Input::Answers(answers)) => self.on_relay_results(answers),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
+            // A round that left submissions behind is followed by the next one at once.
+            if !has_checked || self.intake.is_empty() {
+                match inputs.recv_timeout(self.timeout()) {
+                    Ok(first) => self.collect(first, inputs),
+                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
             }
-            self.offer_stalled();
-            self.release();
-            self.admit();
+            for input in inputs.try_iter().take(INPUTS_PER_ROUND_MAX) {
+                self.receive(input);
+            }
+            self.sweep();
+            has_checked = self.admit();
+            self.follow_chain();
+            settlement::settle_doubts(&self.shared, &mut self.answers);
             self.answers.deliver();
+            self.dequeue();
         }
     }
 
-    /// Collects requests until the batching window ends or there are enough signatures for one batch verification.
-    fn collect(&mut self, first: Request, inputs: &Receiver<Input>) {
+    /// Collects requests until the batching window ends or there are enough transactions for a round.
+    fn collect(&mut self, first: Input, inputs: &Receiver<Input>) {
         let start = Instant::now();
-        let mut count = first.transactions.len();
-        self.waiting.push_back(first);
-        while count < SIGNATURES_AT_ONCE_MAX {
+        let mut count = self.receive(first);
+        while (1..ROUND_MAX).contains(&count) {
             let time = match count {
                 ..BUSY_TRANSACTIONS => COLLECT_TIME,
                 BUSY_TRANSACTIONS..FULL_TRANSACTIONS if self.checks_time < CHECKS_TIME_SLOW => COLLECT_TIME_BUSY,
                 _ => COLLECT_TIME_FULL,
             };
-            match inputs.recv_timeout(time.saturating_sub(start.elapsed())) {
-                Ok(Input::Request(request)) => {
-                    count += request.transactions.len();
-                    self.waiting.push_back(request);
-                }
-                Ok(Input::Answers(answers)) => self.on_relay_results(answers),
-                Err(_) => break,
-            }
+            let Ok(input) = inputs.recv_timeout(time.saturating_sub(start.elapsed())) else { break };
+            count += self.receive(input);
         }
     }
 
-    /// Forwards the validators' results for relayed transactions to the submitters.
-    fn on_relay_results(&mut self, answers: Vec<Answer>) {
-        let shared = Arc::clone(&self.shared);
-        let mut pending = pending::lock(&shared.pending);
-        for (id, result) in answers {
-            if let Err(rejection) = &result {
-                pending.reject(&id, rejection);
-            }
-            let is_pending = pending.contains(&id);
-            for to in self.answers.take_relayed(&id) {
-                if result.is_ok() && !is_pending {
-                    self.answers.answer_final(to, id);
-                    continue;
+    /// Handles an input and returns the number of transactions that it submits.
+    fn receive(&mut self, input: Input) -> usize {
+        match input {
+            Input::Request(Request { transactions, trace, reply, origin, permit }) => {
+                let count = transactions.len();
+                let submitted = transactions.into_iter().zip(self.answers.expect(reply, count));
+                let mut items: Vec<_> =
+                    submitted.map(|(bytes, answer)| Item { bytes, trace, answer, permit: None }).collect();
+                if let Some(last) = items.last_mut() {
+                    last.permit = permit;
                 }
-                let result = result.clone().and_then(|()| pending.join(&id, to.sink()));
-                self.answers.answer(to, Admission { id: Some(id), result });
+                self.intake.push(origin, items, Instant::now());
+                return count;
+            }
+            Input::Answers(answers) => self.on_relay_results(answers),
+            Input::Block => self.dequeue(),
+        }
+        0
+    }
+
+    /// Forwards admissions by validators to the submitters. Their rejections are only doubts.
+    fn on_relay_results(&mut self, answers: Vec<Answer>) {
+        let mut pending = pending::lock(&self.shared.pending);
+        for (id, relayed) in answers {
+            match relayed {
+                Relayed::Disputed => pending.doubt(id, Doubt::Keep),
+                Relayed::Abandoned(rejection) if pending.contains(&id) => pending.doubt(id, Doubt::Drop(rejection)),
+                Relayed::Admitted if pending.contains(&id) => {
+                    for to in self.answers.take_relayed(&id) {
+                        let result = pending.join(&id, to.sink());
+                        self.answers.answer(to, Admission { id: Some(id), result });
+                    }
+                }
+                // Settlement answers the submitters of a dropped transaction, so this one has a receipt.
+                Relayed::Admitted | Relayed::Abandoned(_) => self.answers.answer_relayed_final(id),
             }
         }
-        shared.metrics.set_pending(pending.len());
-        drop(pending);
-        self.answers.deliver();
+        // A receipt must not overtake its transaction's admission, so the lock is still held.
+        self.answers.deliver_admissions();
     }
 
     fn timeout(&self) -> Duration {
-        if !self.stalled.is_empty() || !self.waiting.is_empty() {
+        if !self.stalled.is_empty() {
             STALLED_RETRY
-        } else if !self.sequencer.is_empty() || pending::lock(&self.shared.pending).has_early() {
+        } else if !self.intake.is_empty() || !self.sequencer.is_empty() {
             COLLECT_TIME
         } else {
             RELEASE_INTERVAL
         }
     }
 
-    /// Admits waiting requests while there is capacity. Without capacity, single requests are rejected and streams
-    /// wait.
-    fn admit(&mut self) {
+    /// Checks and admits one round of submissions. Returns false if there was none.
+    fn admit(&mut self) -> bool {
         if self.outbound.is_closed() {
             self.reject_held(Some(&Rejection::Unavailable));
-            for request in std::mem::take(&mut self.waiting) {
-                self.answers.refuse(request.reply, &request.transactions, &Rejection::Unavailable);
-            }
-            return;
+            let waiting = self.intake.drain();
+            self.refuse(waiting, &Rejection::Unavailable);
         }
-        self.send_early();
-        while self.has_capacity() {
-            let round = self.next_round();
-            if round.is_empty() {
-                break;
-            }
+        if self.intake.is_empty() {
+            return false;
+        }
+        let (now, mut pending) = (Instant::now(), pending::lock(&self.shared.pending));
+        let occupancy = pending.occupancy(now);
+        let slots_of = |sender: &_| pending.senders().count(sender) + self.sequencer.count(sender);
+        let Selection { round, busy } = self.intake.select(occupancy, slots_of, now);
+        drop(pending);
+        self.refuse(busy, &Rejection::Busy);
+        let has_round = !round.is_empty();
+        if has_round {
             self.admit_round(round);
         }
-        self.follow_held();
-        for request in std::mem::take(&mut self.waiting) {
-            match request.reply {
-                Reply::Stream(_) => self.waiting.push_back(request),
-                Reply::Once(_) => self.answers.refuse(request.reply, &request.transactions, &Rejection::Busy),
-            }
+        has_round
+    }
+
+    fn refuse(&mut self, items: Vec<Item>, rejection: &Rejection) {
+        for Item { bytes, answer, .. } in items {
+            self.answers.answer(answer, Admission::refuse(&bytes, rejection.clone()));
         }
     }
 
@@ -191,34 +214,13 @@ impl Batcher {
         *self.shared.role.borrow() == Role::Orders
     }
 
-    fn has_capacity(&self) -> bool {
-        self.stalled.is_empty() && !pending::lock(&self.shared.pending).is_full(Instant::now())
-    }
-
-    /// Takes enough requests for one batch verification.
-    fn next_round(&mut self) -> Vec<Request> {
-        let mut count = 0;
-        let mut round = Vec::new();
-        while count < SIGNATURES_AT_ONCE_MAX
-            && let Some(request) = self.waiting.pop_front()
-        {
-            count += request.transactions.len();
-            round.push(request);
-        }
-        round
-    }
-
-    fn admit_round(&mut self, requests: Vec<Request>) {
-        let (mut transactions, mut origins) = (Vec::new(), Vec::new());
-        for Request { transactions: submitted, trace, reply, .. } in requests {
-            let answers = self.answers.expect(reply, submitted.len());
-            origins.extend(answers.into_iter().map(|answer| (trace, answer)));
-            transactions.extend(submitted);
-        }
+    fn admit_round(&mut self, items: Vec<Item>) {
+        let transactions: Vec<_> = items.iter().map(|item| item.bytes.clone()).collect();
         let shared = Arc::clone(&self.shared);
         let checks = Checks {
             chain: shared.chain,
             domains: &shared.domains,
+            protocol: *shared.protocol.borrow(),
             finalized_height: *shared.finalized_height.borrow(),
             ledger: &shared.ledger,
             metrics: &shared.metrics,
@@ -227,7 +229,7 @@ impl Batcher {
         let verdicts = checks.run(&transactions, &shared.pending, &mut self.signatures);
         self.checks_time = start.elapsed();
         self.sequence(|sequencer, round| {
-            for ((bytes, (trace, answer)), verdict) in transactions.into_iter().zip(origins).zip(verdicts) {
+            for (Item { bytes, trace, answer, .. }, verdict) in items.into_iter().zip(verdicts) {
                 match verdict {
                     Verdict::Validated(validated, account) => {
                         sequencer.place(Submission { bytes, trace, answer, validated }, &account, round);
@@ -239,48 +241,19 @@ impl Batcher {
         });
     }
 
-    /// Resubmits transactions that a block skipped as too early, once their nonce is next.
-    fn send_early(&mut self) {
-        let shared = Arc::clone(&self.shared);
-        let senders = pending::lock(&shared.pending).early_senders();
-        if senders.is_empty() || !self.stalled.is_empty() {
-            return;
-        }
-        match shared.ledger.accounts(&senders) {
-            Ok(accounts) => {
-                let mut pending = pending::lock(&shared.pending);
-                let due =
-                    senders.iter().zip(accounts).flat_map(|(sender, account)| pending.take_due(sender, account.nonce));
-                let due: Vec<_> = due.collect();
-                drop(pending);
-                // A relayed transaction is resubmitted by the validator that admitted it.
-                if self.orders() {
-                    self.pack(&due);
-                    self.offer_stalled();
-                }
-            }
-            Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
-        }
-    }
-
-    /// Reevaluates held transactions after each block, and rejects those that have waited too long.
-    fn follow_held(&mut self) {
-        if self.sequencer.is_empty() {
-            return;
-        }
+    /// Reevaluates parked and held transactions after each block, and rejects those that were held too long.
+    fn follow_chain(&mut self) {
         let height = *self.shared.finalized_height.borrow();
-        if height != self.sequenced_at && self.has_capacity() {
-            let senders = self.sequencer.senders();
+        if std::mem::replace(&mut self.sequenced_at, height) != height {
+            let mut senders = pending::lock(&self.shared.pending).parked_senders();
+            senders.extend(self.sequencer.senders());
             match self.shared.ledger.accounts(&senders) {
-                Ok(accounts) => {
-                    self.sequenced_at = height;
-                    self.sequence(|sequencer, round| {
-                        senders
-                            .iter()
-                            .zip(&accounts)
-                            .for_each(|(sender, account)| sequencer.follow(sender, account, round));
-                    });
-                }
+                Ok(accounts) => self.sequence(|sequencer, round| {
+                    for (sender, account) in senders.iter().zip(&accounts) {
+                        round.pending.unpark(sender, account.nonce, round.relays);
+                        sequencer.follow(sender, account, round);
+                    }
+                }),
                 Err(error) => tracing::error!(%error, "admission cannot read the ledger"),
             }
         }
@@ -293,56 +266,42 @@ impl Batcher {
         }
     }
 
-    /// Runs a sequencer step and packs the admitted transactions.
+    /// Runs a sequencer step and sends the admitted transactions on.
     fn sequence(&mut self, step: impl FnOnce(&mut Sequencer, &mut Round<'_>)) {
         let shared = Arc::clone(&self.shared);
         let mut pending = pending::lock(&shared.pending);
-        let (now, relays) = (Instant::now(), !self.orders());
-        let (admitted, outgoing, late) = (Vec::new(), Vec::new(), Vec::new());
-        let answers = &mut self.answers;
-        let mut round = Round { now, pending: &mut pending, answers, relays, admitted, outgoing, late };
+        let (now, relays, answers) = (Instant::now(), !self.orders(), &mut self.answers);
+        let mut round = Round { now, pending: &mut pending, answers, relays, outgoing: Vec::new(), late: Vec::new() };
         step(&mut self.sequencer, &mut round);
-        let Round { admitted, outgoing, late, .. } = round;
+        let Round { outgoing, late, .. } = round;
         shared.metrics.set_pending(pending.len());
         drop(pending);
-        self.answer_late(late);
+        settlement::answer_late(&shared, &mut self.answers, late);
         // Send the results before the batch, so that no receipt overtakes its transaction's admission.
         self.answers.deliver();
-        self.pack(&admitted);
-        self.offer_stalled();
-        if !outgoing.is_empty()
-            && let Err(mpsc::error::SendError(outgoing)) = shared.relay.send(outgoing)
+        self.send(outgoing, relays);
+    }
+
+    /// Sends the queued transactions that fit into the window.
+    fn dequeue(&mut self) {
+        let outgoing = pending::lock(&self.shared.pending).dequeue(Instant::now());
+        self.send(outgoing, !self.orders());
+    }
+
+    fn send(&mut self, outgoing: Vec<Outgoing>, relays: bool) {
+        if !relays {
+            self.pack(&outgoing);
+        } else if !outgoing.is_empty()
+            && let Err(mpsc::error::SendError(outgoing)) = self.shared.relay.send(outgoing)
         {
             // The node is stopping.
-            self.on_relay_results(
-                outgoing.into_iter().map(|outgoing| (outgoing.id, Err(Rejection::Unavailable))).collect(),
-            );
+            let abandoned = |outgoing: Outgoing| (outgoing.id, Relayed::Abandoned(Rejection::Unavailable));
+            self.on_relay_results(outgoing.into_iter().map(abandoned).collect());
         }
+        self.offer_stalled();
     }
 
-    fn answer_late(&mut self, late: Vec<(TransactionId, AnswerTo, Rejection)>) {
-        if late.is_empty() {
-            return;
-        }
-        let ids: Vec<_> = late.iter().map(|(id, ..)| *id).collect();
-        let finalized = self.shared.ledger.finalized(&ids);
-        if let Err(error) = &finalized {
-            tracing::error!(%error, "admission cannot read the ledger");
-        }
-        for (place, (id, answer, rejection)) in late.into_iter().enumerate() {
-            let result = match finalized.as_ref().map(|finalized| finalized.get(place)) {
-                Ok(Some(true)) => {
-                    self.answers.answer_final(answer, id);
-                    continue;
-                }
-                Ok(_) => Err(rejection),
-                Err(_) => Err(Rejection::Unavailable),
-            };
-            self.answers.answer(answer, Admission { id: Some(id), result });
-        }
-    }
-
-    fn pack(&mut self, admitted: &[(TraceId, Bytes)]) {
+    fn pack(&mut self, admitted: &[Outgoing]) {
         let mut builder = PayloadBuilder::default();
         let mut packed: u32 = 0;
         let mut finish = |builder: &mut PayloadBuilder, packed: &mut u32| {
@@ -352,7 +311,7 @@ impl Batcher {
                 self.stalled.push_back(PackedBatch { payload });
             }
         };
-        for (trace, bytes) in admitted {
+        for Outgoing { trace, bytes, .. } in admitted {
             if !builder.fits(bytes.len()) {
                 finish(&mut builder, &mut packed);
             }
@@ -373,15 +332,13 @@ impl Batcher {
         }
     }
 
-    fn release(&mut self) {
+    fn sweep(&mut self) {
         let now = Instant::now();
         if now.duration_since(self.released_at) < RELEASE_INTERVAL {
             return;
         }
         self.released_at = now;
         let height = *self.shared.finalized_height.borrow();
-        let mut pending = pending::lock(&self.shared.pending);
-        self.shared.metrics.released.inc_by(pending.release(height, now));
-        self.shared.metrics.set_pending(pending.len());
+        self.shared.metrics.released.inc_by(pending::lock(&self.shared.pending).sweep(height, now));
     }
 }

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use bizra_transaction::TransactionId;
 use tokio::sync::mpsc;
 
-use super::admission::{Admission, Rejection};
+use super::admission::Admission;
+use super::rejection::Rejection;
 use crate::shares::{Client, Share, Shares};
 use crate::state::Receipt;
 

@@ -5,26 +5,35 @@
 //! and the outcome of each finalized block ([`TransactionPool::on_finalized`]). The outputs are [`PackedBatch`]es for
 //! consensus, or [`Outgoing`] transactions for validators if this node is not one, and receipts for waiting clients.
 //! This module owns no storage and reads the ledger through `LedgerReader`.
+//!
+//! A transaction passes `intake` (fair rounds and backpressure), `admission` (checks), `sequencer` (nonce order) and
+//! `pending` (tracking, with the fair `queue` in front of consensus). `settlement` drops it if no receipt arrives.
 
 mod admission;
 mod answers;
 mod backlog;
 mod batcher;
 mod events;
+mod intake;
 mod metrics;
 mod pending;
 mod pool;
+mod queue;
+mod rejection;
 mod relaying;
 mod senders;
 mod sequencer;
+mod settlement;
 mod signatures;
+mod standing;
 mod verify;
 
-pub use admission::{Admission, Rejection, VoteDomains};
+pub use admission::{Admission, VoteDomains};
 pub use batcher::PackedBatch;
 pub use events::{Naming, Overflowed, StreamEvent, StreamEvents};
 pub use metrics::TransactionMetrics;
 pub use pending::FinalityWaiter;
 pub use pool::{Outlets, PoolClosed, REQUEST_TRANSACTIONS_MAX, StreamSubmitter, TransactionPool};
-pub use relaying::{Answer, Outgoing, Role};
+pub use rejection::Rejection;
+pub use relaying::{Answer, Outgoing, Relayed, Role};
 pub use verify::{PayloadError, PayloadVerifier};

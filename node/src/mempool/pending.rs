@@ -6,14 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ahash::HashMap;
-use bizra_transaction::{Address, TraceId, TransactionId};
-use bytes::Bytes;
+use bizra_transaction::{Address, TransactionId};
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
-use super::admission::{Rejection, Validated};
-use super::backlog::Backlog;
+use super::admission::Validated;
+use super::backlog::{Backlog, Occupancy};
 use super::events::{EventSink, Naming};
+use super::queue::FairQueue;
+use super::rejection::Rejection;
+use super::relaying::Outgoing;
 use super::senders::Senders;
 use crate::state::{Receipt, Skip, Skipped};
 
@@ -23,20 +25,40 @@ const WAITERS_MAX: usize = 65_536;
 /// How long an admitted transaction is tracked without being finalized.
 const PENDING_TIME_MAX: Duration = Duration::from_mins(2);
 
+/// Maximum parked transactions per sender, at most 708 bytes each. They also count against the sender's share.
+const PARKED_PER_SENDER_MAX: usize = 4_096;
+
 struct Pending {
-    sender: Address,
-    nonce: u64,
-    expiry_height: u64,
+    validated: Validated,
     since: Instant,
+    /// True while consensus or a validator holds it. Otherwise, it is queued or parked.
+    in_window: bool,
     /// Streams that submitted it.
     sinks: SmallVec<[EventSink; 1]>,
+}
+
+/// The reason to compare a pending transaction with the ledger. It applies if the transaction is still open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// An open transaction stays pending.
+    Keep,
+    /// An open transaction is dropped with this rejection.
+    Drop(Rejection),
+    /// A block skipped it, and this node does not propose it again.
+    Skipped(Skip),
 }
 
 /// The pending transactions and the receipt waiters.
 pub(super) struct PendingSet {
     entries: HashMap<TransactionId, Pending>,
+    /// The number of entries in the window.
+    in_window: usize,
+    /// The last transaction that entered an empty window.
+    probe: Option<TransactionId>,
+    queue: FairQueue,
     /// Transactions that a block skipped as too early, by sender and nonce.
-    early: BTreeMap<(Address, u64), (TraceId, Bytes)>,
+    parked: HashMap<Address, BTreeMap<u64, Outgoing>>,
+    doubts: Vec<(TransactionId, Doubt)>,
     backlog: Backlog,
     senders: Senders,
     waiters: HashMap<TransactionId, Vec<(u64, oneshot::Sender<Receipt>)>>,
@@ -56,7 +78,11 @@ impl Default for PendingSet {
     fn default() -> Self {
         Self {
             entries: HashMap::default(),
-            early: BTreeMap::new(),
+            in_window: 0,
+            probe: None,
+            queue: FairQueue::default(),
+            parked: HashMap::default(),
+            doubts: Vec::new(),
             backlog: Backlog::new(Instant::now()),
             senders: Senders::default(),
             waiters: HashMap::default(),
@@ -67,9 +93,8 @@ impl Default for PendingSet {
 }
 
 impl PendingSet {
-    /// True if the backlog has reached its limit.
-    pub(super) fn is_full(&mut self, now: Instant) -> bool {
-        self.entries.len() >= self.backlog.limit(now)
+    pub(super) fn occupancy(&mut self, now: Instant) -> Occupancy {
+        Occupancy { pending: self.entries.len(), senders: self.senders.active(), limit: self.backlog.limit(now) }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -85,12 +110,56 @@ impl PendingSet {
         &self.senders
     }
 
-    /// Adds a transaction whose nonce is next.
-    pub(super) fn insert(&mut self, validated: &Validated, sink: Option<&EventSink>) {
-        let Validated { id, sender, nonce, fee, expiry_height, .. } = *validated;
+    /// Adds a transaction whose nonce is next, and which the caller sends on.
+    pub(super) fn insert(&mut self, validated: Validated, sink: Option<&EventSink>, now: Instant) {
+        let Validated { id, sender, nonce, fee, .. } = validated;
         let sinks = sink.cloned().into_iter().collect();
-        self.entries.insert(id, Pending { sender, nonce, expiry_height, since: Instant::now(), sinks });
-        self.senders.insert(sender, nonce, fee);
+        self.entries.insert(id, Pending { validated, since: now, in_window: true, sinks });
+        self.senders.insert(sender, nonce, id, fee);
+        self.in_window += 1;
+    }
+
+    /// Adds a transaction whose nonce is next. Returns it if consensus may have it now, and queues it otherwise.
+    pub(super) fn admit(
+        &mut self,
+        validated: Validated,
+        outgoing: Outgoing,
+        sink: Option<&EventSink>,
+        now: Instant,
+    ) -> Option<Outgoing> {
+        self.insert(validated, sink, now);
+        if !self.queue.is_empty() || self.in_window > self.backlog.window(now) {
+            self.set_in_window(&validated.id, false);
+            self.queue.push(outgoing);
+            return None;
+        }
+        if self.in_window == 1 {
+            self.probe = Some(validated.id);
+        }
+        self.queue.charge(validated.sender);
+        Some(outgoing)
+    }
+
+    /// Takes the queued transactions that fit into the window.
+    pub(super) fn dequeue(&mut self, now: Instant) -> Vec<Outgoing> {
+        let window = self.backlog.window(now);
+        let taken = self.queue.take(window.saturating_sub(self.in_window), (window * 2).saturating_sub(self.in_window));
+        for outgoing in &taken {
+            self.set_in_window(&outgoing.id, true);
+        }
+        taken
+    }
+
+    fn set_in_window(&mut self, id: &TransactionId, is: bool) {
+        if let Some(pending) = self.entries.get_mut(id) {
+            self.in_window = self.in_window + usize::from(is) - usize::from(pending.in_window);
+            pending.in_window = is;
+        }
+    }
+
+    /// True if a new block gives the admission thread something to do.
+    pub(super) fn awaits_block(&self) -> bool {
+        !self.queue.is_empty() || !self.parked.is_empty() || !self.doubts.is_empty()
     }
 
     /// Handles the resubmission of a pending transaction. Each stream is notified of its outcome once.
@@ -106,53 +175,80 @@ impl PendingSet {
 
     fn remove(&mut self, id: &TransactionId, nonce_used: bool) -> Option<Pending> {
         let pending = self.entries.remove(id)?;
-        self.senders.remove(&pending.sender, pending.nonce, nonce_used);
-        if !self.early.is_empty() {
-            self.early.remove(&(pending.sender, pending.nonce));
+        let Validated { sender, nonce, .. } = pending.validated;
+        self.senders.remove(&sender, nonce, nonce_used);
+        if pending.in_window {
+            self.in_window -= 1;
+        } else {
+            self.queue.remove(&sender, nonce);
+            if self.parked.get_mut(&sender).is_some_and(|parked| parked.remove(&nonce).is_some() && parked.is_empty()) {
+                self.parked.remove(&sender);
+            }
         }
         Some(pending)
     }
 
-    /// Handles a transaction that a block skipped. One that was too early keeps its nonce and is resubmitted. One that
-    /// cannot be paid is dropped and reported to its streams. [`Self::release`] drops expired ones, and known ones
-    /// already have a receipt.
-    pub(super) fn skip(&mut self, skipped: &Skipped) {
-        let Some(pending) = self.entries.get(&skipped.id) else { return };
-        match skipped.reason {
-            Skip::Early | Skip::Used => {
-                self.early.insert((pending.sender, pending.nonce), (skipped.trace, skipped.bytes.clone()));
-            }
-            Skip::Unpaid | Skip::UnknownSender | Skip::FeeTooLow | Skip::Busy => {
-                self.reject(&skipped.id, &Rejection::InsufficientBalance { balance: 0 });
-            }
-            Skip::Known | Skip::Expired => {}
+    /// Handles a transaction that a block skipped. One that was too early is parked until its nonce is next. Any other
+    /// is compared with the ledger.
+    pub(super) fn skip(&mut self, &Skipped { id, reason, trace, ref bytes, .. }: &Skipped) {
+        let Some(pending) = self.entries.get(&id) else { return };
+        let Validated { sender, nonce, .. } = pending.validated;
+        if reason != Skip::Early {
+            return self.doubt(id, Doubt::Skipped(reason));
+        }
+        if !pending.in_window {
+            // Another validator ordered a copy.
+            return;
+        }
+        self.set_in_window(&id, false);
+        let parked = self.parked.entry(sender).or_default();
+        parked.insert(nonce, Outgoing { id, sender, nonce, trace, bytes: bytes.clone() });
+        if parked.len() > PARKED_PER_SENDER_MAX
+            && let Some((_, last)) = parked.pop_last()
+        {
+            self.doubt(last.id, Doubt::Drop(Rejection::Busy));
         }
     }
 
-    /// True if any skipped transaction awaits resubmission.
-    pub(super) fn has_early(&self) -> bool {
-        !self.early.is_empty()
+    /// The senders of the parked transactions.
+    pub(super) fn parked_senders(&self) -> Vec<Address> {
+        self.parked.keys().copied().collect()
     }
 
-    /// The senders of the skipped transactions.
-    pub(super) fn early_senders(&self) -> Vec<Address> {
-        let mut senders: Vec<_> = self.early.keys().map(|(sender, _)| *sender).collect();
-        senders.dedup();
-        senders
-    }
-
-    /// Takes a sender's skipped transactions that are now executable, in nonce order, and drops those whose nonce was
-    /// consumed.
-    pub(super) fn take_due(&mut self, sender: &Address, account_nonce: u64) -> Vec<(TraceId, Bytes)> {
-        let used: Vec<_> = self
-            .early
-            .range((*sender, 0)..(*sender, account_nonce))
-            .map(|(_, (_, bytes))| TransactionId::of(bytes))
-            .collect();
-        for id in used {
-            self.reject(&id, &Rejection::NonceTooLow { expected: account_nonce });
+    /// Queues a sender's parked transactions that are now executable, and doubts those that cannot become so. A node
+    /// that relays queues nothing, because the validator that admitted a transaction proposes it again.
+    pub(super) fn unpark(&mut self, sender: &Address, account_nonce: u64, relays: bool) {
+        let Some(mut parked) = self.parked.remove(sender) else { return };
+        let expected = self.senders.next(sender, account_nonce);
+        let behind_gap = parked.split_off(&expected);
+        let mut open = parked.split_off(&account_nonce);
+        for outgoing in parked.values().chain(behind_gap.values()) {
+            self.doubt(outgoing.id, Doubt::Drop(Rejection::NonceTooHigh { expected }));
         }
-        (account_nonce..).map_while(|nonce| self.early.remove(&(*sender, nonce))).collect()
+        for outgoing in (account_nonce..).map_while(|nonce| open.remove(&nonce)) {
+            if relays {
+                self.set_in_window(&outgoing.id, true);
+            } else {
+                self.queue.push(outgoing);
+            }
+        }
+        if !open.is_empty() {
+            self.parked.insert(*sender, open);
+        }
+    }
+
+    /// Marks a transaction for comparison with the ledger.
+    pub(super) fn doubt(&mut self, id: TransactionId, doubt: Doubt) {
+        self.doubts.push((id, doubt));
+    }
+
+    /// Takes the marked transactions that are still pending. Higher nonces come first, so that each transaction gets
+    /// its own rejection before a dropped predecessor takes it along.
+    pub(super) fn take_doubts(&mut self) -> Vec<(Validated, Doubt)> {
+        let pending = |(id, doubt)| Some((self.entries.get(&id)?.validated, doubt));
+        let mut doubts: Vec<_> = std::mem::take(&mut self.doubts).into_iter().filter_map(pending).collect();
+        doubts.sort_by_key(|(validated, _)| std::cmp::Reverse(validated.nonce));
+        doubts
     }
 
     /// Handles a final receipt: wakes its waiters and adds it to the notices of its streams. Returns the time since
@@ -166,6 +262,9 @@ impl PendingSet {
     ) -> Option<Duration> {
         let pending = self.remove(&receipt.id, nonce_used);
         let took = pending.as_ref().map(|pending| now.saturating_duration_since(pending.since));
+        if let Some(took) = took.filter(|_| self.probe == Some(receipt.id)) {
+            self.backlog.record_idle_latency(took);
+        }
         if let Some(pending) = pending {
             self.backlog.record_finalized(now);
             for sink in pending.sinks {
@@ -185,33 +284,40 @@ impl PendingSet {
         took
     }
 
-    /// Drops expired and timed-out transactions, notifies their streams, and returns their number.
-    pub(super) fn release(&mut self, finalized_height: u64, now: Instant) -> u64 {
-        let rejection_of = |pending: &Pending| {
-            if pending.expiry_height <= finalized_height {
-                Some(Rejection::Expired { expiry_height: pending.expiry_height })
-            } else if now.saturating_duration_since(pending.since) > PENDING_TIME_MAX {
-                Some(Rejection::TimedOut)
-            } else {
-                None
-            }
+    /// Doubts the expired and timed-out transactions, and returns their number. Call it once per second.
+    pub(super) fn sweep(&mut self, finalized_height: u64, now: Instant) -> u64 {
+        let is_over = |pending: &Pending| {
+            pending.validated.expiry_height <= finalized_height
+                || now.saturating_duration_since(pending.since) > PENDING_TIME_MAX
         };
-        let lost: Vec<_> = self
-            .entries
-            .iter()
-            .filter_map(|(id, pending)| rejection_of(pending).map(|rejection| (*id, rejection)))
-            .collect();
+        let before = self.doubts.len();
+        let over = self.entries.iter().filter(|(_, pending)| is_over(pending));
+        self.doubts.extend(over.map(|(id, _)| (*id, Doubt::Drop(Rejection::TimedOut))));
         self.senders.evict_idle();
-        lost.into_iter().filter(|(id, rejection)| self.reject(id, rejection)).count() as u64
+        self.queue.decay();
+        (self.doubts.len() - before) as u64
     }
 
-    /// Drops a pending transaction and reports the reason to its streams. Returns false if it is not pending.
-    pub(super) fn reject(&mut self, id: &TransactionId, rejection: &Rejection) -> bool {
-        let Some(pending) = self.remove(id, false) else { return false };
-        for sink in pending.sinks {
-            sink.reject(*id, rejection.clone());
+    /// Drops a pending transaction and reports the reason to its streams. Unless its nonce is used, the sender's later
+    /// transactions could only wait for it, so they are dropped too. Returns all that were dropped.
+    pub(super) fn reject(
+        &mut self,
+        id: TransactionId,
+        rejection: Rejection,
+        nonce_used: bool,
+    ) -> Vec<(TransactionId, Rejection)> {
+        let Some(Validated { sender, nonce, .. }) = self.entries.get(&id).map(|pending| pending.validated) else {
+            return Vec::new();
+        };
+        let later = if nonce_used { Vec::new() } else { self.senders.ids_from(&sender, nonce) };
+        let later = later.into_iter().skip(1).map(|id| (id, Rejection::NonceTooHigh { expected: nonce }));
+        let dropped: Vec<_> = std::iter::once((id, rejection)).chain(later).collect();
+        for (id, rejection) in &dropped {
+            for sink in self.remove(id, nonce_used).into_iter().flat_map(|pending| pending.sinks) {
+                sink.reject(*id, rejection.clone());
+            }
         }
-        true
+        dropped
     }
 
     fn add_waiter(&mut self, id: TransactionId) -> Option<(u64, oneshot::Receiver<Receipt>)> {
@@ -276,26 +382,43 @@ mod tests {
         TransactionId([number; 32])
     }
 
+    const SENDER: Address = Address([1; 32]);
+
+    fn validated(nonce: u64, expiry_height: u64) -> Validated {
+        let id = TransactionId::of(&nonce.to_be_bytes());
+        Validated { id, sender: SENDER, nonce, fee: 0, cost: Some(0), expiry_height }
+    }
+
+    fn doubted(set: &mut PendingSet) -> Vec<u64> {
+        set.take_doubts().iter().map(|(validated, _)| validated.nonce).collect()
+    }
+
+    fn park(set: &mut PendingSet, nonce: u64) {
+        let (id, trace) = (validated(nonce, 9).id, TraceId::default());
+        set.skip(&Skipped { position: 0, id, reason: Skip::Early, trace, bytes: bytes::Bytes::new() });
+    }
+
     #[test]
-    fn expired_and_timed_out_transactions_are_dropped() {
-        let mut set = PendingSet::default();
-        let sender = Address([1; 32]);
-        let validated = |number: u8, expiry_height| Validated {
-            id: id(number),
-            sender,
-            nonce: number.into(),
-            fee: 0,
-            cost: Some(0),
-            expiry_height,
-        };
-        set.insert(&validated(1, 10), None);
-        set.insert(&validated(2, 20), None);
-        let now = Instant::now();
-        assert_eq!(set.release(9, now), 0);
-        assert_eq!(set.release(10, now), 1);
-        assert!(!set.contains(&id(1)) && set.contains(&id(2)) && set.senders().has_pending(&sender));
-        assert_eq!(set.release(10, now + PENDING_TIME_MAX * 2), 1);
-        assert!(!set.senders().has_pending(&sender));
+    fn expired_and_timed_out_transactions_are_doubted() {
+        let (mut set, now) = (PendingSet::default(), Instant::now());
+        set.insert(validated(0, 20), None, now);
+        set.insert(validated(1, 10), None, now);
+        assert_eq!(set.sweep(9, now), 0);
+        assert_eq!((set.sweep(10, now), doubted(&mut set)), (1, vec![1]));
+        assert_eq!((set.sweep(0, now + PENDING_TIME_MAX * 2), doubted(&mut set)), (2, vec![1, 0]));
+    }
+
+    #[test]
+    fn parked_transactions_are_limited_per_sender_and_never_wait_behind_a_gap() {
+        let (mut set, now, last) = (PendingSet::default(), Instant::now(), PARKED_PER_SENDER_MAX as u64 + 1);
+        (0..=last).for_each(|nonce| set.insert(validated(nonce, 9), None, now));
+        (1..=last).for_each(|nonce| park(&mut set, nonce));
+        set.unpark(&SENDER, 0, false);
+        assert_eq!((doubted(&mut set), set.in_window), (vec![last], 1));
+        // Under protocol version 2, a failure leaves its nonce unused.
+        set.remove(&validated(0, 9).id, false);
+        set.unpark(&SENDER, 0, false);
+        assert_eq!(doubted(&mut set).len(), PARKED_PER_SENDER_MAX);
     }
 
     #[tokio::test]

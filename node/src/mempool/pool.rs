@@ -6,25 +6,29 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use bizra_ledger::Payload;
-use bizra_transaction::{Address, ChainId, TraceId, Transaction, TransactionId};
+use bizra_simplex::Protocol;
+use bizra_transaction::{Address, AnyTransaction, ChainId, TraceId, TransactionId};
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
-use super::admission::{Admission, Rejection, VoteDomains};
+use super::admission::{Admission, VoteDomains};
 use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
 use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_TOTAL_MAX, event_channel};
+use super::intake::Origin;
 use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
+use super::rejection::Rejection;
 use super::relaying::{Answer, Outgoing, Role};
-use crate::shares::{Client, Share, Shares};
-use crate::state::{BlockOutcome, LedgerReader, Skip};
+use crate::shares::{Client, Shares};
+use crate::state::{BlockOutcome, LedgerReader};
 use crate::storage::StorageError;
 
 /// Maximum transactions per request.
 pub const REQUEST_TRANSACTIONS_MAX: usize = 1_024;
 
-/// Maximum transactions queued for admission, at most 708 bytes each. Beyond it, requests get `Busy` and streams wait.
+/// Maximum transactions that streams queue for admission, at most 708 bytes each. Beyond it, each stream can still
+/// queue one request's worth, and then waits.
 const QUEUED_TRANSACTIONS_MAX: usize = 16_384;
 
 /// The pool has stopped, or the stream's event receiver is closed.
@@ -37,8 +41,9 @@ pub(super) struct Request {
     pub(super) transactions: Vec<Bytes>,
     pub(super) trace: TraceId,
     pub(super) reply: Reply,
-    /// Queue capacity, released when the request is answered.
-    pub(super) _permit: (OwnedSemaphorePermit, Option<Share>),
+    pub(super) origin: Origin,
+    /// A stream's queue capacity, released when the transactions are checked.
+    pub(super) permit: Option<OwnedSemaphorePermit>,
 }
 
 /// An input of the admission thread.
@@ -46,6 +51,8 @@ pub(super) enum Input {
     Request(Request),
     /// Validators' results for relayed transactions.
     Answers(Vec<Answer>),
+    /// A block was finalized that queued, parked or skipped transactions wait for.
+    Block,
 }
 
 /// What the handle and the admission thread share.
@@ -57,6 +64,7 @@ pub(super) struct Shared {
     pub(super) pending: Arc<Mutex<PendingSet>>,
     pub(super) finalized_height: watch::Sender<u64>,
     pub(super) role: watch::Receiver<Role>,
+    pub(super) protocol: watch::Receiver<Protocol>,
     /// Channel to the relay, which forwards to validators.
     pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
 }
@@ -75,11 +83,9 @@ pub struct TransactionPool {
     shared: Arc<Shared>,
     admission: Arc<AdmissionThread>,
     capacity: Arc<Semaphore>,
-    next_stream: Arc<AtomicU64>,
-    /// The clients' shares of `capacity`.
-    queued: Shares,
+    next_origin: Arc<AtomicU64>,
     unread: Shares,
-    /// The client whose shares this handle uses. The operator and other nodes may use the whole queue.
+    /// The client whose share of unread events this handle's streams use.
     client: Option<Client>,
 }
 
@@ -115,47 +121,42 @@ impl Drop for AdmissionThread {
 }
 
 impl TransactionPool {
-    /// Starts the admission thread. Submissions get `Busy` when consensus has no capacity. While the node's `role` is
-    /// to relay, a transaction that passes the local checks is admitted once [`Self::on_answers`] confirms it.
+    /// Starts the admission thread. While the node's `role` is to relay, a transaction that passes the local checks is
+    /// admitted once [`Self::on_answers`] confirms it. `protocol` follows the version of the current epoch.
     pub fn start(
         (chain, domains): (ChainId, VoteDomains),
         ledger: LedgerReader,
         Outlets { consensus, relay }: Outlets,
-        role: watch::Receiver<Role>,
+        (role, protocol): (watch::Receiver<Role>, watch::Receiver<Protocol>),
         metrics: TransactionMetrics,
     ) -> Result<Self, StorageError> {
         let finalized_height = watch::Sender::new(ledger.totals()?.height);
         let pending = Arc::new(Mutex::new(PendingSet::default()));
-        let shared = Arc::new(Shared { chain, domains, ledger, metrics, pending, finalized_height, role, relay });
+        let shared =
+            Arc::new(Shared { chain, domains, ledger, metrics, pending, finalized_height, role, protocol, relay });
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
-        let (queued, unread) = (Shares::new(QUEUED_TRANSACTIONS_MAX), Shares::new(UNREAD_EVENTS_TOTAL_MAX));
-        Ok(Self { shared, admission, capacity, next_stream: Arc::default(), queued, unread, client: None })
+        let unread = Shares::new(UNREAD_EVENTS_TOTAL_MAX);
+        Ok(Self { shared, admission, capacity, next_origin: Arc::default(), unread, client: None })
     }
 
-    /// Returns a handle whose submissions count against a client's shares.
+    /// Returns a handle whose streams count against a client's shares.
     pub(crate) fn for_client(&self, client: Option<Client>) -> Self {
         Self { client, ..self.clone() }
     }
 
-    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. They are
-    /// `Busy` if the queue is full.
+    /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. A
+    /// transaction gets `Busy` if its sender has used its share of the backlog for a second.
     pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
         if *self.shared.role.borrow() == Role::Refuses {
             return self.refuse(&transactions, &Rejection::Unavailable);
         }
-        let share = match self.client.map(|client| self.queued.take(client, transactions.len())) {
-            Some(None) => return self.refuse(&transactions, &Rejection::Busy),
-            share => share.flatten(),
-        };
-        let Ok(capacity) = self.capacity.clone().try_acquire_many_owned(transactions.len() as u32) else {
-            return self.refuse(&transactions, &Rejection::Busy);
-        };
+        let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
         let (sender, receiver) = oneshot::channel();
         let copies = transactions.clone();
-        let request = Request { transactions, trace, reply: Reply::Once(sender), _permit: (capacity, share) };
+        let request = Request { transactions, trace, reply: Reply::Once(sender), origin, permit: None };
         if self.admission.send(Input::Request(request)).is_ok()
             && let Ok(answers) = receiver.await
         {
@@ -171,20 +172,20 @@ impl TransactionPool {
 
     /// Opens a stream of submissions, under one trace id.
     pub fn stream(&self, trace: TraceId, naming: Naming) -> (StreamSubmitter, StreamEvents) {
-        let stream = self.next_stream.fetch_add(1, Ordering::Relaxed);
+        let stream = self.next_origin.fetch_add(1, Ordering::Relaxed);
         let (sink, events) =
             event_channel(stream, naming, self.unread.clone(), self.client.unwrap_or(Client::INTERNAL));
-        (StreamSubmitter { pool: self.clone(), sink, trace, roles: &[Role::Orders, Role::Relays] }, events)
+        let reserve = Arc::new(Semaphore::new(REQUEST_TRANSACTIONS_MAX));
+        (StreamSubmitter { pool: self.clone(), sink, trace, origin: Origin::Stream(stream), reserve }, events)
     }
 
     /// Opens a stream for transactions that another node relays. They are not relayed again.
     pub fn relayed_stream(&self) -> (StreamSubmitter, StreamEvents) {
         let (submitter, events) = self.stream(TraceId::default(), Naming::ById);
-        (StreamSubmitter { roles: &[Role::Orders], ..submitter }, events)
+        (StreamSubmitter { origin: Origin::Relay(submitter.sink.stream), ..submitter }, events)
     }
 
-    /// Reports validators' results for relayed transactions. For a transaction that is no longer pending, `Ok` defers
-    /// to the ledger's receipt.
+    /// Reports validators' results for relayed transactions.
     pub fn on_answers(&self, answers: Vec<Answer>) -> Result<(), PoolClosed> {
         self.admission.send(Input::Answers(answers))
     }
@@ -205,7 +206,7 @@ impl TransactionPool {
     pub fn on_returned(&self, payload: &[u8]) {
         let Ok(payload) = Payload::parse(payload) else { return };
         let outgoing = payload.entries().filter_map(|entry| {
-            let Transaction { sender, terms, .. } = Transaction::decode(entry.transaction).ok()?;
+            let AnyTransaction { sender, terms, .. } = AnyTransaction::decode_any(entry.transaction).ok()?;
             let (bytes, trace) = (Bytes::copy_from_slice(entry.transaction), entry.trace);
             Some(Outgoing { id: TransactionId::of(&bytes), sender, nonce: terms.nonce, trace, bytes })
         });
@@ -229,14 +230,10 @@ impl TransactionPool {
     /// Reports a durable block whose effects can be read. Call it for every block, in height order.
     pub fn on_finalized(&self, outcome: &BlockOutcome) {
         let shared = &self.shared;
-        shared.finalized_height.send_replace(outcome.height.0);
         let mut notices = Notices::default();
-        // A copy was finalized earlier, and local submitters need that receipt.
-        let copies = outcome.skipped.iter().filter(|skipped| matches!(skipped.reason, Skip::Known | Skip::Used));
-        let earlier: Vec<_> = copies.filter_map(|skipped| self.receipt_of_copy(&skipped.id)).collect();
         let mut pending = pending::lock(&shared.pending);
         let now = Instant::now();
-        for receipt in outcome.receipts.iter().chain(&earlier) {
+        for receipt in outcome.receipts.iter() {
             let nonce_used = receipt.failure.is_none() || outcome.charges_failures;
             if let Some(took) = pending.resolve(receipt, nonce_used, now, &mut notices) {
                 shared.metrics.finality_seconds.observe(took.as_secs_f64());
@@ -244,19 +241,16 @@ impl TransactionPool {
         }
         outcome.skipped.iter().for_each(|skipped| pending.skip(skipped));
         shared.metrics.set_pending(pending.len());
+        // Set under the lock, so that the admission thread finds this block's parked transactions at this height.
+        shared.finalized_height.send_replace(outcome.height.0);
+        let wakes = pending.awaits_block();
         drop(pending);
         for (sink, receipts) in notices.into_values() {
             sink.send(StreamEvent::Receipts(receipts));
         }
-    }
-
-    fn receipt_of_copy(&self, id: &TransactionId) -> Option<crate::state::Receipt> {
-        match self.shared.ledger.transaction(id) {
-            Ok(record) => record.map(|record| record.receipt),
-            Err(error) => {
-                tracing::error!(%error, transaction = %id, "cannot read the receipt of an earlier copy");
-                None
-            }
+        if wakes {
+            // The thread is gone if the node is stopping.
+            let _ = self.admission.send(Input::Block);
         }
     }
 }
@@ -267,8 +261,9 @@ pub struct StreamSubmitter {
     /// The sink of the next transaction.
     sink: EventSink,
     trace: TraceId,
-    /// The node roles in which this stream may submit.
-    roles: &'static [Role],
+    origin: Origin,
+    /// Queue capacity that no other stream can take.
+    reserve: Arc<Semaphore>,
 }
 
 impl StreamSubmitter {
@@ -286,19 +281,18 @@ impl StreamSubmitter {
         let next = self.sink.after(transactions.len());
         let sink = std::mem::replace(&mut self.sink, next);
         let role = *self.pool.shared.role.borrow();
-        if !self.roles.contains(&role) {
+        if role == Role::Refuses || role == Role::Relays && matches!(self.origin, Origin::Relay(_)) {
             let why = if role == Role::Refuses { Rejection::Unavailable } else { Rejection::NotAValidator };
             sink.send(StreamEvent::Admissions((sink.number..).zip(self.pool.refuse(&transactions, &why)).collect()));
             return Ok(());
         }
-        let count = transactions.len().min(QUEUED_TRANSACTIONS_MAX) as u32;
-        let share = match self.pool.client {
-            Some(client) => Some(self.pool.queued.take_when_allowed(client, transactions.len()).await),
-            None => None,
+        let count = transactions.len().min(REQUEST_TRANSACTIONS_MAX) as u32;
+        let permit = match self.pool.capacity.clone().try_acquire_many_owned(count) {
+            Ok(permit) => permit,
+            Err(_) => self.reserve.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?,
         };
-        let capacity = self.pool.capacity.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?;
-        let reply = Reply::Stream(sink);
-        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, _permit: (capacity, share) }))
+        let (reply, origin, permit) = (Reply::Stream(sink), self.origin, Some(permit));
+        self.pool.admission.send(Input::Request(Request { transactions, trace, reply, origin, permit }))
     }
 }
 

@@ -2,19 +2,28 @@
 
 use std::time::Duration;
 
-use bizra_ledger::Payload;
+use bizra_driver::batch::Batch;
+use bizra_ledger::{Payload, PayloadBuilder};
 use bizra_proto::ceremony::{Genesis, GenesisAccount};
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
-use bizra_simplex::types::{Digest, Epoch, Height, Signature, View};
+use bizra_simplex::Block;
+use bizra_simplex::types::{Digest, Epoch, Height, Signature, ValidatorIndex, View};
 use bizra_simplex::{Vote, VoteKind};
 use bizra_transaction::{Equivocation, KeyProof, Operation, Terms, Transaction, Transfer};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
 use super::*;
-use crate::mempool::PayloadVerifier;
+use crate::mempool::{PayloadVerifier, Relayed};
 use crate::state::{Ledger, LedgerMetrics, Receipt, Skip, Skipped};
-use crate::storage::{Database, Family, RECEIPT_BYTES};
+use crate::storage::Database;
+
+#[path = "pool_tests/fairness.rs"]
+mod fairness;
+#[path = "pool_tests/policy.rs"]
+mod policy;
+#[path = "pool_tests/retries.rs"]
+mod retries;
 
 /// Timeout for events that must happen.
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -36,30 +45,25 @@ fn transfer(from: u8, nonce: u64, amount: u64, expiry_height: u64) -> Bytes {
     Transfer { chain: chain(), nonce, fee: 0, expiry_height, recipient, amount, memo: &[] }.sign(&key(from)).unwrap()
 }
 
-#[tokio::test]
-async fn a_client_that_fills_its_share_of_the_queue_does_not_block_others() {
-    let world = world(1);
-    let of = |host| world.pool.for_client(Some(Client::at([10, 0, 0, host].into())));
-    let greedy = of(1);
-    let _queued: Vec<_> = std::iter::from_fn(|| greedy.queued.take(greedy.client?, 1)).collect();
-    let submit = async |pool: TransactionPool| pool.submit(vec![transfer(1, 0, 1, 100)], TraceId::default()).await;
-    assert_eq!(submit(of(1)).await[0].result, Err(Rejection::Busy));
-    let (mut stream, _events) = greedy.stream(TraceId::default(), Naming::ById);
-    assert!(futures::FutureExt::now_or_never(stream.submit(vec![transfer(1, 0, 1, 100)])).is_none());
-    assert_eq!(submit(of(2)).await[0].result, Ok(()));
-}
-
 struct World {
     pool: TransactionPool,
     batches: mpsc::Receiver<PackedBatch>,
     relayed: mpsc::UnboundedReceiver<Vec<Outgoing>>,
     role: watch::Sender<Role>,
+    protocol: watch::Sender<Protocol>,
+    ledger: Ledger,
     database: Database,
     _folder: tempfile::TempDir,
 }
 
 /// A pool over a ledger in which account 1 has a balance of 100. The channel to consensus holds `capacity` batches.
 fn world(capacity: usize) -> World {
+    world_of(capacity, &[address(1)], Policy::default())
+}
+
+/// Like [`world`], with a balance of 100 for each of these accounts.
+fn world_of(capacity: usize, accounts: &[Address], policy: Policy) -> World {
+    let account = |address: &Address| GenesisAccount { address: address.to_string(), balance: "100".to_owned() };
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
     let genesis = Genesis {
@@ -67,33 +71,81 @@ fn world(capacity: usize) -> World {
         chain_id: "demo-1".to_owned(),
         time_milliseconds: 0,
         validators: Vec::new(),
-        accounts: vec![GenesisAccount { address: address(1).to_string(), balance: "100".to_owned() }],
-        parameters: Parameters::default(),
+        accounts: accounts.iter().map(account).collect(),
+        parameters: Parameters { protocol_version: 4, ..Parameters::default() },
     };
     let registry = bizra_monitoring::Registry::new();
-    drop(
-        Ledger::open(
-            database.clone(),
-            &genesis,
-            Policy::default(),
-            Digest::default(),
-            LedgerMetrics::new(&registry).unwrap(),
-        )
-        .unwrap(),
-    );
+    let metrics = LedgerMetrics::new(&registry).unwrap();
+    let ledger = Ledger::open(database.clone(), &genesis, policy, Digest::default(), metrics).unwrap();
     let (sender, batches) = mpsc::channel(capacity);
     let metrics = TransactionMetrics::new(&registry).unwrap();
     let (relay, relayed) = mpsc::unbounded_channel();
     let (role, follows) = watch::channel(Role::Orders);
+    let protocol = watch::Sender::new(Protocol::V4);
     let pool = TransactionPool::start(
         (chain(), Arc::new(|_| Digest([7; 32]))),
         LedgerReader::new(database.clone()),
         Outlets { consensus: sender, relay },
-        follows,
+        (follows, protocol.subscribe()),
         metrics,
     )
     .unwrap();
-    World { pool, batches, relayed, role, database, _folder: folder }
+    World { pool, batches, relayed, role, protocol, ledger, database, _folder: folder }
+}
+
+impl World {
+    /// Executes a block with these transactions, without telling the pool.
+    fn execute(&mut self, transactions: &[Bytes]) -> BlockOutcome {
+        let height = self.ledger.executed().next();
+        let batch = |transactions: &[Bytes]| {
+            let mut builder = PayloadBuilder::default();
+            for bytes in transactions {
+                builder.push(TraceId::default(), bytes);
+            }
+            let (payload, signature) = (builder.finish().unwrap(), Signature([0; 64]));
+            Batch { epoch: Epoch(0), origin: ValidatorIndex(0), sequence: height.0, payload, signature }
+        };
+        let batches: Vec<_> = transactions.chunks(1_024).map(batch).collect();
+        let digests = batches.iter().map(|batch| batch.digest(Digest::default())).collect();
+        let block = Block { height, batches: digests, ..Block::genesis(Digest::default(), height.0) };
+        let mut writes = self.database.writes();
+        let outcome = self.ledger.execute(&block, &batches, &mut writes).unwrap();
+        writes.commit_unsynced().unwrap();
+        outcome
+    }
+
+    /// Executes a block with these transactions and tells the pool.
+    fn finalize(&mut self, transactions: &[Bytes]) {
+        let outcome = self.execute(transactions);
+        self.pool.on_finalized(&outcome);
+    }
+
+    /// The transactions of the next batch.
+    async fn batch(&mut self) -> Vec<Bytes> {
+        let payload = tokio::time::timeout(TIMEOUT, self.batches.recv()).await.unwrap().unwrap().payload;
+        Payload::parse(&payload).unwrap().entries().map(|entry| payload.slice_ref(entry.transaction)).collect()
+    }
+
+    /// Submits transactions on a new stream and waits for their admission.
+    async fn stream_of(&self, transactions: &[Bytes]) -> StreamEvents {
+        let (mut submitter, mut events) = self.pool.stream(TraceId::default(), Naming::ByNumber);
+        submitter.submit(transactions.to_vec()).await.unwrap();
+        assert!(results(&mut events, transactions.len()).await.iter().all(Result::is_ok));
+        events
+    }
+}
+
+/// The next `count` admission results of a stream, in the order of their numbers.
+async fn results(events: &mut StreamEvents, count: usize) -> Vec<Result<(), Rejection>> {
+    let mut all = Vec::new();
+    while all.len() < count {
+        match tokio::time::timeout(TIMEOUT, events.next()).await.unwrap() {
+            Some(Ok(StreamEvent::Admissions(admissions))) => all.extend(admissions),
+            other => unreachable!("{other:?}"),
+        }
+    }
+    all.sort_by_key(|(number, _)| *number);
+    all.into_iter().map(|(_, admission)| admission.result).collect()
 }
 
 fn outcome(height: u64, ids: &[TransactionId]) -> BlockOutcome {
@@ -190,15 +242,13 @@ async fn every_bad_transaction_gets_its_reason_and_the_good_one_passes() {
 }
 
 #[tokio::test]
-async fn a_full_consensus_makes_the_node_busy_and_loses_nothing() {
+async fn a_full_consensus_loses_nothing() {
     let mut world = world(1);
-    // The first batch fills the channel, the second waits inside the pool, and the third is rejected.
-    assert_eq!(reasons(&world.pool, vec![transfer(1, 0, 1, 9)]).await, [""]);
-    assert_eq!(reasons(&world.pool, vec![transfer(1, 1, 1, 9)]).await, [""]);
-    assert_eq!(reasons(&world.pool, vec![transfer(1, 2, 1, 9)]).await, ["Busy"]);
-    world.batches.recv().await.unwrap();
-    world.batches.recv().await.unwrap();
-    assert_eq!(reasons(&world.pool, vec![transfer(1, 2, 1, 9)]).await, [""]);
+    // The first batch fills the channel, and the others wait inside the pool.
+    for nonce in 0..3 {
+        assert_eq!(reasons(&world.pool, vec![transfer(1, nonce, 1, 9)]).await, [""]);
+    }
+    assert_eq!(ordered(&mut world, 3).await, [0, 1, 2]);
 }
 
 /// The nonces of the transactions sent to consensus: `count` of them, plus any that follow shortly.
@@ -269,42 +319,6 @@ async fn the_first_valid_transaction_takes_the_nonce_and_resubmitting_it_succeed
 }
 
 #[tokio::test]
-async fn resubmitting_during_finalization_returns_the_same_result() {
-    let world = world(64);
-    let transaction = transfer(1, 0, 1, 99);
-    assert_eq!(reasons(&world.pool, vec![transaction.clone()]).await, [""]);
-    let id = TransactionId::of(&transaction);
-    // The receipt exists, but the check read the account before it was written.
-    let mut writes = world.database.writes();
-    writes.put(Family::Transactions, &id.0, &[0; RECEIPT_BYTES]).unwrap();
-    writes.commit_unsynced().unwrap();
-    world.pool.on_finalized(&outcome(1, &[id]));
-    assert_eq!(reasons(&world.pool, vec![transaction, transfer(1, 0, 2, 99)]).await, ["", "NonceTooLow"]);
-}
-
-#[tokio::test]
-async fn a_stream_gets_backpressure_instead_of_busy() {
-    let mut world = world(1);
-    let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
-    // The first batch fills the channel and the second one waits inside the pool. The stream is held from then on.
-    for nonce in 0..2 {
-        assert_eq!(reasons(&world.pool, vec![transfer(1, nonce, 1, 99)]).await, [""]);
-    }
-    for nonce in 2..20 {
-        submitter.submit(vec![transfer(1, nonce, 1, 99)]).await.unwrap();
-    }
-    assert_eq!(reasons(&world.pool, vec![transfer(1, 20, 1, 99)]).await, ["Busy"]);
-    assert_eq!(ordered(&mut world, 20).await, (0..20).collect::<Vec<_>>());
-    drop(submitter);
-    let mut admitted = 0;
-    while admitted < 18 {
-        let Some(Ok(StreamEvent::Admissions(answers))) = events.next().await else { unreachable!("nothing is final") };
-        assert!(answers.iter().all(|(_, answer)| answer.result.is_ok()), "{answers:?}");
-        admitted += answers.len();
-    }
-}
-
-#[tokio::test]
 async fn a_returned_payload_is_relayed_to_other_validators() {
     let mut world = world(4);
     let transaction = transfer(1, 0, 5, 9);
@@ -335,10 +349,10 @@ async fn a_full_node_returns_the_validators_results_and_keeps_nonce_order() {
     assert_eq!(world.pool.next_nonce(&address(1), 0), 3, "relayed transactions count");
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!early.is_finished() && !both.is_finished() && !again.is_finished());
-    let poor = Err(Rejection::InsufficientBalance { balance: 0 });
-    world.pool.on_answers(vec![(handed[0].1, Ok(())), (handed[1].1, Ok(())), (handed[2].1, poor)]).unwrap();
+    let results = [Relayed::Admitted, Relayed::Admitted, Relayed::Abandoned(Rejection::Busy)];
+    world.pool.on_answers(handed.iter().map(|(_, id)| *id).zip(results).collect()).unwrap();
     assert_eq!((both.await.unwrap(), again.await.unwrap()), (vec!["", ""], vec![""]));
-    assert_eq!(early.await.unwrap(), ["InsufficientBalance"]);
+    assert_eq!(early.await.unwrap(), ["Busy"]);
     assert_eq!(world.pool.next_nonce(&address(1), 0), 2, "a nonce that was refused is free");
     assert!(world.batches.try_recv().is_err(), "it orders nothing itself");
 }
@@ -350,7 +364,7 @@ async fn a_stream_at_a_full_node_receives_the_admission_and_the_receipt() {
     let (mut submitter, mut events) = world.pool.stream(TraceId::default(), Naming::ById);
     submitter.submit(vec![transfer(1, 0, 5, 9)]).await.unwrap();
     let id = world.relayed.recv().await.unwrap()[0].id;
-    world.pool.on_answers(vec![(id, Ok(()))]).unwrap();
+    world.pool.on_answers(vec![(id, Relayed::Admitted)]).unwrap();
     let admission = Admission { id: Some(id), result: Ok(()) };
     assert_eq!(events.next().await, Some(Ok(StreamEvent::Admissions(vec![(0, admission)]))));
     world.pool.on_finalized(&outcome(1, &[id]));
@@ -441,26 +455,4 @@ async fn a_transaction_that_expires_while_pending_is_dropped() {
     let event = tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
     let Some(Ok(StreamEvent::Admissions(admissions))) = event else { unreachable!("the stream gets a result") };
     assert_eq!(admissions[0].1.result, Err(Rejection::Expired { expiry_height: 2 }));
-}
-
-#[tokio::test]
-async fn a_full_backlog_rejects_requests_until_the_chain_advances() {
-    let mut world = world(1_024);
-    let first: Vec<_> = (0..1_024).map(|nonce| transfer(1, nonce, 0, 99)).collect();
-    assert!(reasons(&world.pool, first.clone()).await.iter().all(|reason| reason.is_empty()));
-    let mut nonce = 1_024;
-    let refused = loop {
-        let more: Vec<_> = (nonce..nonce + 1_024).map(|nonce| transfer(1, nonce, 0, 99)).collect();
-        let answers = reasons(&world.pool, more).await;
-        if answers.iter().any(|reason| !reason.is_empty()) {
-            break answers;
-        }
-        nonce += 1_024;
-        assert!(nonce < 65_536, "nothing is ever refused");
-    };
-    assert!(refused.iter().all(|&reason| reason == "Busy"), "no request is partially admitted");
-    while world.batches.try_recv().is_ok() {}
-    let ids: Vec<_> = first.iter().map(|bytes| TransactionId::of(bytes)).collect();
-    world.pool.on_finalized(&outcome(1, &ids));
-    assert_eq!(reasons(&world.pool, vec![transfer(1, nonce, 0, 99)]).await, [""]);
 }

@@ -3,7 +3,7 @@
 use bizra_transaction::{Address, TraceId, TransactionId};
 use bytes::Bytes;
 
-use super::admission::Rejection;
+use super::rejection::Rejection;
 
 /// What a node does with the transactions of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,5 +31,16 @@ pub struct Outgoing {
     pub bytes: Bytes,
 }
 
-/// The validators' final admission result for a transaction.
-pub type Answer = (TransactionId, Result<(), Rejection>);
+/// What became of a relayed transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Relayed {
+    /// A validator admitted it.
+    Admitted,
+    /// A validator rejected it. This node drops it only if its own ledger confirms that it cannot be applied.
+    Disputed,
+    /// No validator admitted it in time. The rejection is transient.
+    Abandoned(Rejection),
+}
+
+/// The relay's report on a transaction.
+pub type Answer = (TransactionId, Relayed);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use ahash::HashMap;
-use bizra_transaction::Address;
+use bizra_transaction::{Address, TransactionId};
 
 #[derive(Default)]
 struct Sender {
-    /// The fee of each pending transaction, by its nonce.
-    pending: BTreeMap<u64, u64>,
+    /// The id and fee of each pending transaction, by its nonce.
+    pending: BTreeMap<u64, (TransactionId, u64)>,
     fees: u64,
     /// All nonces from the account's nonce up to this one, exclusive, are taken.
     next: u64,
@@ -18,12 +18,16 @@ struct Sender {
 
 /// The pending nonces by sender. At most one transaction is pending per nonce.
 #[derive(Default)]
-pub(super) struct Senders(HashMap<Address, Sender>);
+pub(super) struct Senders {
+    known: HashMap<Address, Sender>,
+    /// The number of senders with pending transactions.
+    active: usize,
+}
 
 impl Senders {
     /// The lowest nonce, at or above the account's, that has no pending transaction.
     pub(super) fn next(&self, sender: &Address, account_nonce: u64) -> u64 {
-        let Some(known) = self.0.get(sender) else { return account_nonce };
+        let Some(known) = self.known.get(sender) else { return account_nonce };
         let from = known.next.max(account_nonce);
         let taken = known.pending.range(from..).zip(from..).take_while(|((pending, _), nonce)| *pending == nonce);
         from + taken.count() as u64
@@ -31,23 +35,35 @@ impl Senders {
 
     /// True if a transaction with this nonce is pending.
     pub(super) fn is_taken(&self, sender: &Address, nonce: u64) -> bool {
-        self.0.get(sender).is_some_and(|known| known.pending.contains_key(&nonce))
+        self.known.get(sender).is_some_and(|known| known.pending.contains_key(&nonce))
     }
 
-    /// True if anything of this sender is pending.
-    pub(super) fn has_pending(&self, sender: &Address) -> bool {
-        self.0.get(sender).is_some_and(|known| !known.pending.is_empty())
+    /// The number of the sender's pending transactions.
+    pub(super) fn count(&self, sender: &Address) -> usize {
+        self.known.get(sender).map_or(0, |known| known.pending.len())
+    }
+
+    /// The number of senders with pending transactions.
+    pub(super) fn active(&self) -> usize {
+        self.active
+    }
+
+    /// The sender's pending transactions with this nonce or a higher one.
+    pub(super) fn ids_from(&self, sender: &Address, nonce: u64) -> Vec<TransactionId> {
+        let pending = self.known.get(sender).into_iter().flat_map(|known| known.pending.range(nonce..));
+        pending.map(|(_, (id, _))| *id).collect()
     }
 
     /// Total fees of the sender's pending transactions, in base units.
     pub(super) fn fees(&self, sender: &Address) -> u64 {
-        self.0.get(sender).map_or(0, |known| known.fees)
+        self.known.get(sender).map_or(0, |known| known.fees)
     }
 
     /// Adds the transaction whose nonce is next.
-    pub(super) fn insert(&mut self, sender: Address, nonce: u64, fee: u64) {
-        let known = self.0.entry(sender).or_default();
-        known.pending.insert(nonce, fee);
+    pub(super) fn insert(&mut self, sender: Address, nonce: u64, id: TransactionId, fee: u64) {
+        let known = self.known.entry(sender).or_default();
+        self.active += usize::from(known.pending.is_empty());
+        known.pending.insert(nonce, (id, fee));
         known.fees = known.fees.saturating_add(fee);
         known.next = nonce.saturating_add(1);
         known.idle = false;
@@ -55,8 +71,9 @@ impl Senders {
 
     /// Removes a pending transaction. Its nonce becomes free unless it was consumed.
     pub(super) fn remove(&mut self, sender: &Address, nonce: u64, nonce_used: bool) {
-        let Some(known) = self.0.get_mut(sender) else { return };
-        let Some(fee) = known.pending.remove(&nonce) else { return };
+        let Some(known) = self.known.get_mut(sender) else { return };
+        let Some((_, fee)) = known.pending.remove(&nonce) else { return };
+        self.active -= usize::from(known.pending.is_empty());
         known.fees = known.fees.saturating_sub(fee);
         if !nonce_used {
             known.next = known.next.min(nonce);
@@ -66,7 +83,7 @@ impl Senders {
     /// Evicts senders that have had nothing pending since the last call. Eviction is delayed because a recently read
     /// account may not yet reflect a transaction that was just applied.
     pub(super) fn evict_idle(&mut self) {
-        self.0.retain(|_, known| !std::mem::replace(&mut known.idle, known.pending.is_empty()));
+        self.known.retain(|_, known| !std::mem::replace(&mut known.idle, known.pending.is_empty()));
     }
 }
 
@@ -75,19 +92,20 @@ mod tests {
     use super::*;
 
     const SENDER: Address = Address([1; 32]);
+    const ID: TransactionId = TransactionId([2; 32]);
 
     #[test]
     fn the_next_nonce_accounts_for_pending_and_finalized_transactions() {
         let mut senders = Senders::default();
         assert_eq!(senders.next(&SENDER, 5), 5);
-        (5..8).for_each(|nonce| senders.insert(SENDER, nonce, 2));
+        (5..8).for_each(|nonce| senders.insert(SENDER, nonce, ID, 2));
         assert_eq!((senders.next(&SENDER, 5), senders.fees(&SENDER)), (8, 6));
         senders.remove(&SENDER, 5, true);
         assert_eq!(senders.next(&SENDER, 5), 8, "the account was read before the block");
-        // A dropped transaction frees its nonce, and later ones stay pending.
+        // A dropped transaction frees its nonce.
         senders.remove(&SENDER, 6, false);
         assert_eq!((senders.next(&SENDER, 6), senders.is_taken(&SENDER, 7)), (6, true));
-        senders.insert(SENDER, 6, 2);
+        senders.insert(SENDER, 6, ID, 2);
         assert_eq!(senders.next(&SENDER, 6), 8);
         assert_eq!(senders.next(&SENDER, 20), 20, "others order this sender's transactions as well");
     }
@@ -95,12 +113,12 @@ mod tests {
     #[test]
     fn an_idle_sender_is_evicted_after_two_cleanups() {
         let mut senders = Senders::default();
-        senders.insert(SENDER, 0, 0);
+        senders.insert(SENDER, 0, ID, 0);
         senders.evict_idle();
         senders.remove(&SENDER, 0, true);
         senders.evict_idle();
         assert_eq!(senders.next(&SENDER, 0), 1);
         senders.evict_idle();
-        assert!(senders.0.is_empty());
+        assert!(senders.known.is_empty());
     }
 }

@@ -1,16 +1,18 @@
 //! Admits each sender's transactions in nonce order. An early transaction is held briefly and admitted after its
-//! predecessor. A transaction that is ordered too early fails permanently, along with all that were signed after it.
+//! predecessor. A block skips a transaction that is ordered too early, or fails it under protocol versions 1 and 2.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ahash::HashMap;
-use bizra_transaction::{Address, TraceId, TransactionId};
+use bizra_transaction::{Address, TraceId};
 use bytes::Bytes;
 
-use super::admission::{Admission, Rejection, Validated};
+use super::admission::{Admission, Validated};
 use super::answers::{AnswerTo, Answers};
+use super::backlog::SENDER_SHARE_MIN;
 use super::pending::PendingSet;
+use super::rejection::Rejection;
 use super::relaying::Outgoing;
 use crate::state::Account;
 
@@ -19,7 +21,10 @@ pub(super) const HELD_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum held transactions per sender and in total, at most 708 bytes each.
 const HELD_PER_SENDER_MAX: usize = 1_024;
-const HELD_MAX: usize = 16_384;
+const HELD_MAX: usize = 131_072;
+
+/// Beyond this total, each sender may hold only its minimum share.
+const HELD_SHARED_MAX: usize = 16_384;
 
 /// A valid transaction that awaits the nonce order check.
 pub(super) struct Submission {
@@ -43,13 +48,11 @@ pub(super) struct Round<'a> {
     pub(super) answers: &'a mut Answers,
     /// True if this node relays, so that validators decide on admission.
     pub(super) relays: bool,
-    /// The admitted transactions, in sending order.
-    pub(super) admitted: Vec<(TraceId, Bytes)>,
-    /// The transactions to relay to a validator, in the same order.
+    /// The transactions to order or to relay now, in sending order.
     pub(super) outgoing: Vec<Outgoing>,
     /// Transactions whose nonce is too low. Each may itself have been finalized since it was checked, through this node
     /// or another.
-    pub(super) late: Vec<(TransactionId, AnswerTo, Rejection)>,
+    pub(super) late: Vec<(Validated, AnswerTo)>,
 }
 
 /// Holds early transactions until their nonce is next.
@@ -70,6 +73,11 @@ impl Sequencer {
     /// The senders of the held transactions.
     pub(super) fn senders(&self) -> Vec<Address> {
         self.held.keys().copied().collect()
+    }
+
+    /// The number of the sender's held transactions.
+    pub(super) fn count(&self, sender: &Address) -> usize {
+        self.held.get(sender).map_or(0, BTreeMap::len)
     }
 
     /// Admits, holds or rejects a transaction, then admits the transactions that were waiting for it.
@@ -101,11 +109,14 @@ impl Sequencer {
 
     fn hold(&mut self, submission: Submission, expected: u64, round: &mut Round<'_>) {
         let Validated { sender, nonce, .. } = submission.validated;
-        if self.count >= HELD_MAX || self.held.get(&sender).map_or(0, BTreeMap::len) >= HELD_PER_SENDER_MAX {
+        let share = if self.count < HELD_SHARED_MAX { HELD_PER_SENDER_MAX } else { SENDER_SHARE_MIN };
+        if self.count >= HELD_MAX || self.count(&sender) >= share {
             return round.settle(submission, Decision::Reject(Rejection::NonceTooHigh { expected }));
         }
         self.count += 1;
         self.arrivals += 1;
+        // The copy releases the buffer of the whole request.
+        let submission = Submission { bytes: Bytes::copy_from_slice(&submission.bytes), ..submission };
         let held = Held { submission, expected, since: round.now };
         self.held.entry(sender).or_default().insert((nonce, self.arrivals), held);
     }
@@ -134,6 +145,8 @@ enum Decision {
     Duplicate,
     /// Its nonce is above the next nonce, given here.
     Early(u64),
+    /// Its nonce was used after its checks.
+    Late,
     Reject(Rejection),
 }
 
@@ -149,11 +162,11 @@ impl Round<'_> {
         }
         let next = senders.next(&sender, account.nonce);
         if nonce < next {
-            return Decision::Reject(Rejection::NonceTooLow { expected: next });
+            return Decision::Late;
         }
         // A sender with pending transactions may be about to receive funds, so its balance must cover only their fees.
         let covers = |cost: Option<u64>| cost.is_some_and(|cost| cost <= account.balance);
-        let alone = !senders.has_pending(&sender);
+        let alone = senders.count(&sender) == 0;
         if !covers(senders.fees(&sender).checked_add(fee)) || alone && !covers(cost) {
             return Decision::Reject(Rejection::InsufficientBalance { balance: account.balance });
         }
@@ -164,21 +177,19 @@ impl Round<'_> {
         let Submission { bytes, trace, answer, validated } = submission;
         let Validated { id, sender, nonce, .. } = validated;
         let result = match decision {
+            Decision::Duplicate if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
+            Decision::Duplicate => self.pending.join(&id, answer.sink()),
             Decision::Admit if self.relays => {
-                self.pending.insert(&validated, None);
+                self.pending.insert(validated, None, self.now);
                 self.outgoing.push(Outgoing { id, sender, nonce, trace, bytes });
                 return self.answers.relay(id, answer);
             }
-            Decision::Duplicate if self.answers.is_relayed(&id) => return self.answers.relay(id, answer),
             Decision::Admit => {
-                self.pending.insert(&validated, answer.sink());
-                self.admitted.push((trace, bytes));
+                let outgoing = Outgoing { id, sender, nonce, trace, bytes };
+                self.outgoing.extend(self.pending.admit(validated, outgoing, answer.sink(), self.now));
                 Ok(())
             }
-            Decision::Duplicate => self.pending.join(&id, answer.sink()),
-            Decision::Reject(rejection @ Rejection::NonceTooLow { .. }) => {
-                return self.late.push((id, answer, rejection));
-            }
+            Decision::Late => return self.late.push((validated, answer)),
             Decision::Early(expected) => Err(Rejection::NonceTooHigh { expected }),
             Decision::Reject(rejection) => Err(rejection),
         };

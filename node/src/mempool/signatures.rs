@@ -10,7 +10,7 @@
 use std::collections::hash_map::Entry;
 
 use ahash::{HashMap, HashMapExt as _};
-use bizra_transaction::Transaction;
+use bizra_transaction::{Debit, Transaction};
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::{CompressedEdwardsY, EdwardsPoint};
 use curve25519_dalek::scalar::Scalar;
@@ -34,29 +34,34 @@ const KEYS_MAX: usize = 65_536;
 /// A signature prepared for verification, with all message-dependent values computed.
 #[derive(Clone, Debug)]
 pub(super) struct Item<'a> {
-    transaction: Transaction<'a>,
+    sender: [u8; 32],
+    signature: [u8; 64],
+    message: [&'a [u8]; 2],
     /// k = SHA-512(R ‖ A ‖ message) mod ℓ.
     challenge: Scalar,
 }
 
-impl<'a> From<Transaction<'a>> for Item<'a> {
-    fn from(transaction: Transaction<'a>) -> Self {
+impl<'a, A: Debit> From<Transaction<'a, A>> for Item<'a> {
+    fn from(transaction: Transaction<'a, A>) -> Self {
+        let (sender, signature, message) = (transaction.sender.0, transaction.signature, transaction.signed_message());
         let mut hash = Sha512::new();
-        hash.update(commitment(&transaction));
-        hash.update(transaction.sender.0);
-        transaction.signed_message().into_iter().for_each(|part| hash.update(part));
-        Self { transaction, challenge: Scalar::from_hash(hash) }
+        hash.update(commitment(&signature));
+        hash.update(sender);
+        for part in message {
+            hash.update(part);
+        }
+        Self { sender, signature, message, challenge: Scalar::from_hash(hash) }
     }
 }
 
 /// R: the first half of the signature.
-fn commitment(transaction: &Transaction<'_>) -> [u8; 32] {
-    std::array::from_fn(|index| transaction.signature[index])
+fn commitment(signature: &[u8; 64]) -> [u8; 32] {
+    std::array::from_fn(|index| signature[index])
 }
 
 /// s: the second half of the signature, if it is canonical.
-fn response(transaction: &Transaction<'_>) -> Option<Scalar> {
-    Scalar::from_canonical_bytes(std::array::from_fn(|index| transaction.signature[32 + index])).into()
+fn response(signature: &[u8; 64]) -> Option<Scalar> {
+    Scalar::from_canonical_bytes(std::array::from_fn(|index| signature[32 + index])).into()
 }
 
 /// Verifies signatures and caches the senders' decompressed keys. Each verifying thread has its own instance.
@@ -89,12 +94,12 @@ impl SignatureChecker {
         let (mut scalars, mut points) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
         let mut senders: HashMap<[u8; 32], usize> = HashMap::with_capacity(capacity / 2);
         let mut base = Scalar::ZERO;
-        for Item { transaction, challenge } in items {
-            let commitment = CompressedEdwardsY(commitment(transaction)).decompress();
-            let (Some(commitment), Some(response)) = (commitment, response(transaction)) else { return false };
+        for Item { sender, signature, challenge, .. } in items {
+            let commitment = CompressedEdwardsY(commitment(signature)).decompress();
+            let (Some(commitment), Some(response)) = (commitment, response(signature)) else { return false };
             let coefficient = coefficients.next();
             base -= coefficient * response;
-            match senders.entry(transaction.sender.0) {
+            match senders.entry(*sender) {
                 // Several signatures of one sender share the term of its key.
                 Entry::Occupied(place) => {
                     if let Some(scalar) = scalars.get_mut(*place.get()) {
@@ -147,9 +152,9 @@ impl SignatureChecker {
 
 /// Verifies a single signature.
 fn is_valid(item: &Item<'_>) -> bool {
-    let message = item.transaction.signed_message().concat();
-    let key = VerificationKey::try_from(item.transaction.sender.0);
-    key.is_ok_and(|key| key.verify(&Signature::from(item.transaction.signature), &message).is_ok())
+    let message = item.message.concat();
+    let key = VerificationKey::try_from(item.sender);
+    key.is_ok_and(|key| key.verify(&Signature::from(item.signature), &message).is_ok())
 }
 
 /// The random coefficients of one equation: BLAKE3 output under a key from the operating system. This takes one system

@@ -141,7 +141,7 @@ fn invalid_ones_beyond_the_first_equation_are_found() {
 #[test]
 fn a_response_above_the_group_order_is_invalid_alone_and_together() {
     let bytes = transaction(1, 0);
-    let canonical = response(&Transaction::decode(&bytes).unwrap()).unwrap().to_bytes();
+    let canonical = response(&Transaction::decode(&bytes).unwrap().signature).unwrap().to_bytes();
     // The group order ℓ = 2^252 + 27742317777372353535851937790883648493, little-endian.
     let order: [u8; 32] = (-Scalar::ONE).to_bytes();
     let mut carry = 1_u16;
@@ -152,7 +152,8 @@ fn a_response_above_the_group_order_is_invalid_alone_and_together() {
         byte
     });
     let sender = Transaction::decode(&bytes).unwrap().sender.0;
-    let forged = with(&bytes, sender, |transaction| [commitment(transaction), larger].concat().try_into().unwrap());
+    let forged =
+        with(&bytes, sender, |transaction| [commitment(&transaction.signature), larger].concat().try_into().unwrap());
     assert!(!assert_agreement(&forged));
     assert!(assert_agreement(&bytes));
 }
@@ -164,7 +165,7 @@ fn errors_that_cancel_are_found_however_far_apart() {
         let bytes = transaction(seed, 0);
         let sender = Transaction::decode(&bytes).unwrap().sender.0;
         with(&bytes, sender, |it| {
-            [commitment(it), (response(it).unwrap() + by).to_bytes()].concat().try_into().unwrap()
+            [commitment(&it.signature), (response(&it.signature).unwrap() + by).to_bytes()].concat().try_into().unwrap()
         })
     };
     let (more, less, good) = (shifted(1, Scalar::ONE), shifted(2, -Scalar::ONE), transaction(3, 0));

@@ -19,10 +19,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use crate::mempool::{Answer, Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionPool};
+use crate::mempool::{Outgoing, REQUEST_TRANSACTIONS_MAX, Rejection, TransactionPool};
 use crate::p2p::{Connector, NetworkHandle, PeerId, Throttle};
 use crate::state::LedgerReader;
-use runs::{Key, Runs};
+use runs::{Key, Response, Runs};
 pub use server::{RelayEndpoint, relay_endpoint};
 
 /// How often pending transactions are checked for retries and timeouts.
@@ -223,9 +223,11 @@ async fn run_stream(
     }
 }
 
-fn read(admission: RelayedAdmission) -> Option<Answer> {
-    let RelayedAdmission { transaction_id, rejection, number } = admission;
-    let id = TransactionId(transaction_id.try_into().ok()?);
-    let refusal = (!rejection.is_empty()).then(|| Rejection::from_peer(&rejection, number));
-    Some((id, refusal.map_or(Ok(()), Err)))
+fn read(RelayedAdmission { transaction_id, rejection, .. }: RelayedAdmission) -> Option<(TransactionId, Response)> {
+    let response = match rejection.as_str() {
+        "" => Response::Admitted,
+        reason if reason == Rejection::Busy.reason() => Response::Busy,
+        _ => Response::Rejected,
+    };
+    Some((TransactionId(transaction_id.try_into().ok()?), response))
 }

@@ -9,7 +9,9 @@ use futures::{Stream, StreamExt as _, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::mempool::{Admission, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool};
+use crate::mempool::{
+    Admission, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool,
+};
 use crate::shutdown::stopped;
 
 /// The relay service, served on the peer port.
@@ -47,9 +49,11 @@ async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSub
     while let Ok(Some(RelayRequest { transactions })) = requests.message().await {
         for group in transactions.chunk_by(|one, other| one.trace_id == other.trace_id) {
             let trace = group.first().and_then(|first| first.trace_id.as_slice().try_into().ok()).map(TraceId);
-            let group = group.iter().map(|RelayedTransaction { transaction, .. }| transaction.clone()).collect();
-            if submitter.submit_under(trace.unwrap_or_default(), group).await.is_err() {
-                return;
+            for part in group.chunks(REQUEST_TRANSACTIONS_MAX) {
+                let part = part.iter().map(|RelayedTransaction { transaction, .. }| transaction.clone()).collect();
+                if submitter.submit_under(trace.unwrap_or_default(), part).await.is_err() {
+                    return;
+                }
             }
         }
     }

@@ -215,6 +215,18 @@ impl LedgerReader {
         values.into_iter().map(decode).collect()
     }
 
+    /// True if the address has a stake or a validator, which lets it send even if its account is empty.
+    pub fn is_owner(&self, address: &Address) -> Result<bool, StorageError> {
+        let entry = |domain| self.database.get(Family::State, &EntryKey::of(domain, *address).0);
+        Ok(entry(Domain::Stake)?.is_some() || entry(Domain::Validator)?.is_some())
+    }
+
+    /// True if the members' owners have approved this owner's validator.
+    pub fn is_approved(&self, owner: &Address) -> Result<bool, StorageError> {
+        let value = self.database.get(Family::State, &EntryKey::of(Domain::Standing, *owner).0)?;
+        value.map_or(Ok(false), |bytes| Ok(Standing::decode(&bytes)?.power_limit > 0))
+    }
+
     /// The receipt of a finalized transaction and the location of its bytes.
     pub fn transaction(&self, id: &TransactionId) -> Result<Option<TransactionRecord>, StorageError> {
         let value = self.database.get(Family::Transactions, &id.0)?;

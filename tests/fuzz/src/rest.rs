@@ -15,8 +15,8 @@ use bizra_node::storage::Database;
 use bizra_proto::ceremony::Genesis;
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
-use bizra_simplex::Block;
 use bizra_simplex::types::Digest;
+use bizra_simplex::{Block, Protocol};
 use bizra_transaction::ChainId;
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
@@ -77,9 +77,15 @@ fn edge() -> Result<Edge, Box<dyn std::error::Error>> {
     let (sender, payloads) = mpsc::channel(4);
     let inside = runtime.enter();
     let (metrics, role) = (TransactionMetrics::new(&registry)?, watch::channel(Role::Orders).1);
+    let protocol = watch::channel(Protocol::LATEST).1;
     let outlets = Outlets { consensus: sender, relay: mpsc::unbounded_channel().0 };
-    let pool =
-        TransactionPool::start((chain, Arc::new(|_| Digest::default())), reader.clone(), outlets, role, metrics)?;
+    let pool = TransactionPool::start(
+        (chain, Arc::new(|_| Digest::default())),
+        reader.clone(),
+        outlets,
+        (role, protocol),
+        metrics,
+    )?;
     let gateway = Gateway::new(chain, hash, pool, reader, blocks, events, GatewayMetrics::new(&registry)?);
     drop(inside);
     Ok(Edge { router: router(gateway), runtime, _payloads: payloads, _folder: folder })

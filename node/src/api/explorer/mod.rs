@@ -85,7 +85,10 @@ struct PageError(StatusCode, String);
 impl From<QueryError> for PageError {
     fn from(error: QueryError) -> Self {
         let status = match &error {
-            QueryError::NotFound(_) | QueryError::Future { .. } | QueryError::NoHistory => StatusCode::NOT_FOUND,
+            QueryError::NotFound(_)
+            | QueryError::NoReceiptSince { .. }
+            | QueryError::Future { .. }
+            | QueryError::NoHistory => StatusCode::NOT_FOUND,
             QueryError::HistoryAway => StatusCode::FAILED_DEPENDENCY,
             QueryError::Pruned { .. } => StatusCode::GONE,
             QueryError::Busy => StatusCode::TOO_MANY_REQUESTS,

@@ -35,6 +35,12 @@ fn first_height(devnet: &Devnet, node: usize) -> u64 {
 fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_votes_again() {
     let mut devnet = start();
     devnet.wait_height(0, 2);
+    devnet.wait_ready(0);
+    let transfer = ["tx", "sign", "--to", &"07".repeat(32), "--amount", "250", "--key", &devnet.path("account.key")];
+    let terms = ["--chain-id", "devnet", "--nonce", "0", "--expiry-height", "200"];
+    let payment = process::json(&[&transfer[..], &terms].concat()).to_string();
+    let accepted = devnet.post(0, "/v1/transactions", &payment).unwrap();
+    let id = serde_json::from_str::<serde_json::Value>(&accepted.1).unwrap()["id"].as_str().unwrap().to_owned();
     let arguments = ["--count", "4000", "--rate", "100", "--accounts", "50", "--require-all"];
     let load = devnet.load(1, &arguments).output().unwrap();
     assert!(load.status.success(), "{}", String::from_utf8_lossy(&load.stderr));
@@ -76,6 +82,15 @@ fn a_validator_without_a_database_joins_at_a_snapshot_resumes_after_a_kill_and_v
     devnet.wait_height(3, start);
     assert!(devnet.log(3).contains("the database begins at a snapshot"), "{}", devnet.log(3));
     assert!(!has_block(&devnet, 3, start - 150), "blocks before the snapshot must be absent");
+
+    // No node reports the old payment as not applied, although it has expired and v3 has no receipt for it.
+    assert_eq!(devnet.post(0, "/v1/transactions", &payment), Some(accepted));
+    devnet.wait_ready(3);
+    let again = devnet.post(3, "/v1/transactions", &payment).unwrap();
+    let receipt = devnet.get(3, &format!("/v1/transactions/{id}")).unwrap();
+    for ((status, body), expected) in [(again, 410), (receipt, 404)] {
+        assert!(status == expected && body.contains("heights from"), "{status} {body}");
+    }
 
     // Without v0 every block needs the vote of v3.
     devnet.kill(0);

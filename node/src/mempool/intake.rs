@@ -1,0 +1,195 @@
+//! Submissions that wait for their checks. The intake composes each round so that no request or stream can delay the
+//! others for long, and holds back the transactions of senders that have used their share of the backlog.
+//!
+//! The sender of a waiting transaction is not authenticated yet. A forgery that names another sender therefore never
+//! counts against that sender's share; it can only move that sender's transactions to a later round.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use ahash::HashMap;
+use bizra_transaction::{Address, AnyTransaction, TraceId};
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::answers::AnswerTo;
+use super::backlog::Occupancy;
+
+/// Maximum transactions per round. Checking their signatures takes about 25 ms.
+pub(super) const ROUND_MAX: usize = 1_024;
+
+/// How long a single request waits for its senders' shares before it gets `Busy`.
+const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Maximum waiting transactions of single requests. Beyond it, the largest requests get `Busy`.
+const REQUESTS_TRANSACTIONS_MAX: usize = 32_768;
+
+/// A full node applies the backlog limit to its own clients, and a validator serves several full nodes.
+const RELAYED_LIMIT_FACTOR: usize = 4;
+
+/// Where submissions come from. It determines what happens to a transaction whose sender has used its share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Origin {
+    /// A single request, which waits briefly.
+    Request(u64),
+    /// A client's stream, which waits.
+    Stream(u64),
+    /// A full node's stream. It carries the transactions of many clients, so it never waits.
+    Relay(u64),
+}
+
+/// A submitted transaction.
+pub(super) struct Item {
+    pub(super) bytes: Bytes,
+    pub(super) trace: TraceId,
+    pub(super) answer: AnswerTo,
+    /// A stream's queue capacity, held by the last transaction of a request.
+    pub(super) permit: Option<OwnedSemaphorePermit>,
+}
+
+struct Source {
+    items: VecDeque<Item>,
+    /// When it arrived or last had a transaction in a round.
+    served: Instant,
+    arrived: Instant,
+}
+
+/// The transactions to check now, and those that get `Busy`.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) round: Vec<Item>,
+    pub(super) busy: Vec<Item>,
+}
+
+/// The waiting submissions.
+#[derive(Default)]
+pub(super) struct Intake {
+    sources: HashMap<Origin, Source>,
+}
+
+impl Intake {
+    pub(super) fn is_empty(&self) -> bool {
+        self.sources.is_empty()
+    }
+
+    pub(super) fn push(&mut self, origin: Origin, items: Vec<Item>, now: Instant) {
+        let new = || Source { items: VecDeque::new(), served: now, arrived: now };
+        self.sources.entry(origin).or_insert_with(new).items.extend(items);
+    }
+
+    /// Takes everything that waits.
+    pub(super) fn drain(&mut self) -> Vec<Item> {
+        self.sources.drain().flat_map(|(_, source)| source.items).collect()
+    }
+
+    /// Composes the next round. Half of it goes to the sources that have waited longest, so that none starves, and the
+    /// rest to the shortest ones. `slots_of` returns the slots that a sender holds.
+    pub(super) fn select(
+        &mut self,
+        occupancy: Occupancy,
+        slots_of: impl Fn(&Address) -> usize,
+        now: Instant,
+    ) -> Selection {
+        let mut gate = Gate { occupancy, slots_of, in_round: HashMap::default(), selection: Selection::default(), now };
+        let mut sources: Vec<_> = self.sources.iter_mut().collect();
+        sources.sort_unstable_by_key(|(_, source)| source.served);
+        for (origin, source) in &mut sources {
+            gate.take(**origin, source, ROUND_MAX / 2);
+        }
+        sources.sort_by_key(|(_, source)| source.items.len());
+        let mut kept = 0;
+        for (origin, source) in sources {
+            gate.take(*origin, source, ROUND_MAX);
+            if let Origin::Request(_) = origin {
+                kept += source.items.len();
+                if kept > REQUESTS_TRANSACTIONS_MAX {
+                    gate.selection.busy.extend(source.items.drain(..));
+                }
+            }
+        }
+        self.sources.retain(|_, source| !source.items.is_empty());
+        gate.selection
+    }
+}
+
+/// Applies the senders' shares while a round is composed.
+struct Gate<F> {
+    occupancy: Occupancy,
+    slots_of: F,
+    in_round: HashMap<Address, usize>,
+    selection: Selection,
+    now: Instant,
+}
+
+impl<F: Fn(&Address) -> usize> Gate<F> {
+    /// Moves a source's transactions to the round, in order, until the round has `size` of them or one must wait.
+    fn take(&mut self, origin: Origin, source: &mut Source, size: usize) {
+        let factor = if let Origin::Relay(_) = origin { RELAYED_LIMIT_FACTOR } else { 1 };
+        let before = Occupancy { limit: self.occupancy.limit * factor, ..self.occupancy };
+        while self.selection.round.len() < size
+            && let Some(item) = source.items.front()
+        {
+            let after = Occupancy { pending: before.pending + self.selection.round.len(), ..before };
+            if !after.is_open()
+                && let Ok(AnyTransaction { sender, .. }) = AnyTransaction::decode_any(&item.bytes)
+            {
+                let slots = (self.slots_of)(&sender);
+                if !before.has_room_for(slots) {
+                    let waits = match origin {
+                        Origin::Request(_) => self.now < source.arrived + REQUEST_WAIT_MAX,
+                        Origin::Stream(_) => item.answer.sink().is_some_and(|sink| !sink.is_closed()),
+                        Origin::Relay(_) => false,
+                    };
+                    if waits {
+                        return;
+                    }
+                    self.selection.busy.extend(source.items.pop_front());
+                    continue;
+                }
+                let in_round = self.in_round.entry(sender).or_default();
+                if !after.has_room_for(slots + *in_round) {
+                    return;
+                }
+                *in_round += 1;
+            }
+            self.selection.round.extend(source.items.pop_front());
+            source.served = self.now;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn items(request: u64, count: usize) -> Vec<Item> {
+        let answer = |place| AnswerTo::Place { request, place };
+        let item = |place| Item { bytes: Bytes::new(), trace: TraceId::default(), answer: answer(place), permit: None };
+        (0..count).map(item).collect()
+    }
+
+    fn count(items: &[Item], wanted: u64) -> usize {
+        items.iter().filter(|item| matches!(item.answer, AnswerTo::Place { request, .. } if request == wanted)).count()
+    }
+
+    const IDLE: Occupancy = Occupancy { pending: 0, senders: 0, limit: 8_192 };
+
+    #[test]
+    fn a_short_request_joins_the_next_round_and_only_the_largest_ones_overflow() {
+        let (mut intake, now) = (Intake::default(), Instant::now());
+        (1..=100).for_each(|request| intake.push(Origin::Request(request), items(request, 1_000), now));
+        intake.push(Origin::Request(0), items(0, 10), now + Duration::from_millis(1));
+        let Selection { round, busy } = intake.select(IDLE, |_| 0, now);
+        assert_eq!((round.len(), count(&round, 0)), (ROUND_MAX, 10));
+        assert!(!busy.is_empty() && intake.drain().len() <= REQUESTS_TRANSACTIONS_MAX);
+    }
+
+    #[test]
+    fn short_requests_do_not_starve_a_long_one() {
+        let (mut intake, now) = (Intake::default(), Instant::now());
+        intake.push(Origin::Request(0), items(0, 500), now);
+        let later = now + Duration::from_millis(1);
+        (1..=5_000).for_each(|request| intake.push(Origin::Request(request), items(request, 1), later));
+        assert_eq!(count(&intake.select(IDLE, |_| 0, later).round, 0), 500);
+    }
+}

@@ -1,0 +1,94 @@
+//! Reads the evidence that the retry rule needs from this node's ledger. Every response that states the outcome of a
+//! transaction is decided here.
+
+use ahash::{HashMap, HashSet};
+use bizra_ledger::retry::{Evidence, Standing};
+use bizra_transaction::Address;
+
+use super::admission::Validated;
+use super::rejection::Rejection;
+use crate::state::{Account, AtHeight, LedgerReader};
+use crate::storage::StorageError;
+
+/// Maximum senders per call whose account is read at the oldest height. Such a read can take a millisecond, and any
+/// client can cause one. The other senders get `Pruned`, which claims nothing.
+const HISTORY_READS_MAX: usize = 4;
+
+/// What this node knows about the time at which the transactions' nonces were used.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Seen {
+    /// Nothing: the transactions have just arrived.
+    Never,
+    /// The nonces were unused at admission, minutes ago at most. Receipts are kept for at least 100,000 blocks.
+    Unused,
+}
+
+/// What the ledger says about a transaction.
+pub(super) enum Finding {
+    /// It has a receipt.
+    Executed,
+    /// A later block may apply it.
+    Open,
+    /// No later block can apply it.
+    Closed(Rejection),
+}
+
+/// Returns the finding and the sender's account for each transaction. The block at `height` must be readable.
+pub(super) fn read(
+    ledger: &LedgerReader,
+    height: u64,
+    transactions: &[Validated],
+    seen: Seen,
+) -> Result<Vec<(Finding, Account)>, StorageError> {
+    let senders: Vec<_> = transactions.iter().map(|transaction| transaction.sender).collect();
+    let accounts = ledger.accounts(&senders)?;
+    // Nearly all transactions have an unused nonce, which makes a receipt lookup unnecessary.
+    let all = ledger.has_free_failures(height)?;
+    let pairs = || transactions.iter().zip(accounts.iter().copied());
+    let ids: Vec<_> =
+        pairs().filter(|(one, account)| all || one.nonce < account.nonce).map(|(one, _)| one.id).collect();
+    let executed: HashSet<_> =
+        ids.iter().zip(ledger.finalized(&ids)?).filter_map(|(id, is)| is.then_some(id)).collect();
+    let oldest = if ids.is_empty() || seen == Seen::Unused { 0 } else { ledger.oldest()? };
+    let mut history = History { ledger, oldest, nonces: HashMap::default() };
+    let find = |(transaction, account): (&Validated, Account)| {
+        let Validated { id, sender, nonce, expiry_height, .. } = *transaction;
+        let has_receipt = executed.contains(&id);
+        let needs_history = !has_receipt && nonce < account.nonce;
+        let receipts_from_nonce = if needs_history { history.receipts_from_nonce(sender)? } else { u64::MAX };
+        let evidence = Evidence { height, account_nonce: account.nonce, has_receipt, receipts_from_nonce };
+        let finding = match evidence.standing(nonce, expiry_height) {
+            Standing::Executed => Finding::Executed,
+            Standing::Open => Finding::Open,
+            Standing::Superseded => Finding::Closed(Rejection::NonceTooLow { expected: account.nonce }),
+            Standing::Expired => Finding::Closed(Rejection::Expired { expiry_height }),
+            Standing::Unknown => Finding::Closed(Rejection::Pruned { oldest }),
+        };
+        Ok((finding, account))
+    };
+    pairs().map(find).collect()
+}
+
+/// The senders' nonces at the node's oldest height.
+struct History<'a> {
+    ledger: &'a LedgerReader,
+    oldest: u64,
+    nonces: HashMap<Address, u64>,
+}
+
+impl History<'_> {
+    /// See [`Evidence::receipts_from_nonce`].
+    fn receipts_from_nonce(&mut self, sender: Address) -> Result<u64, StorageError> {
+        if self.oldest == 0 {
+            return Ok(0);
+        }
+        if self.nonces.len() < HISTORY_READS_MAX && !self.nonces.contains_key(&sender) {
+            let nonce = match self.ledger.account(&sender, Some(self.oldest))? {
+                AtHeight::Found(account, _) => account.nonce,
+                AtHeight::Pruned { .. } | AtHeight::Future { .. } => u64::MAX,
+            };
+            self.nonces.insert(sender, nonce);
+        }
+        Ok(self.nonces.get(&sender).copied().unwrap_or(u64::MAX))
+    }
+}
