@@ -129,6 +129,7 @@ sim: setup ## Simulate SEEDS=1000 networks under faults, or for SECONDS=n, and e
 	@scripts/step.sh build-simulator cargo build --release --locked --workspace --bin bizra-sim
 	@$(BIN)/bizra-sim $(if $(SEED),--seed $(SEED) --trace,$(if $(SECONDS),--seconds $(SECONDS),--seeds $(SEEDS)))
 	@$(if $(SEED),,$(BIN)/bizra-sim pace)
+	@$(if $(SEED),,$(BIN)/bizra-sim clients)
 
 .PHONY: sim-determinism
 sim-determinism: setup ## Simulate SEEDS=1000 networks twice, with different thread counts, and compare the hashes

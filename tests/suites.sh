@@ -29,6 +29,7 @@ common_steps() {
 suite_fast() {
     common_steps
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-40}" --require-views 30000 --require-faults 100000 --require-epochs 500
+    step simulation-clients "$bin/bizra-sim" clients --seeds 1000
     step faults tests/faults/run.sh "$bin/bizra-node" --kills 8 --cuts 2 --flips 8
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- --test-threads 12
     step services tests/with.sh edge postgres kafka prometheus -- $cargo_test --test edge --test projections --test monitoring -- --test-threads 4
@@ -46,6 +47,7 @@ suite_all() {
 
     step simulation "$bin/bizra-sim" --seeds "${SIM_SEEDS:-1250}" --require-views 1000000 --require-faults 100000 --require-epochs 10000
     step simulation-pace "$bin/bizra-sim" pace
+    step simulation-clients "$bin/bizra-sim" clients
     step simulation-determinism make sim-determinism SEEDS=100
     step simulation-planted make sim-planted
     step twins make twins

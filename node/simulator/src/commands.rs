@@ -8,7 +8,7 @@ use bizra_simulator::model::{self, Bounds};
 use bizra_simulator::pace::{self, Pace};
 use bizra_simulator::scale::{self, Case, Row};
 use bizra_simulator::twins::{self, Selection};
-use bizra_simulator::{Behavior, campaign};
+use bizra_simulator::{Behavior, campaign, clients};
 use clap::Subcommand;
 use serde_json::json;
 
@@ -31,6 +31,15 @@ pub(crate) enum Command {
         /// Number of threads. The result does not depend on it.
         #[arg(long, default_value_t = 2)]
         jobs: u64,
+    },
+    /// Run clients that follow the retry rule under lost responses, pruning, new nodes and one lying validator.
+    Clients {
+        /// Number of runs.
+        #[arg(long, default_value_t = 10_000)]
+        seeds: u64,
+        /// First seed.
+        #[arg(long, default_value_t = 1)]
+        start: u64,
     },
     /// Run seeds twice, with different numbers of threads, and compare their event hashes.
     Determinism {
@@ -91,6 +100,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         Command::Model { views, byzantine, crashes, seconds, jobs } => {
             run_model(Bounds { views, byzantine, crashes, depth: 0 }, jobs, Duration::from_secs(seconds))
         }
+        Command::Clients { seeds, start } => run_clients(start, seeds),
         Command::Determinism { seeds, start, jobs } => run_twice(start, seeds, jobs),
         Command::Scale { out, blocks } => run_scale(out, blocks),
         Command::Pace { seeds, start, habit } => run_pace(start, seeds, habit),
@@ -169,6 +179,23 @@ fn run_twins(validators: usize, twins: usize, sample: Option<u64>, seed: u64, jo
     }
     println!("violations        {}", summary.violations.len());
     summary.violations.is_empty()
+}
+
+fn run_clients(start: u64, seeds: u64) -> bool {
+    let summary = clients::run(start..start.saturating_add(seeds));
+    println!("client runs       {seeds} (from {start})");
+    let mut is_covered = true;
+    for (name, count) in summary.counts() {
+        let is_missing = count == 0 && seeds >= campaign::COVERING_SEEDS;
+        println!("{name:<17} {count}{}", if is_missing { " MISSING: the model does not test it" } else { "" });
+        is_covered &= !is_missing;
+    }
+    for (seed, violation) in summary.violations.iter().take(10) {
+        println!("VIOLATION         seed {seed}: {violation}");
+    }
+    println!("violations        {}", summary.violations.len());
+    println!("hash              {:016x}", summary.hash);
+    is_covered && summary.violations.is_empty()
 }
 
 fn run_twice(start: u64, seeds: u64, jobs: u64) -> bool {

@@ -44,6 +44,7 @@ mod adversary;
 mod audit;
 mod balances;
 pub mod campaign;
+pub mod clients;
 mod disk;
 mod disruptions;
 mod falsify;

@@ -7,13 +7,22 @@ use std::time::{Duration, Instant};
 
 use bizra_simplex::planted::{Bug, plant};
 use bizra_simulator::campaign::{cpu_nanoseconds, run_scenario};
-use bizra_simulator::{Scenario, Trace, pace};
+use bizra_simulator::{Scenario, Trace, clients, pace};
 use clap::Parser;
 
 const EXAMPLES: &str = "\
 Examples:
   bizra-planted --seeds 400         Try up to 400 seeds for each bug
   bizra-planted --bug wrong_quorum  Search for one bug";
+
+/// The bugs that only the client model can find.
+const RETRY_BUGS: [Bug; 5] = [
+    Bug::ExpiryBeforeReceipt,
+    Bug::HistoryAssumed,
+    Bug::OneNodeBelieved,
+    Bug::PendingRivalWins,
+    Bug::EarlierVersionIgnored,
+];
 
 /// Inject known bugs one at a time, and fail unless the simulator finds every one.
 #[derive(Debug, Parser)]
@@ -55,7 +64,10 @@ struct Found {
 
 /// Returns the first violation of a seed. The seeds mix scenario types, because some bugs need many views and others
 /// only cause excess work.
-fn violation_of(seed: u64) -> Option<String> {
+fn violation_of(bug: Bug, seed: u64) -> Option<String> {
+    if RETRY_BUGS.contains(&bug) {
+        return clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation);
+    }
     let violations = match seed % 16 {
         0 => run_scenario(Scenario::new(seed), Trace::Off).violations,
         // Cycle through the attack strategies.
@@ -84,7 +96,7 @@ fn search(bug: Bug, arguments: &Arguments) -> Found {
             let is_allowed = |seed| arguments.seeds.map_or_else(|| elapsed() < limit, |seeds| seed - start < seeds);
             let take = |seed| is_allowed(seed).then(|| seed + 1);
             let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) else { break };
-            violation = violation_of(seed).map(|found| (seed, found));
+            violation = violation_of(bug, seed).map(|found| (seed, found));
             shown.fetch_or(violation.is_some(), Ordering::Relaxed);
         }
         (violation, elapsed())
@@ -96,7 +108,7 @@ fn search(bug: Bug, arguments: &Arguments) -> Found {
     let spent = results.iter().map(|(_, spent)| *spent).sum();
     let violation = results.into_iter().filter_map(|(violation, _)| violation).min_by_key(|(seed, _)| *seed);
     let real = began.elapsed();
-    let without = violation.as_ref().and_then(|(seed, _)| violation_of(*seed));
+    let without = violation.as_ref().and_then(|(seed, _)| violation_of(bug, *seed));
     Found { bug, seeds: next.into_inner() - start, spent, real, violation, without }
 }
 

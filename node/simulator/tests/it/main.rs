@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, missing_docs)]
 
 mod campaign;
+mod clients;
 mod model;
 mod oracle;
 mod pace;
