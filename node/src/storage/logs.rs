@@ -3,11 +3,11 @@
 //! RocksDB's log reader (11.8) trusts a record's type before it verifies the checksum. A type that only recycled logs
 //! use is fatal in a log that is not recycled. In the first record, it makes the reader silently discard the whole log
 //! as the remainder of an older one. In a later record, the reader loops forever, and the node neither starts nor
-//! reports why. One flipped bit is enough. Logs are never recycled here ([`super::RECOVERY`] excludes it), so such a
+//! reports why. One flipped bit is enough. Logs are never recycled here ([`RECOVERY`] excludes it), so such a
 //! type is corruption.
 //!
 //! RocksDB also does not notice if the `*.log` files were deleted: each family would revert to its own last flush. All
-//! other checks are left to RocksDB.
+//! other checks are left to RocksDB, including the one for gaps between logs ([`options`]).
 //!
 //! A log consists of 32 KiB blocks. Each record in a block has a CRC (4 bytes), a length (2, little-endian), a type (1)
 //! and the payload.
@@ -17,7 +17,9 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::{StorageError, cannot};
+use rocksdb::Options;
+
+use super::{RECOVERY, StorageError, cannot, failed};
 
 const BLOCK_BYTES: u64 = 32 * 1024;
 const HEADER_BYTES: u64 = 7;
@@ -25,12 +27,28 @@ const HEADER_BYTES: u64 = 7;
 /// Types of records in recycled logs: full, first, middle, last, timestamp size, predecessor.
 const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// Rejects a database that has a recycled record type or no write-ahead log. Reads only record headers.
-pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
+/// Checks the logs in `directory`, and returns the options with which RocksDB must read and write them.
+///
+/// [`RECOVERY`] tolerates a torn end in *any* log. If a power loss keeps the unsynced start of a log but not the end of
+/// its predecessor, RocksDB would apply the later writes without the earlier ones. With `track_and_verify_wals`, each log
+/// records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
+/// releases ignore that record. `track_and_verify_wals_in_manifest` would not help, because it covers only synced logs.
+pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
+    // That option rejects a database without a log, which is also the result of a crash during its creation.
+    let is_unfinished = !check(directory)? && directory.join("CURRENT").exists();
+    let tracking = format!("track_and_verify_wals={}", !is_unfinished);
+    let mut options = Options::default().get_options_from_string(tracking).map_err(failed)?;
+    options.set_wal_recovery_mode(RECOVERY);
+    Ok(options)
+}
+
+/// Rejects a database that has a recycled record type or has lost its write-ahead log. Reads only record headers.
+/// Returns true if there is a log.
+fn check(directory: &Path) -> Result<bool, StorageError> {
     let failed = |error| cannot("read", directory)(error);
     let entries = match std::fs::read_dir(directory) {
         // A new database.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         entries => entries.map_err(failed)?,
     };
     let (mut was_open, mut has_log) = (false, false);
@@ -52,7 +70,7 @@ pub(super) fn check(directory: &Path) -> Result<(), StorageError> {
             format!("the write-ahead log (*.log) in {} is missing; the latest blocks are lost", directory.display());
         return Err(StorageError::Corrupt(what));
     }
-    Ok(())
+    Ok(has_log)
 }
 
 fn is_number(text: Option<&str>) -> bool {
@@ -139,6 +157,71 @@ mod tests {
             let error = result.err().unwrap();
             assert!(matches!(&error, StorageError::Corrupt(what) if what.contains("write-ahead log")), "{error}");
         }
+    }
+
+    /// Returns a database with one unsynced write in each of three logs, and the logs in order.
+    fn database_with_three_logs() -> (tempfile::TempDir, Vec<PathBuf>) {
+        let folder = tempfile::tempdir().unwrap();
+        let database = Database::open(folder.path()).unwrap();
+        for number in 0..3_u8 {
+            // Flushing one family starts a new log. The old one stays, because the other family is not flushed.
+            if number > 0 {
+                database.db.flush_cf(database.family(Family::Consensus).unwrap()).unwrap();
+            }
+            let mut writes = database.writes();
+            writes.put(Family::Consensus, &[number], &[]).unwrap();
+            writes.put(Family::Blocks, &[number], &[number; 100]).unwrap();
+            writes.commit_unsynced().unwrap();
+        }
+        let paths = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path());
+        let mut logs: Vec<_> = paths.filter(|path| path.extension().is_some_and(|end| end == "log")).collect();
+        logs.sort();
+        assert_eq!(logs.len(), 3);
+        (folder, logs)
+    }
+
+    fn cut_end(log: &Path) {
+        let bytes = std::fs::read(log).unwrap();
+        std::fs::write(log, &bytes[..bytes.len() - 10]).unwrap();
+    }
+
+    #[test]
+    fn a_gap_between_logs_is_corruption() {
+        let damages: [fn(&Path); 3] =
+            [cut_end, |log| std::fs::write(log, []).unwrap(), |log| std::fs::remove_file(log).unwrap()];
+        for (damage, log) in damages.into_iter().flat_map(|damage| [(damage, 0), (damage, 1)]) {
+            let (folder, logs) = database_with_three_logs();
+            damage(&logs[log]);
+            for result in [Database::open_read_only(folder.path()), Database::open(folder.path())] {
+                assert!(matches!(result.err(), Some(StorageError::Corrupt(what)) if what.contains("WAL")), "log {log}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_torn_end_of_the_last_log_loses_only_the_last_write() {
+        let (folder, logs) = database_with_three_logs();
+        cut_end(&logs[2]);
+        for open in [Database::open_read_only, Database::open, Database::open] {
+            let database = open(folder.path()).unwrap();
+            assert_eq!(
+                [0, 1, 2].map(|key| database.get(Family::Blocks, &[key]).unwrap().is_some()),
+                [true, true, false]
+            );
+        }
+    }
+
+    #[test]
+    fn a_database_whose_creation_was_interrupted_before_its_first_log_opens() {
+        let folder = tempfile::tempdir().unwrap();
+        drop(rocksdb::DB::open_default(folder.path()).unwrap());
+        for entry in std::fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
+            let name = entry.file_name().into_string().unwrap();
+            if name.starts_with("OPTIONS-") || is_number(name.strip_suffix(".log")) {
+                std::fs::remove_file(entry.path()).unwrap();
+            }
+        }
+        Database::open(folder.path()).unwrap();
     }
 
     #[test]

@@ -113,8 +113,7 @@ fn tables_open_max() -> i32 {
 impl Database {
     /// Opens or creates the database in `directory`.
     pub fn open(directory: &Path) -> Result<Self, StorageError> {
-        logs::check(directory)?;
-        let mut options = Options::default();
+        let mut options = logs::options(directory)?;
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         options.set_max_background_jobs(2);
@@ -125,7 +124,6 @@ impl Database {
         options.set_max_total_wal_size(256 << 20);
         options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
         options.set_keep_log_file_num(4);
-        options.set_wal_recovery_mode(RECOVERY);
         // The driver is the only writer, and hashed write buffers do not support concurrent writes.
         options.set_allow_concurrent_memtable_write(false);
         let horizons = Arc::new(Horizons::default());
@@ -150,9 +148,7 @@ impl Database {
 
     /// Opens an existing database without changing anything in it.
     pub fn open_read_only(directory: &Path) -> Result<Self, StorageError> {
-        logs::check(directory)?;
-        let mut options = Options::default();
-        options.set_wal_recovery_mode(RECOVERY);
+        let options = logs::options(directory)?;
         // Databases of older versions lack some families.
         let names = DB::list_cf(&options, directory).map_err(failed)?;
         let names = names.iter().filter(|name| {
