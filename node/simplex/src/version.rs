@@ -61,6 +61,10 @@ pub struct Rules {
     pub shares_proof_checks: bool,
     /// Transactions from addresses of small order, for which anybody can sign, are skipped.
     pub skips_small_order: bool,
+    /// How far a block's time may be ahead of the clock of a validator that votes for it (H4).
+    pub time_ahead_max_milliseconds: u64,
+    /// Each draft of a restart document has a random nonce (E6).
+    pub has_restart_nonce: bool,
 }
 
 impl Protocol {
@@ -98,6 +102,8 @@ impl Protocol {
                 accepts_genesis_proofs: false,
                 shares_proof_checks: false,
                 skips_small_order: false,
+                time_ahead_max_milliseconds: 3_600_000,
+                has_restart_nonce: false,
             },
             Self::V2 => Rules { contradictions_max: CONTRADICTIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
@@ -117,6 +123,8 @@ impl Protocol {
                 accepts_genesis_proofs: true,
                 shares_proof_checks: true,
                 skips_small_order: true,
+                time_ahead_max_milliseconds: 5_000,
+                has_restart_nonce: true,
                 ..Self::V3.rules()
             },
         }

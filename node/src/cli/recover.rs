@@ -18,7 +18,7 @@ use super::owner_key;
 use super::termination::CliError;
 use crate::configuration::LoadedGenesis;
 use crate::hexadecimal;
-use crate::recovery::{self, Applied, CheckedRestart, Draft, Report, RestartDocument};
+use crate::recovery::{self, Applied, CheckedRestart, Draft, DraftOptions, Report, RestartDocument};
 use shown::{shown, text};
 
 /// Restart a chain that has permanently lost a third or more of its voting power. Every step is manual, and none needs
@@ -73,6 +73,10 @@ pub struct DraftArgs {
     /// document that every owner signs.
     #[arg(long)]
     pub may_lose_finality: bool,
+    /// The highest epoch that the chain is known to have reached. Pass it if the reports come from old copies of
+    /// volumes, so that the restarted chain does not reuse an epoch number.
+    #[arg(long, value_name = "EPOCH", default_value_t = 0)]
+    pub highest_epoch: u64,
     /// Output file for the document.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
@@ -239,8 +243,9 @@ impl DraftArgs {
         for text in &self.owners {
             set_owner(&mut validators, text)?;
         }
+        let options = DraftOptions { may_lose_finality: self.may_lose_finality, highest_epoch: self.highest_epoch };
         let Draft { document, reporting, total } =
-            recovery::draft(&reports, validators, self.may_lose_finality).map_err(CliError::failed)?;
+            recovery::draft(&reports, validators, options).map_err(CliError::failed)?;
         let checked = document.check(&genesis).map_err(CliError::failed)?;
         write(&self.out, &checked.document.to_file(), false)?;
         let mut shown = shown(&checked);

@@ -60,6 +60,10 @@ pub struct RestartDocument {
     pub epoch: u64,
     /// True if blocks above may have been final: too few survivors reported to rule it out.
     pub may_lose_finality: bool,
+    /// 32 random bytes, lower-case hex. They make the hash, and so the signing domain, differ from that of every other
+    /// draft. It is absent before protocol version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nonce: Option<String>,
     /// Validators of that epoch, in the order of their indices; each with its owner.
     pub validators: Vec<GenesisValidator>,
     /// The owners' signatures.
@@ -294,6 +298,9 @@ impl RestartDocument {
             put(&member.power.to_be_bytes());
             let proof = decode_hex::<64>(&validator.proof_of_possession);
             put(&proof.ok_or_else(|| field("validators", "contain a proof that is not a signature"))?);
+        }
+        if let Some(nonce) = &self.nonce {
+            put(&hash_of("nonce", nonce)?.0);
         }
         Ok(Digest(Sha256::digest(&bytes).into()))
     }

@@ -18,12 +18,24 @@ pub struct Draft {
     pub total: u64,
 }
 
+/// The owners' choices for a draft.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DraftOptions {
+    /// Proceed even if blocks above the best reported block may have been final.
+    pub may_lose_finality: bool,
+    /// The highest epoch that the chain is known to have reached. Reports from old copies of volumes show a lower one.
+    pub highest_epoch: u64,
+}
+
 /// The reason that drafting failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DraftError {
     /// No reports.
     #[error("a draft needs the report of every survivor; none is given")]
     None,
+    /// The system has no random numbers for the nonce.
+    #[error("cannot generate the document's nonce: {0}")]
+    Random(getrandom::Error),
     /// A report is invalid or conflicts with another.
     #[error("the report of {node}: {what}")]
     Report {
@@ -72,10 +84,14 @@ fn read(report: &Report) -> Result<Read<'_>, DraftError> {
 /// If a block was final and honest validators with at least a third of the power report, one of them signed a finalize
 /// vote for it and holds its notarization. Every block notarized in a later view descends from it. With
 /// `may_lose_finality`, the signers agree to proceed without this guarantee.
+///
+/// Old copies of volumes do not show what their keys have signed since, so a draft from their reports can reuse an
+/// epoch number. It could even equal a document under which the chain has already run. The nonce gives every draft its
+/// own signing domain, and votes of different domains never conflict (E6).
 pub fn draft(
     reports: &[Report],
     validators: Vec<GenesisValidator>,
-    may_lose_finality: bool,
+    DraftOptions { may_lose_finality, highest_epoch }: DraftOptions,
 ) -> Result<Draft, DraftError> {
     let read: Vec<Read<'_>> = reports.iter().map(read).collect::<Result<_, _>>()?;
     let rank = |read: &Read<'_>| (read.block.epoch, read.certificate.view(), read.certificate.vote.kind);
@@ -125,12 +141,19 @@ pub fn draft(
         block: best.report.block.clone(),
         certificate: best.report.certificate.clone(),
         state_commitment: best.report.state_commitment.clone(),
-        epoch: latest.unwrap_or_default().max(best.block.epoch.0).saturating_add(RESTART_EPOCHS),
+        epoch: latest.unwrap_or_default().max(best.block.epoch.0).max(highest_epoch).saturating_add(RESTART_EPOCHS),
         may_lose_finality,
+        nonce: reports.iter().any(|report| report.needs_nonce).then(nonce).transpose()?,
         validators,
         signatures: Vec::new(),
     };
     Ok(Draft { document, reporting, total })
+}
+
+fn nonce() -> Result<String, DraftError> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(DraftError::Random)?;
+    Ok(hex::encode(bytes))
 }
 
 /// Rejects reports that describe different chains.

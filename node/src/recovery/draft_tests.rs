@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
-use bizra_simplex::VoteKind;
+use bizra_simplex::types::{Digest, View};
+use bizra_simplex::{Vote, VoteKind};
 
 use super::super::document::{encode_block, encode_certificate};
 use super::super::fixture::{CHAIN, block, genesis, public, validator};
@@ -31,6 +32,7 @@ fn report(node: u8, epoch: u64, height: u64, view: u64, kind: VoteKind) -> Repor
         block: encode_block(&block),
         certificate: encode_certificate(&certificate),
         state_commitment: "05".repeat(32),
+        needs_nonce: true,
         latest_vote: Some(ReportedVote { epoch, view: view + 1 }),
         latest_finalize: Some(finalize(epoch, view, &"77".repeat(32))),
         validators: (1..=4)
@@ -45,7 +47,42 @@ fn report(node: u8, epoch: u64, height: u64, view: u64, kind: VoteKind) -> Repor
 }
 
 fn drafted(reports: &[Report], may_lose_finality: bool) -> Result<Draft, DraftError> {
-    draft(reports, (1..=4).map(|owner| validator(owner, 10 + owner, 1)).collect(), may_lose_finality)
+    draft(reports, validators(), DraftOptions { may_lose_finality, ..DraftOptions::default() })
+}
+
+fn validators() -> Vec<GenesisValidator> {
+    (1..=4).map(|owner| validator(owner, 10 + owner, 1)).collect()
+}
+
+fn two_reports() -> [Report; 2] {
+    [1, 2].map(|node| report(node, 2, 40, 9, VoteKind::Finalize))
+}
+
+/// E6: the chain is restarted, runs, and is lost again. The owners restore the copies of the volumes from before the
+/// first restart, whose signing records know nothing of it, and draft again.
+#[test]
+fn drafts_from_old_copies_never_share_a_signing_domain() {
+    let restart = || drafted(&two_reports(), false).unwrap().document.check(&genesis()).unwrap().consensus;
+    let (first, second) = (restart(), restart());
+    assert_eq!(first.epoch, second.epoch, "the copies cannot show that the epoch was used");
+    let vote = Vote { epoch: first.epoch, view: View(1), kind: VoteKind::Nullify, digest: Digest::default() };
+    assert_ne!(vote.signed_bytes(first.domain), vote.signed_bytes(second.domain));
+}
+
+#[test]
+fn the_new_epoch_is_above_the_highest_one_that_the_owners_know() {
+    for (highest_epoch, expected) in [(0, 5), (30, 33)] {
+        let options = DraftOptions { highest_epoch, ..DraftOptions::default() };
+        assert_eq!(draft(&two_reports(), validators(), options).unwrap().document.epoch, expected);
+    }
+}
+
+/// Earlier releases reject unknown fields, and can run any chain below protocol version 4.
+#[test]
+fn reports_and_documents_of_older_protocol_versions_keep_their_format() {
+    let reports = two_reports().map(|report| Report { needs_nonce: false, ..report });
+    let files = [serde_json::to_vec(&reports).unwrap(), drafted(&reports, false).unwrap().document.to_file()];
+    assert!(!String::from_utf8(files.concat()).unwrap().to_lowercase().contains("nonce"));
 }
 
 #[test]

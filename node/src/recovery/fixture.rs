@@ -70,6 +70,7 @@ pub(super) fn document() -> RestartDocument {
         state_commitment: Digest([5; 32]).to_string(),
         epoch: 5,
         may_lose_finality: false,
+        nonce: None,
         validators: vec![validator(1, 1, 1), validator(2, 2, 1), validator(3, 13, 1), validator(4, 14, 1)],
         signatures: Vec::new(),
     }

@@ -16,7 +16,7 @@ mod survey;
 
 pub use apply::{Applied, apply, raise_floor};
 pub use document::{CheckedRestart, DocumentError, OwnerSignature, RestartDocument};
-pub use draft::{Draft, DraftError, draft};
+pub use draft::{Draft, DraftError, DraftOptions, draft};
 pub use pinned::PinnedRestarts;
 pub use report::{Report, report};
 

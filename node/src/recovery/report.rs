@@ -1,6 +1,7 @@
 //! The report file of a surviving node.
 
 use bizra_simplex::types::{Digest, Epoch, View};
+use bizra_simplex::{Protocol, Version};
 use serde::{Deserialize, Serialize};
 
 use super::RecoveryError;
@@ -40,6 +41,10 @@ pub struct Report {
     pub certificate: String,
     /// Commitment to the state after it.
     pub state_commitment: String,
+    /// True if the protocol version of the best block's epoch gives restart documents a nonce. The field is absent
+    /// otherwise, because earlier releases reject it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_nonce: bool,
     /// The epoch and view of this key's latest recorded vote.
     pub latest_vote: Option<ReportedVote>,
     /// The latest finalize vote that the record holds.
@@ -116,6 +121,7 @@ pub fn report(configuration: &Configuration) -> Result<Report, RecoveryError> {
         block: encode_block(&survey.best),
         certificate: encode_certificate(&survey.certificate),
         state_commitment: hex(survey.ledger.state_commitment()?),
+        needs_nonce: Protocol::known(Version(survey.set.version)).is_some_and(|known| known.rules().has_restart_nonce),
         latest_vote: record.as_ref().map(|record| reported(record.latest())),
         latest_finalize: record
             .as_ref()

@@ -185,6 +185,7 @@ fn owners_restart_a_chain_after_half_of_its_validators_are_destroyed() {
     let drafted = recovery.draft(&["report-v0.json", "report-v1.json"], "restart.json", &[]).unwrap();
     assert!(!drafted.contains("MAY LOSE"), "{drafted}");
     let document = read(&devnet.path("restart.json"));
+    assert!(document["nonce"].is_string(), "{document}");
     let height = document["height"].as_u64().unwrap();
     assert!(height >= highest, "the restart is at {height}, and clients saw height {highest} as final");
     let authority = certify(
