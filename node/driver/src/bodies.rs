@@ -2,24 +2,24 @@
 //! finalized block is executed.
 
 use bizra_simplex::planted::{Bug, planted};
-use bizra_simplex::types::{Digest, Epoch, Signature, ValidatorIndex, View};
+use bizra_simplex::types::{Digest, Epoch, Millis, Signature, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Config, Event, Verdict};
 use bytes::Bytes;
 
 use crate::availability::{HELD_MAX, Unconfirmed};
 use crate::batch::Batch;
+use crate::block_time::acceptable_from;
 use crate::data::Bodies;
 use crate::driver::{Destination, Driver, Fence, Halt};
 use crate::ports::{Change, Disk, DiskError, Keys, PublicKey};
 use crate::wire::PeerMessage;
 
-/// How far a block's time may be ahead of this node's clock. A leader whose clock is further ahead loses its view.
-const AHEAD_MAX_MILLISECONDS: u64 = 3_600_000;
-
-/// A block that waits for its bodies.
+/// A block that waits for its bodies, its checkpoint or its time.
 pub(crate) struct PendingBlock {
     pub(crate) block: Block,
     leader: ValidatorIndex,
+    /// H4: the wall-clock time for which the verdict waits, unless a quorum votes for the block first.
+    not_before: Option<u64>,
 }
 
 impl<D: Disk, K: Keys> Driver<D, K> {
@@ -76,20 +76,31 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 return Ok(());
             }
         }
-        if self.is_ahead(&block) || !self.verify_reports(&block)? {
+        if !self.verify_reports(&block)? {
             self.turn.push_event(Event::Checked(block.digest(), Verdict::Invalid));
             return Ok(());
         }
-        self.undecided.insert(block.digest(), PendingBlock { block, leader });
+        let parent_time = self.core.block(block.parent).map_or(0, |parent| parent.time_milliseconds);
+        let not_before = Some(acceptable_from(block.time_milliseconds, parent_time, self.core.config().protocol));
+        self.undecided.insert(block.digest(), PendingBlock { block, leader, not_before });
         self.decided_with = None;
         Ok(())
     }
 
-    /// H4: without this limit, one leader with a wrong clock would set the time of all later blocks.
-    fn is_ahead(&self, block: &Block) -> bool {
-        let parent = self.core.block(block.parent).map_or(0, |parent| parent.time_milliseconds);
-        let latest = self.wall_milliseconds.saturating_add(AHEAD_MAX_MILLISECONDS).max(parent);
-        block.time_milliseconds > latest && !planted(Bug::TimeUnbounded)
+    /// H4: ends the wait of the blocks whose time has come or is accepted by a quorum.
+    fn accept_times(&mut self) {
+        for (digest, awaited) in &mut self.undecided {
+            let is_over = |from: &mut u64| *from <= self.wall_milliseconds || self.core.is_certified(*digest);
+            if awaited.not_before.take_if(is_over).is_some() {
+                self.decided_with = None;
+            }
+        }
+    }
+
+    /// Returns when the time of the next waiting block becomes acceptable.
+    pub(crate) fn next_time_accepted(&self) -> Option<Millis> {
+        let first = self.undecided.values().filter_map(|awaited| awaited.not_before).min()?;
+        Some(self.now.plus(first.saturating_sub(self.wall_milliseconds)))
     }
 
     /// Returns true if a finalized block orders the batch, including a block finalized in this turn.
@@ -102,6 +113,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         if self.undecided.is_empty() {
             return Ok(());
         }
+        self.accept_times();
         let with = Some((self.data.version(), self.execution.applied(), self.snapshot_root()?));
         if self.decided_with == with {
             return Ok(());
@@ -110,6 +122,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         let mut decided = Vec::new();
         for (digest, awaited) in &self.undecided {
             let verdict = match self.data.examine(self.now, &awaited.block, awaited.leader) {
+                Bodies::Held if awaited.not_before.is_some() => continue,
                 Bodies::Held => match self.check_header(&awaited.block)? {
                     Some(true) => Verdict::Held,
                     Some(false) => Verdict::Invalid,

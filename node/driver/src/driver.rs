@@ -13,6 +13,7 @@ use bytes::Bytes;
 
 use crate::availability::Availability;
 use crate::batch::Batch;
+use crate::block_time::LeaderClock;
 use crate::bodies::PendingBlock;
 use crate::catch_up::CatchUp;
 use crate::data::BatchStore;
@@ -103,6 +104,18 @@ pub enum Destination {
     One(NodeIndex),
 }
 
+/// A batch whose transactions must be verified (D5).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unverified {
+    /// Its digest.
+    pub digest: Digest,
+    /// The batch.
+    pub batch: Batch,
+    /// The protocol version of the batch's own epoch, which determines the valid kinds of transaction (D1). It may be
+    /// lower than that of the current epoch.
+    pub protocol: Protocol,
+}
+
 /// The result of a turn. Everything that it depends on is durable.
 #[derive(Debug, Default)]
 pub struct Output {
@@ -110,7 +123,7 @@ pub struct Output {
     pub sends: Vec<(Destination, PeerMessage)>,
     /// Batches from other validators whose transactions must be verified. The origin's signature is already verified.
     /// Respond to each with [`Input::BatchVerified`] and the same digest.
-    pub verify: Vec<(Digest, Batch)>,
+    pub verify: Vec<Unverified>,
     /// When the next [`Input::Tick`] is due.
     pub wake: Option<Millis>,
     /// Payloads that this node may no longer submit, because its key has left the validator set or the node is fenced.
@@ -193,6 +206,7 @@ pub struct Driver<D, K> {
     pub(crate) evidence: BTreeMap<(PublicKey, Epoch), Contradiction>,
     pub(crate) next_sequence: u64,
     pub(crate) reminder: Reminder,
+    leader_clock: LeaderClock,
     core_timer: Option<Millis>,
     /// The batch store version, applied height and snapshot root with which `undecided` was last examined. It is `None`
     /// after a block is added.
@@ -252,6 +266,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             evidence: recovered.evidence.into_iter().map(|(key, report)| ((key, report.of().0), report)).collect(),
             next_sequence: wall_milliseconds << 20,
             reminder: Reminder::default(),
+            leader_clock: LeaderClock::default(),
             core_timer: None,
             decided_with: None,
             now,
@@ -323,6 +338,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             self.forwarding.due(),
             self.data.next_fetch(),
             self.reminder.next(),
+            self.next_time_accepted(),
             self.signer.next_query(),
             self.catch_up.range_due(),
             Some(self.catch_up.next_status()),
@@ -474,7 +490,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 let checkpoint =
                     if waits { None } else { self.execution.checkpoint_at(&self.disk, next)? }.unwrap_or_default();
                 let contradictions = self.reportable(&ancestors)?;
-                let time_milliseconds = self.wall_milliseconds;
+                let parent_time = self.core.block(parent).map_or(0, |parent| parent.time_milliseconds);
+                let turn = (self.core.config().epoch, view);
+                let time_milliseconds = self.leader_clock.propose(self.now, self.wall_milliseconds, turn, parent_time);
                 self.turn.push_event(Event::Built {
                     view,
                     parent,

@@ -59,10 +59,10 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
         if number < epoch.0 && settings.restarts.skips(Epoch(number)) {
             continue;
         }
-        let Some(members) = disk.validators(Epoch(number))? else {
+        let Some((members, version)) = disk.validators(Epoch(number))?.zip(disk.version(Epoch(number))?) else {
             return Ok(None);
         };
-        rosters.insert(Epoch(number), Roster::new(members, &settings.nodes, keys.public_key())?);
+        rosters.insert(Epoch(number), Roster::new(members, version, &settings.nodes, keys.public_key())?);
     }
     Ok(Some(rosters))
 }
@@ -125,6 +125,17 @@ impl<D: Disk, K: Keys> Driver<D, K> {
                 kept.pop_front();
             }
         }
+    }
+
+    /// D1: returns the protocol of the epoch in which a batch was created, which is the current or the previous one. All
+    /// nodes thus reach the same verdict, whichever version they support and in whichever epoch they get the batch.
+    pub(crate) fn protocol_of(&self, batch: &Batch) -> Protocol {
+        if planted(Bug::BatchVersionIgnored) {
+            return self.settings.supported;
+        }
+        // Versions never decrease (P2), so a node that runs the current epoch knows those of earlier ones.
+        let protocol = self.rosters.get(&batch.epoch).and_then(|roster| Protocol::known(roster.version));
+        protocol.unwrap_or(self.core.config().protocol)
     }
 
     /// Buffers a batch of the next epoch until its validators are known. The first node to enter an epoch sends batches

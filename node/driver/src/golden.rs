@@ -137,6 +137,7 @@ fn messages() -> Vec<(&'static str, PeerMessage)> {
         ("fetch_boundaries", PeerMessage::FetchBoundaries(Epoch(0x0102))),
         ("boundaries", PeerMessage::Boundaries(Height(0x0a0b), Epoch(0x0102), vec![link])),
         ("fetch_manifest", PeerMessage::FetchManifest(Height(0x0a00))),
+        ("fetch_manifest_page", PeerMessage::FetchManifestPage(Height(0x0a00), 1)),
         ("manifest", PeerMessage::Manifest(Height(0x0a00), vec![digest(0x66), digest(0x77)])),
         ("fetch_chunk", PeerMessage::FetchChunk(Height(0x0a00), 1)),
         ("chunk", PeerMessage::Chunk(Height(0x0a00), 1, Bytes::from_static(b"items"))),
@@ -163,6 +164,7 @@ fn is_golden(message: &PeerMessage) {
         | PeerMessage::FetchBoundaries(_)
         | PeerMessage::Boundaries(..)
         | PeerMessage::FetchManifest(_)
+        | PeerMessage::FetchManifestPage(..)
         | PeerMessage::Manifest(..)
         | PeerMessage::FetchChunk(..)
         | PeerMessage::Chunk(..) => {}

@@ -27,12 +27,14 @@
 //! ## Certificates
 //! * **R1** (`forwarding`) Nullifications and the finalization that ends an epoch are forwarded immediately. Other
 //!   certificates wait 100 ms, counted from the first that waits. The newest finalization is then sent, and the newest
-//!   notarization if it is for a later view.
+//!   notarization if it is for a later view. The next leader gets each certificate immediately until it has proposed,
+//!   with the block if it is not among the signers.
 //!
 //! ## Data
 //! * **D1** (`peers`, `data`) A batch's digest does not cover its origin's signature, so a copy with a wrong signature
-//!   proves nothing and is dropped. The validity of a signed batch depends only on its encoding, its chain ID and the
-//!   signature of every transaction (ZIP-215). The origin of an invalid batch is listed in [`Output::blamed`].
+//!   proves nothing and is dropped. The validity of a signed batch depends only on its encoding under the version of
+//!   its own epoch, its chain ID and the signature of every transaction (ZIP-215). The origin of an invalid batch is
+//!   listed in [`Output::blamed`].
 //! * **D2** (`driver`, `turn`) Bodies are written in the turn that accepts them, and synced before a vote is sent. They
 //!   are kept until they are executed and past retention. Unordered bodies are kept until no block may order them.
 //! * **D3** (`bodies`, `origin_queues`) A block is invalid if it orders a batch of a finalized block, or a batch from
@@ -42,14 +44,17 @@
 //!   resubmits the payloads of batches that no block may order any more.
 //! * **D4** (`availability`, `data`) After a nullified view, batches from that view's origins are listed only when a
 //!   quorum reports that it holds them, until enough of them are finalized. A request for such reports takes one batch
-//!   from each origin in turn, so that no origin waits behind another. The bytes that are unordered or being verified
-//!   are capped for each origin.
+//!   from each origin in turn, so that no origin waits behind another. Each origin has a quota of batches and bytes
+//!   (`quotas`). A batch beyond it is accepted only for a block that lists it, and is dropped with that block.
 //! * **D5** The handler of [`Output::verify`] checks transaction signatures, once for each batch.
+//! * **D6** (`selection`) A leader divides its block among the origins in equal shares.
 //!
 //! ## Headers, epochs and versions
 //! * **H1**, **E1** (`epochs`, `execution`) Before a vote, the header's state, next validators, next version and
 //!   snapshot are compared with the locally committed results. A finalized header that differs stops the node
 //!   ([`Halt::Diverged`]).
+//! * **H4** (`block_time`) The vote for a block from the future waits for its time or its notarization. A leader whose
+//!   time was not reached falls back to the parent's.
 //! * **E2** The next epoch starts once the boundary is final and the next validators are known.
 //! * **E6** (`restart`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
@@ -73,6 +78,7 @@
 //! | --- | --- |
 //! | `EARLY_MESSAGES_MAX`, `EARLY_BYTES_MAX` for each peer | Filling memory with an epoch that may never start |
 //! | [`UNORDERED_BYTES_PER_ORIGIN_MAX`] | A flood of batches that uses other origins' memory and verification time |
+//! | [`UNORDERED_BATCHES_PER_ORIGIN_MAX`], `LISTED_PER_ORIGIN_MAX` | The same with tiny batches |
 //! | [`BLOCK_BYTES_MAX`] | A block that takes longer than a view to fetch and execute |
 //! | `INVALID_MAX` remembered digests | Verifying the same invalid batch for every message |
 //! | `FETCHES_MAX` requests, `FETCH_INTERVAL` apart | A block of unknown batches that makes followers flood a peer |
@@ -84,6 +90,7 @@
 
 mod availability;
 pub mod batch;
+mod block_time;
 mod bodies;
 mod catch_up;
 pub mod codec;
@@ -112,7 +119,7 @@ pub mod wire;
 
 pub use batch::Batch;
 pub use data::BLOCK_BYTES_MAX;
-pub use driver::{Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing};
+pub use driver::{Destination, Driver, Fence, Halt, Input, NodeIndex, Output, Settings, Signing, Unverified};
 pub use ports::{Change, Disk, DiskError, Keys, Member, PublicKey, Recovered};
 pub use quotas::{UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MAX};
 pub use restart::{RESTART_EPOCHS, Restart, Restarts};

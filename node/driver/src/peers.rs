@@ -6,7 +6,7 @@ use bizra_simplex::{Certificate, Event, Message, SignedVote};
 
 use crate::availability::HELD_MAX;
 use crate::batch::Batch;
-use crate::driver::{Destination, Driver, Halt, NodeIndex};
+use crate::driver::{Destination, Driver, Halt, NodeIndex, Unverified};
 use crate::ports::{Disk, Keys, PublicKey};
 use crate::startup::LockOutcome;
 use crate::wire::PeerMessage;
@@ -50,8 +50,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // A finalized block orders the batch, so a quorum has verified these exact bytes.
             self.keep(digest, batch);
         } else if batch.fits(self.core.config().epoch) && !self.is_ordered(digest)? {
+            let protocol = self.protocol_of(&batch);
             self.data.start_check(digest, &batch);
-            self.turn.request_verification(digest, batch);
+            self.turn.request_verification(Unverified { digest, batch, protocol });
         }
         Ok(())
     }
@@ -131,6 +132,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             PeerMessage::FetchBoundaries(_)
             | PeerMessage::Boundaries(..)
             | PeerMessage::FetchManifest(_)
+            | PeerMessage::FetchManifestPage(..)
             | PeerMessage::Manifest(..)
             | PeerMessage::FetchChunk(..)
             | PeerMessage::Chunk(..) => {}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
-use bizra_simplex::{ValidatorSet, ValidatorSetError};
+use bizra_simplex::{ValidatorSet, ValidatorSetError, Version};
 use sha2::{Digest as _, Sha256};
 
 use crate::driver::NodeIndex;
@@ -15,6 +15,8 @@ const VALIDATORS_DOMAIN: &[u8] = b"bizra/v1/validators\0";
 #[derive(Clone, Debug)]
 pub(crate) struct Roster {
     pub(crate) set: ValidatorSet,
+    /// The epoch's protocol version.
+    pub(crate) version: Version,
     members: Vec<Member>,
     nodes: Vec<Option<NodeIndex>>,
     pub(crate) me: Option<ValidatorIndex>,
@@ -44,12 +46,13 @@ impl Roster {
     /// `nodes` are the peers whose keys are known, `own` is this node's key if it has one.
     pub(crate) fn new(
         members: Vec<Member>,
+        version: Version,
         nodes: &BTreeMap<PublicKey, NodeIndex>,
         own: Option<PublicKey>,
     ) -> Result<Self, DiskError> {
         let set = validator_set(&members)
             .map_err(|error| DiskError::Corrupt(format!("the stored validators do not form a valid set: {error}")))?;
-        let mut roster = Self { set, nodes: Vec::new(), me: None, members };
+        let mut roster = Self { set, version, nodes: Vec::new(), me: None, members };
         roster.me = own.and_then(|own| roster.index(own));
         roster.locate(nodes);
         Ok(roster)

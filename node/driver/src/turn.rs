@@ -10,8 +10,7 @@ use bizra_simplex::types::{Digest, Millis};
 use bizra_simplex::{Block, Certificate, Event, Message, Record, SignedVote, Token, Vote, VoteKind};
 use bytes::Bytes;
 
-use crate::batch::Batch;
-use crate::driver::{Destination, NodeIndex, Output};
+use crate::driver::{Destination, NodeIndex, Output, Unverified};
 use crate::ports::Change;
 use crate::signing_record::VOTES_PER_SLOT_MAX;
 use crate::wire::PeerMessage;
@@ -168,8 +167,8 @@ impl Turn {
     }
 
     /// Requests a check of the transactions in a batch (D5).
-    pub(crate) fn request_verification(&mut self, digest: Digest, batch: Batch) {
-        self.output.verify.push((digest, batch));
+    pub(crate) fn request_verification(&mut self, batch: Unverified) {
+        self.output.verify.push(batch);
     }
 
     /// Returns a payload that this node may not submit.

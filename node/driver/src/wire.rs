@@ -22,8 +22,8 @@ const RANGE_DECODE_MAX: usize = 4_096;
 /// The maximum number of boundaries in a response.
 pub const BOUNDARIES_MAX: usize = 64;
 
-/// The maximum number of chunks in a snapshot, which allows 32 GiB of state and limits a manifest to 1 MiB.
-pub const SNAPSHOT_CHUNKS_MAX: usize = 1 << 15;
+/// The number of chunk hashes in a full page of a manifest. A page is 1 MiB long and covers 32 GiB of state.
+pub const MANIFEST_PAGE_CHUNKS: usize = 1 << 15;
 
 /// The maximum size of a snapshot chunk. A Byzantine peer can waste, and a crash can lose, one chunk at a time.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;
@@ -68,10 +68,13 @@ pub enum PeerMessage {
     /// epoch, and as many consecutive boundaries from that epoch on as fit. The list is empty if that epoch has not
     /// ended.
     Boundaries(Height, Epoch, Vec<Link>),
-    /// Requests the list of chunks of the snapshot at this cut-off height.
+    /// Requests the first page of the list of chunks of the snapshot at this cut-off height.
     FetchManifest(Height),
-    /// The response to [`PeerMessage::FetchManifest`]: the hash of each chunk, in order. The list is empty if the
-    /// sender has no such snapshot.
+    /// Requests a later page of that list. Older nodes do not know this message, so it is sent only to a peer whose
+    /// previous page was full and did not complete the list.
+    FetchManifestPage(Height, u32),
+    /// The response to [`PeerMessage::FetchManifest`] and [`PeerMessage::FetchManifestPage`]: the hash of each chunk of
+    /// the page, in order. The list is empty if the sender has no such snapshot or page.
     Manifest(Height, Vec<Digest>),
     /// Requests one chunk of the snapshot at this cut-off height.
     FetchChunk(Height, u32),
@@ -110,6 +113,7 @@ impl PeerMessage {
             | Self::FetchHighestVote(_)
             | Self::FetchBoundaries(_)
             | Self::FetchManifest(_)
+            | Self::FetchManifestPage(..)
             | Self::FetchChunk(..)
             | Self::Status(_) => 40,
         }
@@ -132,6 +136,7 @@ impl PeerMessage {
             | Self::FetchHeld(_)
             | Self::FetchBoundaries(_)
             | Self::FetchManifest(_)
+            | Self::FetchManifestPage(..)
             | Self::FetchChunk(..) => 1,
             Self::Consensus(_)
             | Self::Batch(_)
@@ -233,6 +238,11 @@ impl PeerMessage {
                 bytes.push(34);
                 bytes.extend_from_slice(&cutoff.0.to_be_bytes());
             }
+            Self::FetchManifestPage(cutoff, page) => {
+                bytes.push(38);
+                bytes.extend_from_slice(&cutoff.0.to_be_bytes());
+                bytes.extend_from_slice(&page.to_be_bytes());
+            }
             Self::Manifest(cutoff, hashes) => {
                 bytes.push(35);
                 bytes.extend_from_slice(&cutoff.0.to_be_bytes());
@@ -299,7 +309,7 @@ impl PeerMessage {
             34 => Self::FetchManifest(Height(reader.u64()?)),
             35 => {
                 let (cutoff, count) = (Height(reader.u64()?), reader.u32()? as usize);
-                if count > SNAPSHOT_CHUNKS_MAX {
+                if count > MANIFEST_PAGE_CHUNKS {
                     return Err(DecodeError::Bounds("chunks of a snapshot"));
                 }
                 Self::Manifest(cutoff, (0..count).map(|_| reader.digest()).collect::<Result<_, _>>()?)
@@ -312,6 +322,7 @@ impl PeerMessage {
                 }
                 Self::Chunk(cutoff, index, reader.bytes(length)?)
             }
+            38 => Self::FetchManifestPage(Height(reader.u64()?), reader.u32()?),
             _ => return Err(DecodeError::Bounds("message kind")),
         };
         reader.end()?;
@@ -463,6 +474,8 @@ mod tests {
             (any::<u64>(), any::<u64>(), prop::collection::vec(links(), 0..3))
                 .prop_map(|(oldest, epoch, links)| PeerMessage::Boundaries(Height(oldest), Epoch(epoch), links)),
             any::<u64>().prop_map(|cutoff| PeerMessage::FetchManifest(Height(cutoff))),
+            (any::<u64>(), any::<u32>())
+                .prop_map(|(cutoff, page)| PeerMessage::FetchManifestPage(Height(cutoff), page)),
             (any::<u64>(), prop::collection::vec(digest(), 0..5))
                 .prop_map(|(cutoff, hashes)| PeerMessage::Manifest(Height(cutoff), hashes)),
             (any::<u64>(), any::<u32>()).prop_map(|(cutoff, index)| PeerMessage::FetchChunk(Height(cutoff), index)),

@@ -110,6 +110,8 @@ bugs! {
     BatchNotHeld = "batch_not_held",
     /// D1: an invalid batch is accepted.
     InvalidBatchTaken = "invalid_batch_taken",
+    /// D1: a batch is verified under the newest version that the node supports, instead of that of its epoch.
+    BatchVersionIgnored = "batch_version_ignored",
     /// D1: the origin's signature is not checked.
     BatchSignatureUnchecked = "batch_signature_unchecked",
     /// D3: a batch that a finalized block orders is ordered again.

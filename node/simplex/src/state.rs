@@ -213,6 +213,11 @@ impl State {
         self.tree.get(digest)
     }
 
+    /// Returns true if a notarization or finalization of this unfinalized block is held.
+    pub fn is_certified(&self, digest: Digest) -> bool {
+        self.rounds.values().filter_map(Round::justification).any(|certificate| certificate.vote.digest == digest)
+    }
+
     /// Returns all known blocks above the last finalized one.
     pub fn unfinalized_blocks(&self) -> impl Iterator<Item = &Block> {
         self.tree.blocks()

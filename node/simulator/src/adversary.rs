@@ -13,7 +13,7 @@ use bytes::Bytes;
 use crate::falsify::{forged, lie};
 use crate::faults::{Fault, Faults};
 use crate::keys::KeyBook;
-use crate::oracle::VALID_PAYLOAD;
+use crate::oracle::{NEWER_PAYLOAD, VALID_PAYLOAD};
 use crate::random::Random;
 use crate::schedule::Schedule;
 
@@ -556,7 +556,11 @@ impl Adversary {
     }
 
     fn batch(&mut self, payload: Vec<u8>) -> Batch {
-        let (epoch, origin, payload) = (self.epoch, self.index(self.epoch), Bytes::from(payload));
+        self.batch_of(self.epoch, payload)
+    }
+
+    fn batch_of(&mut self, epoch: Epoch, payload: Vec<u8>) -> Batch {
+        let (origin, payload) = (self.index(epoch), Bytes::from(payload));
         self.sequence += 1;
         let mut batch = Batch { epoch, origin, sequence: self.sequence, payload, signature: Signature([0; 64]) };
         batch.signature = self.sign(&batch.digest(self.genesis_hash).0);
@@ -648,6 +652,11 @@ impl Adversary {
         if self.does(random, Behavior::MakeInvalid, 400) {
             faults.count(Fault::InvalidBatch);
             let message = PeerMessage::Batch(self.invalid_batch());
+            self.to_some(random, &message, &mut sends);
+            // The validity of this payload depends on the batch's epoch, which is the previous, current or next one.
+            faults.count(Fault::NewerPayload);
+            let epoch = Epoch((self.epoch.0 + random.below(3)).saturating_sub(1));
+            let message = PeerMessage::Batch(self.batch_of(epoch, vec![NEWER_PAYLOAD]));
             self.to_some(random, &message, &mut sends);
         }
         sends

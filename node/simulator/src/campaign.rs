@@ -90,6 +90,7 @@ pub fn run_scenario(scenario: Scenario, trace: Trace) -> Report {
         blocks_kept: 0,
         longest_wait_blocks: 0,
         batches_kept: 0,
+        ahead_milliseconds: 0,
         turns: Vec::new(),
         payload_milliseconds: 0.0,
         reported: 0,

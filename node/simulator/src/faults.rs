@@ -121,6 +121,8 @@ faults! {
     TeasingBatch = "teasing_batch",
     /// A Byzantine validator sent thousands of tiny valid batches at once.
     BatchFlood = "batch_flood",
+    /// A Byzantine validator sent a batch that is valid only from protocol version 4.
+    NewerPayload = "newer_payload",
     /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
     /// A Byzantine leader proposed many blocks at heights that no node has reached.

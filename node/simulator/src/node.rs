@@ -133,7 +133,7 @@ impl Node {
         if self.clocks.drift == 0 { clock } else { clock.saturating_mul(MILLION.cast_unsigned()).div_ceil(rate) + 1 }
     }
 
-    fn wall(&self, now: u64) -> u64 {
+    pub(crate) fn wall(&self, now: u64) -> u64 {
         (EPOCH_START + self.clock(now).cast_signed() + self.clocks.skew).cast_unsigned()
     }
 

@@ -22,8 +22,15 @@ use crate::sent_votes::SentVotes;
 use crate::store::{checkpoint, next_state, snapshot_root};
 use crate::witness::Witness;
 
-/// First byte of a payload that an application accepts; any other is invalid.
+/// First byte of a payload that an application accepts.
 pub const VALID_PAYLOAD: u8 = 1;
+
+/// First byte of a payload that models a new kind of transaction. It is valid from protocol version 4.
+pub const NEWER_PAYLOAD: u8 = 4;
+
+fn is_valid_payload(payload: &[u8], version: u32) -> bool {
+    payload.first().is_some_and(|kind| *kind == VALID_PAYLOAD || (*kind == NEWER_PAYLOAD && version >= 4))
+}
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,6 +118,8 @@ pub struct Oracle {
     payloads: BTreeMap<Vec<u8>, Injected>,
     /// Height of the last block of the epoch before.
     ended: u64,
+    /// The highest reading of any honest wall clock, if the run reports them.
+    latest_clock: Option<u64>,
     violations: Vec<Violation>,
 }
 
@@ -151,6 +160,7 @@ impl Oracle {
             said: BTreeMap::new(),
             payloads: BTreeMap::new(),
             ended: 0,
+            latest_clock: None,
             violations: Vec::new(),
         }
     }
@@ -281,10 +291,11 @@ impl Oracle {
         if block.time_milliseconds < self.last.time_milliseconds {
             self.accuse(time, node, format!("H4: block {} is earlier than its parent", block.height));
         }
-        // Allow one hour plus the largest simulated clock error.
-        let latest = EPOCH_START.cast_unsigned() + time + 3_600_000 + 600_000;
-        if block.time_milliseconds > latest.max(self.last.time_milliseconds) {
-            self.accuse(time, node, format!("H4: block {} is hours ahead", block.height));
+        // Without readings, allow for the largest simulated clock error.
+        let clock = self.latest_clock.unwrap_or(EPOCH_START.cast_unsigned() + time + 600_000);
+        let allowed = if self.version(block.epoch) >= Some(4) { 5_000 } else { 3_600_000 };
+        if block.time_milliseconds > (clock + allowed).max(self.last.time_milliseconds) {
+            self.accuse(time, node, format!("H4: block {} is over {allowed} ms ahead of all clocks", block.height));
         }
         let epoch = self.last.epoch.0 + u64::from(self.last.boundary.is_some());
         let ends = named.height >= self.schedule.cutoff(block.epoch);
@@ -530,17 +541,35 @@ impl Oracle {
         self.audit.turnover()
     }
 
-    /// Returns true if the origin signed the batch and the application accepts its payload.
-    pub fn accepts(&self, batch: &Batch) -> bool {
+    /// Returns true if the origin signed the batch and the application accepts its payload under this version.
+    pub fn accepts(&self, batch: &Batch, version: Version) -> bool {
         let digest = batch_digest(self.genesis_hash, batch);
         let origin = self.schedule.node(batch.epoch, batch.origin.0);
         origin.is_some_and(|origin| self.keys.verify(origin, &digest.0, batch.signature))
-            && batch.payload.first() == Some(&VALID_PAYLOAD)
+            && is_valid_payload(&batch.payload, version.0)
+    }
+
+    /// D1: checks that an honest node's verdict on a batch is the one under the version of the batch's epoch.
+    pub fn judged(&mut self, time: u64, node: usize, batch: &Batch, valid: bool) {
+        let version = self.version(batch.epoch).unwrap_or_default();
+        if valid != self.accepts(batch, Version(version)) {
+            self.accuse(time, node, format!("D1: a batch of version {version} is judged valid: {valid}"));
+        }
+    }
+
+    /// Records the reading of an honest node's wall clock.
+    pub fn clock_shows(&mut self, wall_milliseconds: u64) {
+        self.latest_clock = self.latest_clock.max(Some(wall_milliseconds));
+    }
+
+    /// Returns how far the time of the last block is ahead of the true time, in milliseconds.
+    pub fn ahead_milliseconds(&self, time: u64) -> i64 {
+        self.last.time_milliseconds.cast_signed() - EPOCH_START - time.cast_signed()
     }
 
     fn payload(&mut self, time: u64, node: usize, height: u64, batch: &Batch) {
         let origin = self.schedule.node(batch.epoch, batch.origin.0).unwrap_or(usize::MAX);
-        if batch.payload.first() != Some(&VALID_PAYLOAD) {
+        if !is_valid_payload(&batch.payload, self.version(batch.epoch).unwrap_or_default()) {
             self.accuse(time, node, format!("executed an invalid payload of {origin} at {height}"));
         }
         // A Byzantine validator may batch any payload, including those of other origins. The ledger skips duplicates.

@@ -61,7 +61,8 @@ impl Adversary {
                 let lie = Boundary { validators: unknown, snapshot: unknown, version: Version(9) };
                 block.boundary = block.boundary.xor(Some(lie));
             }
-            19 => block.time_milliseconds += 2 * 3_600_000,
+            // Before version 4, the smaller step is accepted, and the chain must continue although it is ahead.
+            19 => block.time_milliseconds += if block.view.0.is_multiple_of(2) { 2 * 3_600_000 } else { 20_000 },
             20 => block.signals = Version(0),
             21 => block.proposer = ValidatorIndex(block.proposer.0 ^ 1),
             // Claim a later view, so that other leaders appear to have missed turns, or an earlier view.

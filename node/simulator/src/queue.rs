@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bizra_driver::Batch;
-use bizra_simplex::types::{Digest, Epoch};
+use bizra_driver::Unverified;
+use bizra_simplex::types::Epoch;
 use bytes::Bytes;
 
 /// A scheduled event.
@@ -12,7 +12,7 @@ pub(crate) enum Scheduled {
     Wake { node: usize, incarnation: u64 },
     Turn { node: usize },
     Release { node: usize },
-    Verified { node: usize, incarnation: u64, digest: Digest, batch: Batch },
+    Verified { node: usize, incarnation: u64, batch: Unverified },
     Snapshot { node: usize, incarnation: u64, epoch: Epoch },
     Restart { node: usize },
     PowerLoss { node: usize },

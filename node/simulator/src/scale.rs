@@ -226,8 +226,8 @@ impl Testbed {
                 }
             }
         }
-        for (digest, batch) in output.verify {
-            let input = Input::BatchVerified(digest, batch, true);
+        for unverified in output.verify {
+            let input = Input::BatchVerified(unverified.digest, unverified.batch, true);
             self.turn(node, vec![input]);
         }
         for (destination, message) in output.sends {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{Change, Destination, DiskError, Halt, Input, Output, Signing};
+use bizra_driver::{Change, Destination, DiskError, Halt, Input, Output, Signing, Unverified};
 use bizra_simplex::block::CHECKPOINT_LAG_MAX;
 use bizra_simplex::types::Digest;
 use bizra_simplex::{Block, Message, Protocol, Record, VoteKind};
@@ -96,6 +96,8 @@ pub struct Report {
     pub longest_wait_blocks: u64,
     /// The largest number of unordered batches that an honest node held.
     pub batches_kept: usize,
+    /// How far the time of the last block is ahead of the true time, in milliseconds.
+    pub ahead_milliseconds: i64,
     /// Faults injected.
     pub faults: Faults,
 }
@@ -242,6 +244,7 @@ impl World {
             payload_milliseconds: self.oracle.payload_milliseconds(self.scenario.honest_from),
             longest_wait_blocks: self.oracle.longest_wait_blocks(),
             batches_kept: self.batches_kept,
+            ahead_milliseconds: self.oracle.ahead_milliseconds(self.now),
             seed: self.scenario.seed,
             violations: self.oracle.violations().to_vec(),
             hash: fold(self.hash, self.oracle.height()),
@@ -332,10 +335,13 @@ impl World {
                     self.turn(node);
                 }
             }
-            Scheduled::Verified { node, incarnation, digest, batch } => {
+            Scheduled::Verified { node, incarnation, batch: Unverified { digest, batch, protocol } } => {
                 // Check what the production verifier checks: the origin's signature and the transactions.
                 if self.nodes[node].incarnation == incarnation {
-                    let valid = self.oracle.accepts(&batch);
+                    let valid = self.oracle.accepts(&batch, protocol.version());
+                    if self.nodes[node].adversary.is_none() {
+                        self.oracle.judged(self.now, node, &batch, valid);
+                    }
                     self.give(node, Input::BatchVerified(digest, batch, valid));
                 }
             }
@@ -446,6 +452,7 @@ impl World {
         let seen = self.nodes[node].disk.take_seen();
         let named = self.nodes[node].disk.take_named();
         if honest {
+            self.oracle.clock_shows(self.nodes[node].wall(self.now));
             self.oracle.committed(self.now, node, &seen);
             for (epoch, members) in named {
                 self.oracle.named(self.now, node, epoch, &members);
@@ -618,9 +625,9 @@ impl World {
         }
         self.transmit(node, frames);
         let incarnation = self.nodes[node].incarnation;
-        for (digest, batch) in verify {
+        for batch in verify {
             let delay = self.random.between(0, 5);
-            self.schedule(delay, Scheduled::Verified { node, incarnation, digest, batch });
+            self.schedule(delay, Scheduled::Verified { node, incarnation, batch });
         }
         if let Some(wake) = wake {
             let at = self.nodes[node].moment(wake.0).max(self.now + 1);

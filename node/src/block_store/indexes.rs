@@ -203,7 +203,7 @@ fn check_batch_entry(
             if let Err(what) = checks.batch(digest, &batch, sets) {
                 return Ok(Err(what));
             }
-            if let Some(Err(error)) = payloads.verify(&[batch.payload]).pop() {
+            if let Some(Err(error)) = payloads.verify(&[super::verify::payload_of(&batch, sets)]).pop() {
                 return Ok(Err(error.to_string()));
             }
         }

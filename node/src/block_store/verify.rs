@@ -10,6 +10,7 @@ use bizra_ledger::ValidatorSetRecord;
 use bizra_simplex::types::{Digest, Epoch, Height, ValidatorIndex, View};
 use bizra_simplex::{Block, Certificate, Protocol, ValidatorSet, Version, VoteKind};
 use bizra_transaction::ChainId;
+use bytes::Bytes;
 use ed25519_zebra::{Signature, VerificationKey};
 
 use super::store::{BlockStore, StoredBlock};
@@ -139,6 +140,12 @@ impl Keys {
     }
 }
 
+/// Returns a batch's payload with the protocol of its epoch (D1), or with the newest if that epoch is not retained.
+pub(super) fn payload_of(batch: &Batch, sets: Sets<'_>) -> (Bytes, Protocol) {
+    let protocol = sets(batch.epoch).and_then(|set| Protocol::known(Version(set.version)));
+    (batch.payload.clone(), protocol.unwrap_or(Protocol::LATEST))
+}
+
 /// Verifies a chain in height order, from the genesis or from the oldest retained block.
 pub struct ChainCheck<'a> {
     store: &'a BlockStore,
@@ -150,7 +157,7 @@ pub struct ChainCheck<'a> {
     executed: Height,
     /// Blocks that the next certificate finalizes, and the view they were stored with.
     uncertified: Vec<(Height, View)>,
-    waiting: Vec<(Height, Batch)>,
+    waiting: Vec<(Height, (Bytes, Protocol))>,
     report: ChainReport,
 }
 
@@ -221,7 +228,7 @@ impl<'a> ChainCheck<'a> {
             if self.store.ordered_at(*digest)? != Some(height) {
                 return Err(wrong(format!("its batch {digest} is not indexed as ordered by this block")));
             }
-            self.waiting.push((height, batch.clone()));
+            self.waiting.push((height, payload_of(&batch, sets)));
             batches.push(batch);
         }
         if self.waiting.len() >= PAYLOADS_AT_ONCE {
@@ -267,10 +274,9 @@ impl<'a> ChainCheck<'a> {
     }
 
     fn check_payloads(&mut self) -> Result<(), VerifyError> {
-        let batches = std::mem::take(&mut self.waiting);
-        let payloads: Vec<_> = batches.iter().map(|(_, batch)| batch.payload.clone()).collect();
-        for ((height, _), verdict) in batches.iter().zip(self.payloads.verify(&payloads)) {
-            verdict.map_err(|error| VerifyError::Block { height: *height, what: error.to_string() })?;
+        let (heights, payloads): (Vec<_>, Vec<_>) = std::mem::take(&mut self.waiting).into_iter().unzip();
+        for (height, verdict) in heights.into_iter().zip(self.payloads.verify(&payloads)) {
+            verdict.map_err(|error| VerifyError::Block { height, what: error.to_string() })?;
         }
         self.report.batches += payloads.len() as u64;
         Ok(())

@@ -9,8 +9,8 @@ use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use bizra_driver::{Batch, Input};
-use bizra_simplex::types::{Digest, Epoch, ValidatorIndex};
+use bizra_driver::{Input, Unverified};
+use bizra_simplex::types::{Epoch, ValidatorIndex};
 use bizra_transaction::ChainId;
 
 use crate::mempool::PayloadVerifier;
@@ -29,12 +29,9 @@ const ENOUGH_BYTES: usize = 12 << 10;
 /// How long the first batch waits for others.
 const GATHER_TIME: Duration = Duration::from_millis(5);
 
-/// A batch with its digest.
-type Unchecked = (Digest, Batch);
-
 /// Hands batches to the thread. The thread ends when this is dropped.
 pub(super) struct Verifier {
-    sender: mpsc::Sender<Unchecked>,
+    sender: mpsc::Sender<Unverified>,
 }
 
 impl Verifier {
@@ -43,15 +40,15 @@ impl Verifier {
         chain: ChainId,
         answers: tokio::sync::mpsc::UnboundedSender<Input>,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
-        // Unbounded, but only the driver sends, and it caps each origin's bytes that are being verified or unordered.
-        let (sender, receiver) = mpsc::channel::<Unchecked>();
+        // Unbounded, but only the driver sends, and it caps each origin's batches that are being verified or unordered.
+        let (sender, receiver) = mpsc::channel::<Unverified>();
         let thread = std::thread::Builder::new().name("verifier".to_owned()).spawn(move || {
             let mut verifier = PayloadVerifier::new(chain);
             let mut waiting = Waiting::default();
             while let Some(batches) = gather(&mut waiting, &receiver) {
-                let payloads: Vec<_> = batches.iter().map(|(_, batch)| batch.payload.clone()).collect();
+                let payloads: Vec<_> = batches.iter().map(|it| (it.batch.payload.clone(), it.protocol)).collect();
                 let verdicts = verifier.verify(&payloads);
-                for ((digest, batch), verdict) in batches.into_iter().zip(verdicts) {
+                for (Unverified { digest, batch, .. }, verdict) in batches.into_iter().zip(verdicts) {
                     let valid = verdict.is_ok();
                     if let Err(error) = verdict {
                         tracing::warn!(origin = %batch.origin, reason = error.reason(), %error, "invalid batch");
@@ -66,13 +63,13 @@ impl Verifier {
     }
 
     /// Queues a batch. Returns false if the thread has exited.
-    pub(super) fn check(&self, batch: Unchecked) -> bool {
+    pub(super) fn check(&self, batch: Unverified) -> bool {
         self.sender.send(batch).is_ok()
     }
 }
 
 /// Waits for the next batches to verify. Returns `None` when the driver has exited.
-fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unchecked>) -> Option<Vec<Unchecked>> {
+fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unverified>) -> Option<Vec<Unverified>> {
     if waiting.is_empty() {
         waiting.add(receiver.recv().ok()?);
     }
@@ -85,7 +82,7 @@ fn gather(waiting: &mut Waiting, receiver: &mpsc::Receiver<Unchecked>) -> Option
         while bytes < BYTES_AT_ONCE
             && let Some(batch) = waiting.take()
         {
-            bytes += batch.1.payload.len();
+            bytes += batch.batch.payload.len();
             batches.push(batch);
         }
         if !(BUSY_BYTES..ENOUGH_BYTES).contains(&bytes) {
@@ -102,22 +99,22 @@ type Origin = (Epoch, ValidatorIndex);
 
 /// Batches by origin; the origin whose turn it is comes first.
 #[derive(Default)]
-struct Waiting(VecDeque<(Origin, VecDeque<Unchecked>)>);
+struct Waiting(VecDeque<(Origin, VecDeque<Unverified>)>);
 
 impl Waiting {
     fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    fn add(&mut self, batch: Unchecked) {
-        let origin = (batch.1.epoch, batch.1.origin);
+    fn add(&mut self, batch: Unverified) {
+        let origin = (batch.batch.epoch, batch.batch.origin);
         match self.0.iter_mut().find(|(known, _)| *known == origin) {
             Some((_, batches)) => batches.push_back(batch),
             None => self.0.push_back((origin, VecDeque::from([batch]))),
         }
     }
 
-    fn take(&mut self) -> Option<Unchecked> {
+    fn take(&mut self) -> Option<Unverified> {
         let (origin, mut batches) = self.0.pop_front()?;
         let batch = batches.pop_front();
         if !batches.is_empty() {
@@ -131,15 +128,18 @@ impl Waiting {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use bizra_simplex::types::Signature;
+    use bizra_driver::Batch;
+    use bizra_simplex::Protocol;
+    use bizra_simplex::types::{Digest, Signature};
     use bytes::Bytes;
 
     use super::*;
 
-    fn batch(origin: u16, sequence: u64, bytes: usize) -> Unchecked {
+    fn batch(origin: u16, sequence: u64, bytes: usize) -> Unverified {
         let payload = Bytes::from(vec![0; bytes]);
         let (origin, signature) = (ValidatorIndex(origin), Signature([0; 64]));
-        (Digest::default(), Batch { epoch: Epoch(0), origin, sequence, payload, signature })
+        let batch = Batch { epoch: Epoch(0), origin, sequence, payload, signature };
+        Unverified { digest: Digest::default(), batch, protocol: Protocol::LATEST }
     }
 
     #[test]
@@ -154,7 +154,7 @@ mod tests {
         let mut waiting = Waiting::default();
         let checked: Vec<Vec<(u16, u64)>> = (0..3)
             .map(|_| gather(&mut waiting, &receiver).unwrap())
-            .map(|batches| batches.into_iter().map(|(_, batch)| (batch.origin.0, batch.sequence)).collect())
+            .map(|batches| batches.into_iter().map(|it| (it.batch.origin.0, it.batch.sequence)).collect())
             .collect();
         assert_eq!(checked[0], [(0, 0), (1, 0), (2, 0), (3, 0), (0, 1)]);
         assert_eq!(checked[1], [(1, 1), (2, 1), (3, 1), (0, 2), (0, 3)]);

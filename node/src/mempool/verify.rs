@@ -1,12 +1,13 @@
 //! Stateless validation of a batch (D1): its layout, and the encoding, chain id and signature of every transaction. The
-//! result depends only on the payload and the chain, never on a node's height or state, so all validators agree. A
-//! well-formed expiry height is part of the encoding. Whether it has passed is checked at execution against the block
-//! height, and results in a failed receipt.
+//! result depends only on the payload, the chain and the protocol version of the batch's epoch, never on a node's
+//! release, height or state, so all validators agree. A well-formed expiry height is part of the encoding. Whether it has
+//! passed is checked at execution against the block height.
 
 use std::ops::Range;
 
 use bizra_ledger::{LayoutError, Payload};
-use bizra_transaction::{ChainId, DecodeError, Transaction};
+use bizra_simplex::Protocol;
+use bizra_transaction::{AnyTransaction, ChainId, DecodeError};
 use bytes::Bytes;
 
 use super::signatures::{Item, SIGNATURES_AT_ONCE_MAX, SignatureChecker};
@@ -65,16 +66,16 @@ impl PayloadVerifier {
         Self { chain, signatures: SignatureChecker::default() }
     }
 
-    /// Verifies payloads of one or more origins and returns the results in the same order. Up to 4,096 signatures are
-    /// verified at once across payloads, and the payloads are bisected when a check fails (D5). Call it on a
-    /// verification thread, once per payload. Payloads that this node packed were already verified at admission.
-    pub fn verify(&mut self, payloads: &[Bytes]) -> Vec<Result<(), PayloadError>> {
+    /// Verifies payloads, each under the protocol of its batch's epoch, and returns the results in the same order. Up to
+    /// 4,096 signatures are verified at once across payloads, and the payloads are bisected when a check fails (D5). Call
+    /// it on a verification thread, once per payload. Payloads that this node packed were verified at admission.
+    pub fn verify(&mut self, payloads: &[(Bytes, Protocol)]) -> Vec<Result<(), PayloadError>> {
         let mut results = Vec::with_capacity(payloads.len());
         let mut items = Vec::new();
         let mut queue: Vec<(usize, Range<usize>)> = Vec::new();
-        for (index, payload) in payloads.iter().enumerate() {
+        for (index, (payload, protocol)) in payloads.iter().enumerate() {
             let start = items.len();
-            let result = collect_items(&self.chain, payload, &mut items);
+            let result = collect_items(&self.chain, *protocol, payload, &mut items);
             match result {
                 Ok(()) => queue.push((index, start..items.len())),
                 Err(_) => items.truncate(start),
@@ -119,12 +120,17 @@ impl PayloadVerifier {
     }
 }
 
-fn collect_items<'a>(chain: &ChainId, payload: &'a [u8], items: &mut Vec<Item<'a>>) -> Result<(), PayloadError> {
+fn collect_items<'a>(
+    chain: &ChainId,
+    protocol: Protocol,
+    payload: &'a [u8],
+    items: &mut Vec<Item<'a>>,
+) -> Result<(), PayloadError> {
     let payload = Payload::parse(payload)?;
     items.reserve(payload.count());
     for (index, entry) in (0..).zip(payload.entries()) {
-        let transaction =
-            Transaction::decode(entry.transaction).map_err(|error| PayloadError::Transaction { index, error })?;
+        let transaction = AnyTransaction::decode_for(entry.transaction, protocol)
+            .map_err(|error| PayloadError::Transaction { index, error })?;
         if transaction.terms.chain != *chain {
             return Err(PayloadError::WrongChain { index, chain: transaction.terms.chain });
         }
@@ -141,7 +147,7 @@ mod tests {
     use ed25519_zebra::SigningKey;
 
     use bizra_ledger::PayloadBuilder;
-    use bizra_transaction::{Address, TraceId, Transfer};
+    use bizra_transaction::{Address, Ballot, Terms, TraceId, Transaction, Transfer};
 
     use super::*;
 
@@ -156,12 +162,12 @@ mod tests {
             .unwrap()
     }
 
-    fn payload(transactions: &[Bytes]) -> Bytes {
+    fn payload(transactions: &[Bytes]) -> (Bytes, Protocol) {
         let mut builder = PayloadBuilder::default();
         for transaction in transactions {
             builder.push(TraceId::default(), transaction);
         }
-        builder.finish().unwrap()
+        (builder.finish().unwrap(), Protocol::LATEST)
     }
 
     fn forged(seed: u8) -> Bytes {
@@ -182,11 +188,29 @@ mod tests {
     #[test]
     fn a_payload_of_another_chain_or_of_noise_is_invalid() {
         let other = payload(&[transaction(chain(), 1, 0), transaction(ChainId::new("demo-2").unwrap(), 1, 0)]);
-        let results =
-            PayloadVerifier::new(chain()).verify(&[other, Bytes::from_static(b"noise"), payload(&[forged(1)])]);
+        let results = PayloadVerifier::new(chain()).verify(&[
+            other,
+            (Bytes::from_static(b"noise"), Protocol::LATEST),
+            payload(&[forged(1)]),
+        ]);
         assert!(matches!(results[0], Err(PayloadError::WrongChain { index: 1, .. })));
         assert!(matches!(results[1], Err(PayloadError::Layout(_))));
         assert_eq!(results[2], Err(PayloadError::InvalidSignature { index: 0 }));
+    }
+
+    /// `Transaction::decode` is the decoder of the releases that support at most version 3.
+    #[test]
+    fn a_ballot_is_valid_only_in_a_batch_of_version_4_and_with_its_signature() {
+        let terms = Terms { chain: chain(), nonce: 0, fee: 0, expiry_height: 9 };
+        let ballot = Ballot::ApproveValidator { owner: Address([1; 32]), power_max: 1 };
+        let ballot = terms.sign_ballot(&ballot, &SigningKey::from([1; 32])).unwrap();
+        let released = Err(PayloadError::Transaction { index: 0, error: Transaction::decode(&ballot).unwrap_err() });
+        let mut forged = ballot.to_vec();
+        forged[ballot.len() - 40] ^= 1;
+        let (bytes, _) = payload(&[ballot]);
+        let payloads = [(bytes.clone(), Protocol::V3), (bytes, Protocol::V4), payload(&[forged.into()])];
+        let results = PayloadVerifier::new(chain()).verify(&payloads);
+        assert_eq!(results, [released, Ok(()), Err(PayloadError::InvalidSignature { index: 0 })]);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::state::{Section, SnapshotItem, merkle};
 
-pub use bizra_driver::wire::{SNAPSHOT_CHUNK_BYTES_MAX as CHUNK_BYTES_MAX, SNAPSHOT_CHUNKS_MAX as CHUNKS_MAX};
+pub use bizra_driver::wire::SNAPSHOT_CHUNK_BYTES_MAX as CHUNK_BYTES_MAX;
 
 /// Maximum value length, limited by the length field. The longest entry is a set of 128 validators, 17 KB.
 const VALUE_BYTES_MAX: usize = u16::MAX as usize;
@@ -56,11 +56,16 @@ pub struct Chunker {
 
 impl Default for Chunker {
     fn default() -> Self {
-        Self { limit: CHUNK_BYTES_MAX, chunk: Vec::new() }
+        Self::with_limit(CHUNK_BYTES_MAX)
     }
 }
 
 impl Chunker {
+    /// Only the default limit is canonical. Tests use a lower one to get many chunks from a small state.
+    pub(super) fn with_limit(limit: usize) -> Self {
+        Self { limit, chunk: Vec::new() }
+    }
+
     /// Adds the next item. Returns the previous chunk if the item did not fit in it.
     pub fn push(&mut self, item: &SnapshotItem) -> Option<Vec<u8>> {
         let SnapshotItem { section, key, value } = item;
@@ -128,7 +133,7 @@ mod tests {
     }
 
     fn cut(items: &[SnapshotItem], limit: usize) -> Vec<Vec<u8>> {
-        let mut chunker = Chunker { limit, ..Chunker::default() };
+        let mut chunker = Chunker::with_limit(limit);
         let mut chunks: Vec<Vec<u8>> = items.iter().filter_map(|item| chunker.push(item)).collect();
         chunks.extend(chunker.finish());
         chunks

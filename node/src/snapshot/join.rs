@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bizra_driver::light::{ChainRules, Check, Headers, LightError, Link, TrustedEpoch};
-use bizra_driver::wire::PeerMessage;
+use bizra_driver::wire::{MANIFEST_PAGE_CHUNKS, PeerMessage};
 use bizra_driver::{Member, Restarts};
 use bizra_simplex::types::{Digest, Epoch, Height, Millis};
 use bizra_simplex::{Block, Certificate};
@@ -36,6 +36,14 @@ const EMPTY_PAUSE_MILLIS: u64 = 2_000;
 
 /// Milliseconds without progress after which a download is abandoned, because peers have moved on to a newer snapshot.
 const STALL_TIMEOUT_MILLIS: u64 = 30_000;
+
+/// A longer pause between two ticks means that this node itself was busy, for example with the verification of a large
+/// snapshot. Only this many milliseconds of it count as a stall.
+const TICK_MILLIS_MAX: u64 = 1_000;
+
+/// The most pages of a manifest that are accepted. They cover 2 TiB of state and take 64 MiB of memory. Pages can be
+/// verified only together, so a Byzantine peer could otherwise send any number.
+const MANIFEST_PAGES_MAX: usize = 64;
 
 /// Interval between checks of whether a snapshot is needed, in milliseconds.
 const CHECK_INTERVAL_MILLIS: u64 = 2_000;
@@ -105,11 +113,15 @@ struct Fetching {
     /// That epoch.
     epoch: TrustedEpoch,
     manifest: Vec<Digest>,
+    /// The unverified pages of the manifest from the peer in `asked`.
+    pages: Vec<Digest>,
     missing: BTreeSet<u32>,
     in_flight: BTreeMap<u32, (PeerId, Millis)>,
     asked: Option<(PeerId, Millis)>,
     sealed: bool,
-    last_progress: Millis,
+    /// The time spent waiting for peers since the last progress, as of `ticked`.
+    stalled_millis: u64,
+    ticked: Millis,
 }
 
 /// A snapshot that boundaries prove.
@@ -281,7 +293,9 @@ impl Joiner {
                 }
             }
             Phase::Fetching(fetching) => {
-                if now.0.saturating_sub(fetching.last_progress.0) > STALL_TIMEOUT_MILLIS {
+                let ticked = std::mem::replace(&mut fetching.ticked, now);
+                fetching.stalled_millis += now.0.saturating_sub(ticked.0).min(TICK_MILLIS_MAX);
+                if fetching.stalled_millis > STALL_TIMEOUT_MILLIS {
                     tracing::warn!(
                         height = fetching.cutoff.0,
                         "no peer holds the snapshot any more; looking for a newer one"
@@ -337,11 +351,13 @@ impl Joiner {
             boundary,
             epoch,
             manifest: Vec::new(),
+            pages: Vec::new(),
             missing: BTreeSet::new(),
             in_flight: BTreeMap::new(),
             asked: None,
             sealed: false,
-            last_progress: now,
+            stalled_millis: 0,
+            ticked: now,
         }));
         Ok(())
     }
@@ -383,10 +399,11 @@ impl Joiner {
         });
         if let Some((peer, _)) = fetching.asked.take_if(|(_, due)| *due <= now) {
             late.push(peer);
+            fetching.pages = Vec::new();
         }
         let (cutoff, sealed, asked) = (fetching.cutoff, fetching.sealed, fetching.asked.is_some());
         let manifest = !fetching.manifest.is_empty();
-        let wanted: Vec<u32> = fetching.missing.iter().copied().collect();
+        let wanted: Vec<u32> = fetching.missing.iter().copied().take(2 * CHUNKS_IN_FLIGHT_MAX).collect();
         let mut in_flight = std::mem::take(&mut fetching.in_flight);
         for peer in late {
             self.pause(peer, now.plus(EMPTY_PAUSE_MILLIS));
@@ -424,7 +441,7 @@ impl Joiner {
     ) -> Result<(), StorageError> {
         match message {
             PeerMessage::Boundaries(oldest, epoch, links) => self.boundaries(now, from, oldest, epoch, links),
-            PeerMessage::Manifest(cutoff, hashes) => self.manifest(now, from, cutoff, hashes)?,
+            PeerMessage::Manifest(cutoff, hashes) => self.manifest(now, from, cutoff, &hashes)?,
             PeerMessage::Chunk(cutoff, index, chunk) => self.chunk(now, from, cutoff, index, &chunk)?,
             PeerMessage::Range(blocks, certificate) => self.range(now, from, &blocks, &certificate)?,
             _ => return Ok(()),
@@ -462,16 +479,27 @@ impl Joiner {
         }
     }
 
-    fn manifest(&mut self, now: Millis, from: PeerId, cutoff: Height, hashes: Vec<Digest>) -> Result<(), StorageError> {
+    fn manifest(&mut self, now: Millis, from: PeerId, cutoff: Height, page: &[Digest]) -> Result<(), StorageError> {
         let Phase::Fetching(fetching) = &mut self.phase else { return Ok(()) };
         if fetching.cutoff != cutoff || fetching.asked.take_if(|(peer, _)| *peer == from).is_none() {
             return Ok(());
         }
-        if hashes.is_empty() {
+        let mut hashes = std::mem::take(&mut fetching.pages);
+        if page.is_empty() {
             self.pause(from, now.plus(EMPTY_PAUSE_MILLIS));
             return Ok(());
         }
+        hashes.extend(page);
         if snapshot_root(&hashes) != fetching.root {
+            let pages = hashes.len() / MANIFEST_PAGE_CHUNKS;
+            if page.len() == MANIFEST_PAGE_CHUNKS && pages < MANIFEST_PAGES_MAX {
+                self.sends.push((from, PeerMessage::FetchManifestPage(cutoff, pages as u32)));
+                fetching.asked = Some((from, now.plus(CHUNK_TIMEOUT_MILLIS)));
+                fetching.pages = hashes;
+                // A peer that sends pages slowly must not make this node discard the chunks that it has.
+                fetching.stalled_millis = 0;
+                return Ok(());
+            }
             self.penalize(from, now, &"the manifest does not match the snapshot root in the boundary");
             return Ok(());
         }
@@ -489,7 +517,7 @@ impl Joiner {
         );
         fetching.manifest = hashes;
         fetching.missing = missing;
-        fetching.last_progress = now;
+        fetching.stalled_millis = 0;
         self.seal_if_complete(now)
     }
 
@@ -526,7 +554,7 @@ impl Joiner {
         writes.put(Family::Ledger, &chunk_key(index), &[])?;
         writes.commit_unsynced()?;
         fetching.missing.remove(&index);
-        fetching.last_progress = now;
+        fetching.stalled_millis = 0;
         tracing::debug!(height = cutoff.0, index, missing = fetching.missing.len(), "chunk stored");
         self.seal_if_complete(now)
     }
@@ -555,7 +583,7 @@ impl Joiner {
         }
         tracing::info!(height = fetching.cutoff.0, state = %checkpoint.state, "snapshot downloaded and its commitment verified");
         fetching.sealed = true;
-        fetching.last_progress = now;
+        fetching.stalled_millis = 0;
         Ok(())
     }
 

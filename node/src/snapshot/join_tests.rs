@@ -12,6 +12,7 @@ use bizra_simplex::{Boundary, Reputation, Version, Vote, VoteKind};
 use bizra_transaction::Address;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 
+use super::super::chunk::Chunker;
 use super::super::store::SnapshotStore;
 use super::*;
 use crate::block_store::BlockReader as _;
@@ -72,7 +73,7 @@ struct Holder {
     blocks: BlockStore,
     database: Database,
     store: SnapshotStore,
-    _folder: tempfile::TempDir,
+    folder: tempfile::TempDir,
 }
 
 fn open_ledger(database: &Database) -> Ledger {
@@ -82,6 +83,11 @@ fn open_ledger(database: &Database) -> Ledger {
 
 impl Holder {
     fn new() -> Self {
+        Self::with_first_snapshot(Chunker::default())
+    }
+
+    fn with_first_snapshot(chunker: Chunker) -> Self {
+        let mut chunker = Some(chunker);
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(&folder.path().join("database")).unwrap();
         let genesis_block = Block::genesis(HASH, 0);
@@ -119,14 +125,16 @@ impl Holder {
             writes.commit_unsynced().unwrap();
             blocks.finalized_to(&block);
             if height.is_multiple_of(EPOCH_BLOCKS) {
-                store.make(&database, height, height, &AtomicBool::new(false)).unwrap();
+                store
+                    .make_with(chunker.take().unwrap_or_default(), &database, height, height, &AtomicBool::new(false))
+                    .unwrap();
             }
             if ends {
                 epoch = epoch.next();
             }
             parent = block;
         }
-        Self { blocks, database, store, _folder: folder }
+        Self { blocks, database, store, folder }
     }
 
     fn answer(&self, request: &PeerMessage) -> PeerMessage {
@@ -136,8 +144,9 @@ impl Holder {
                 let links = links.into_iter().map(|link| Link::decode(link).unwrap()).collect();
                 PeerMessage::Boundaries(Height(0), *first, links)
             }
-            PeerMessage::FetchManifest(cutoff) => {
-                PeerMessage::Manifest(*cutoff, self.store.manifest(cutoff.0).unwrap().hashes.clone())
+            PeerMessage::FetchManifest(cutoff) => PeerMessage::Manifest(*cutoff, self.store.page(cutoff.0, 0)),
+            PeerMessage::FetchManifestPage(cutoff, page) => {
+                PeerMessage::Manifest(*cutoff, self.store.page(cutoff.0, *page))
             }
             PeerMessage::FetchChunk(cutoff, index) => {
                 PeerMessage::Chunk(*cutoff, *index, self.store.chunk(cutoff.0, *index).unwrap_or_default().into())
@@ -221,6 +230,51 @@ fn an_empty_node_walks_fetches_and_begins_at_the_newest_proven_snapshot() {
     assert!(joiner.is_done());
     assert!(asked.len() > 1, "chunks come from several peers");
     check_joined(folder.path(), &holder);
+}
+
+/// With one item in each chunk, this state has as many chunks as one of 68 GiB. The first peer that is asked for a page
+/// sends a false one.
+#[test]
+fn a_snapshot_with_more_chunks_than_a_page_lists_is_created_kept_and_served() {
+    let holder = Holder::with_first_snapshot(Chunker::with_limit(1));
+    let reopened = SnapshotStore::open(&holder.folder.path().join("snapshots")).unwrap();
+    let chunks_total = reopened.manifest(32).unwrap().hashes.len() as u64;
+    assert!(chunks_total > 2 * MANIFEST_PAGE_CHUNKS as u64);
+    let folder = tempfile::tempdir().unwrap();
+    let mut joiner = joiner(folder.path(), true);
+    let mut liar = None;
+    for round in 0..20 {
+        joiner.tick(Millis(round), &status()).unwrap();
+        for (peer, request) in joiner.take_sends() {
+            let mut answer = holder.answer(&request);
+            if let (PeerMessage::FetchManifestPage(..), PeerMessage::Manifest(_, hashes)) = (&request, &mut answer)
+                && *liar.get_or_insert(peer) == peer
+            {
+                hashes[0].0[0] ^= 1;
+            }
+            let answer = PeerMessage::decode(answer.encode()).unwrap();
+            joiner.receive(Millis(round), peer, answer, &status()).unwrap();
+        }
+    }
+    let progress = joiner.progress().unwrap();
+    assert!(progress.chunks > 0 && progress.chunks_total == chunks_total, "{progress:?}");
+    assert_eq!(joiner.paused.keys().collect::<Vec<_>>(), [&liar.unwrap()]);
+}
+
+#[test]
+fn a_snapshot_is_kept_however_long_its_verification_takes() {
+    let holder = Holder::new();
+    let folder = tempfile::tempdir().unwrap();
+    let mut joiner = joiner(folder.path(), true);
+    for round in 0..100 {
+        let verification = if joiner.wants_range() { 10 * STALL_TIMEOUT_MILLIS } else { 0 };
+        let now = Millis(round + verification);
+        joiner.tick(now, &status()).unwrap();
+        for (peer, request) in joiner.take_sends() {
+            joiner.receive(now, peer, holder.answer(&request), &status()).unwrap();
+        }
+    }
+    assert!(joiner.is_done());
 }
 
 /// The archive was empty at its first start, like every genesis validator.

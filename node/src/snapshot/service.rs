@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bizra_driver::Restarts;
 use bizra_driver::light::Link;
 use bizra_driver::wire::{BOUNDARIES_MAX, PeerMessage};
-use bizra_simplex::types::{Digest, Height, Millis};
+use bizra_simplex::types::{Height, Millis};
 use tokio::sync::oneshot;
 
 use super::folders::DatabaseFolders;
@@ -99,6 +99,7 @@ impl SnapshotService {
             PeerMessage::FetchBoundaries(_)
             | PeerMessage::Boundaries(..)
             | PeerMessage::FetchManifest(_)
+            | PeerMessage::FetchManifestPage(..)
             | PeerMessage::Manifest(..)
             | PeerMessage::FetchChunk(..)
             | PeerMessage::Chunk(..) => true,
@@ -227,7 +228,10 @@ impl Worker {
 
     fn receive(&mut self, now: Millis, from: PeerId, message: PeerMessage) -> Result<(), StorageError> {
         match message {
-            PeerMessage::FetchBoundaries(_) | PeerMessage::FetchManifest(_) | PeerMessage::FetchChunk(..) => {
+            PeerMessage::FetchBoundaries(_)
+            | PeerMessage::FetchManifest(_)
+            | PeerMessage::FetchManifestPage(..)
+            | PeerMessage::FetchChunk(..) => {
                 let budget = self.setup.configuration.serve_bytes_per_second;
                 let peer_budget = self.peer_budgets.entry(from).or_insert_with(|| PeerBudget {
                     bytes: budget,
@@ -297,10 +301,9 @@ fn answer(setup: &SnapshotSetup, request: &PeerMessage) -> Result<Option<PeerMes
             }
             Some(PeerMessage::Boundaries(oldest, first, links))
         }
-        PeerMessage::FetchManifest(cutoff) => {
-            let manifest = setup.store.manifest(cutoff.0);
-            let hashes: Vec<Digest> = manifest.map(|manifest| manifest.hashes.clone()).unwrap_or_default();
-            Some(PeerMessage::Manifest(cutoff, hashes))
+        PeerMessage::FetchManifest(cutoff) => Some(PeerMessage::Manifest(cutoff, setup.store.page(cutoff.0, 0))),
+        PeerMessage::FetchManifestPage(cutoff, page) => {
+            Some(PeerMessage::Manifest(cutoff, setup.store.page(cutoff.0, page)))
         }
         PeerMessage::FetchChunk(cutoff, index) => {
             let chunk = setup.store.chunk(cutoff.0, index).unwrap_or_default();

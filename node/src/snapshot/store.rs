@@ -11,9 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bizra_driver::wire::MANIFEST_PAGE_CHUNKS;
 use bizra_simplex::types::Digest;
 
-use super::chunk::{CHUNK_BYTES_MAX, CHUNKS_MAX, Chunker, chunk_hash, snapshot_root};
+use super::chunk::{CHUNK_BYTES_MAX, Chunker, chunk_hash, snapshot_root};
 use crate::state::{SnapshotItem, read_snapshot};
 use crate::storage::{Database, StorageError};
 
@@ -47,9 +48,6 @@ pub enum SnapshotError {
     /// The node is stopping.
     #[error("the node is stopping before the snapshot is complete")]
     Stopped,
-    /// The state is larger than a manifest can list.
-    #[error("the state at {0} exceeds the snapshot size limit: {CHUNKS_MAX} chunks of {CHUNK_BYTES_MAX} bytes")]
-    TooLarge(u64),
 }
 
 impl From<SnapshotError> for StorageError {
@@ -95,7 +93,7 @@ impl Manifest {
             offsets.push(offsets.last()? + u64::from(u32::from_be_bytes(*length)));
             hashes.push(Digest(hash.try_into().ok()?));
         }
-        (rest.is_empty() && !hashes.is_empty() && hashes.len() <= CHUNKS_MAX).then_some(Self { hashes, offsets })
+        (rest.is_empty() && !hashes.is_empty()).then_some(Self { hashes, offsets })
     }
 }
 
@@ -167,6 +165,13 @@ impl SnapshotStore {
         self.lock().get(&cutoff).map(|kept| Arc::clone(&kept.manifest))
     }
 
+    /// One page of the chunk hashes of a snapshot. It is empty if there is no such snapshot or page.
+    pub fn page(&self, cutoff: u64, page: u32) -> Vec<Digest> {
+        let read =
+            |manifest: Arc<Manifest>| Some(manifest.hashes.chunks(MANIFEST_PAGE_CHUNKS).nth(page as usize)?.to_vec());
+        self.manifest(cutoff).and_then(read).unwrap_or_default()
+    }
+
     /// Reads a chunk. Returns `None` if it does not exist or no longer matches its hash.
     pub fn chunk(&self, cutoff: u64, index: u32) -> Option<Vec<u8>> {
         let manifest = self.manifest(cutoff)?;
@@ -192,6 +197,18 @@ impl SnapshotStore {
         needed: u64,
         stopped: &AtomicBool,
     ) -> Result<Digest, SnapshotError> {
+        self.make_with(Chunker::default(), database, cutoff, needed, stopped)
+    }
+
+    /// Like [`Self::make`], with this chunker. The size has no limit, because no epoch can end without its root (E1).
+    pub(super) fn make_with(
+        &self,
+        mut chunker: Chunker,
+        database: &Database,
+        cutoff: u64,
+        needed: u64,
+        stopped: &AtomicBool,
+    ) -> Result<Digest, SnapshotError> {
         if let Some(root) = self.root(cutoff) {
             return Ok(root);
         }
@@ -211,12 +228,8 @@ impl SnapshotStore {
             if stopped.load(Ordering::Relaxed) {
                 return Err(SnapshotError::Stopped);
             }
-            if manifest.hashes.len() > CHUNKS_MAX {
-                return Err(SnapshotError::TooLarge(cutoff));
-            }
             file.write_all(&chunk).map_err(failed("write", &path))
         };
-        let mut chunker = Chunker::default();
         read_snapshot(database, cutoff, |item: SnapshotItem| chunker.push(&item).map_or(Ok(()), &mut write))?;
         chunker.finish().map_or(Ok(()), &mut write)?;
         let file = file.into_inner().map_err(|error| failed("write", &path)(error.into_error()))?;

@@ -171,7 +171,7 @@ fn batch(data: &[u8]) {
         assert_eq!(payload.entries().count(), payload.count(), "a payload's count differs from its entries");
     }
     if let Some(chain) = ChainId::new("fuzz") {
-        let _ = PayloadVerifier::new(chain).verify(&[Bytes::copy_from_slice(data)]);
+        let _ = PayloadVerifier::new(chain).verify(&[(Bytes::copy_from_slice(data), bizra_simplex::Protocol::LATEST)]);
     }
 }
 

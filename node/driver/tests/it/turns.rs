@@ -8,7 +8,7 @@ use bizra_driver::wire::PeerMessage;
 use bizra_driver::{
     BLOCK_BYTES_MAX, Batch, Change, Destination, Disk, DiskError, Driver, Fence, Halt, Input, Keys, Member, NodeIndex,
     PublicKey, Recovered, Restarts, Settings, Signing, UNORDERED_BATCHES_PER_ORIGIN_MAX,
-    UNORDERED_BYTES_PER_ORIGIN_MAX, stamp,
+    UNORDERED_BYTES_PER_ORIGIN_MAX, Unverified, stamp,
 };
 use bizra_simplex::types::{Digest, Epoch, Height, Millis, Power, Signature, ValidatorIndex, View};
 use bizra_simplex::{
@@ -191,7 +191,7 @@ fn a_copy_with_a_wrong_signature_does_not_invalidate_a_batch() {
     let output = driver.turn(Millis(1), 0, [Input::Message(3, PeerMessage::Batch(forged))]).unwrap();
     assert!(output.verify.is_empty());
     let output = driver.turn(Millis(2), 0, [Input::Message(2, PeerMessage::Batch(valid.clone()))]).unwrap();
-    assert_eq!(output.verify, [(valid.digest(GENESIS), valid)]);
+    assert_eq!(output.verify, [Unverified { digest: valid.digest(GENESIS), batch: valid, protocol: Protocol::V2 }]);
 }
 
 /// A batch of validator 2 with its valid signature.
@@ -255,9 +255,7 @@ fn offer(driver: &mut Driver<FixedDisk, IndexKeys>, batches: &[Batch]) -> usize 
     let pushes = batches.iter().map(|batch| Input::Message(2, PeerMessage::Batch(batch.clone())));
     let verify = driver.turn(Millis(1), 0, pushes).unwrap().verify;
     let count = verify.len();
-    driver
-        .turn(Millis(1), 0, verify.into_iter().map(|(digest, batch)| Input::BatchVerified(digest, batch, true)))
-        .unwrap();
+    driver.turn(Millis(1), 0, verify.into_iter().map(|it| Input::BatchVerified(it.digest, it.batch, true))).unwrap();
     count
 }
 
@@ -349,6 +347,32 @@ fn the_next_leader_gets_a_certificate_at_once_and_the_block_unless_it_signed() {
         let expected = [notarization, PeerMessage::Block(block)];
         assert_eq!(sent, expected[..if signers.contains(&2) { 1 } else { 2 }]);
     }
+}
+
+/// H4: a leader can choose a time that only some clocks accept. If the others judged the block invalid, it could be
+/// notarized but never finalized, and an epoch that it ends would never end (E2).
+#[test]
+fn a_block_from_the_future_gets_a_vote_when_its_time_comes_or_a_quorum_notarizes_it() {
+    let votes = |output: bizra_driver::Output| {
+        let kinds = output.sends.into_iter().filter_map(|(_, message)| match message {
+            PeerMessage::Consensus(Message::Vote(signed)) => Some(signed.vote.kind),
+            _ => None,
+        });
+        kinds.collect::<Vec<_>>()
+    };
+    let waiting = || {
+        let mut driver = validator(Vec::new());
+        driver.turn(Millis(0), 0, answers()).unwrap();
+        let time_milliseconds = Protocol::V2.rules().time_ahead_max_milliseconds + 40;
+        let block = Block { time_milliseconds, ..first_block(&driver, 1, &[]) };
+        let output = driver.turn(Millis(0), 0, [proposal(&block)]).unwrap();
+        assert_eq!((output.wake, votes(output)), (Some(Millis(40)), Vec::new()));
+        (driver, block)
+    };
+    assert_eq!(votes(waiting().0.turn(Millis(40), 40, [Input::Tick]).unwrap()), [VoteKind::Notarize]);
+    let (mut driver, block) = waiting();
+    let notarization = Input::Message(1, certificate_of(&block, VoteKind::Notarize, [1, 2, 3]));
+    assert_eq!(votes(driver.turn(Millis(1), 1, [notarization]).unwrap()), [VoteKind::Finalize]);
 }
 
 /// D3: a frame may be lost together with its connection.

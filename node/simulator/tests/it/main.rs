@@ -3,6 +3,7 @@
 
 mod campaign;
 mod clients;
+mod clocks;
 mod model;
 mod oracle;
 mod pace;

@@ -2,6 +2,7 @@
 
 use bizra_ledger::PayloadBuilder;
 use bizra_node::mempool::PayloadVerifier;
+use bizra_simplex::Protocol;
 use bizra_transaction::{Address, ChainId, TraceId, Transfer};
 use bytes::Bytes;
 use ed25519_zebra::batch::Verifier;
@@ -36,7 +37,7 @@ pub fn measure() -> Result<CheckCost, String> {
     let keys: Vec<SigningKey> = (0..PAYLOADS * BATCH).map(key).collect();
     let transactions: Option<Vec<Bytes>> = keys.iter().map(|key| transfer(chain, key)).collect();
     let transactions = transactions.ok_or("a transfer cannot be signed")?;
-    let payloads: Option<Vec<Bytes>> = transactions.chunks(BATCH).map(payload).collect();
+    let payloads: Option<Vec<_>> = transactions.chunks(BATCH).map(payload).collect();
     let payloads = payloads.ok_or("a payload is empty")?;
     let signed: Vec<_> = keys.iter().map(|key| (VerificationKeyBytes::from(key), key.sign(&[0; 213]))).collect();
 
@@ -51,7 +52,11 @@ pub fn measure() -> Result<CheckCost, String> {
     Ok(CheckCost { node: mean(|cost| cost.node), zebra: mean(|cost| cost.zebra) })
 }
 
-fn measure_here(chain: ChainId, payloads: &[Bytes], signed: &[(VerificationKeyBytes, Signature)]) -> Option<CheckCost> {
+fn measure_here(
+    chain: ChainId,
+    payloads: &[(Bytes, Protocol)],
+    signed: &[(VerificationKeyBytes, Signature)],
+) -> Option<CheckCost> {
     let mut verifier = PayloadVerifier::new(chain);
     let mut check = || verifier.verify(payloads).iter().all(Result::is_ok);
     // The first pass warms the verifier's key cache.
@@ -111,10 +116,10 @@ fn transfer(chain: ChainId, key: &SigningKey) -> Option<Bytes> {
     Transfer { chain, nonce: 0, fee: 1, expiry_height: 1, recipient, amount: 1, memo: &MEMO }.sign(key).ok()
 }
 
-fn payload(transactions: &[Bytes]) -> Option<Bytes> {
+fn payload(transactions: &[Bytes]) -> Option<(Bytes, Protocol)> {
     let mut builder = PayloadBuilder::default();
     for transaction in transactions {
         builder.push(TraceId::default(), transaction);
     }
-    builder.finish()
+    Some((builder.finish()?, Protocol::LATEST))
 }
