@@ -53,6 +53,7 @@ suite_all() {
     step twins make twins
     step planted-copy make planted-copy
     step upgrade make upgrade
+    step flood make flood
 
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
         --test-threads 12 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::

@@ -69,7 +69,7 @@ pub(crate) fn run(count: u64, campaign: &mut Campaign) -> Result<Kills, FaultErr
             break;
         }
         if kills.strikes % 20 == 0 || kills.count >= count {
-            println!("  {} kills in {} strikes, {} receipts", kills.count, kills.strikes, testnet.traffic.count());
+            println!("  {} kills in {} rounds, {} receipts", kills.count, kills.strikes, testnet.traffic.count());
         }
     }
     kills.settled = settle(&mut testnet, campaign)?;

@@ -8,8 +8,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bizra_node::configuration::{Configuration, LoadedGenesis};
 use bizra_node::identity::{CertificateAuthority, SignerFolder};
-use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisValidator, KeyReport};
+use bizra_proto::ceremony::{Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport};
 use bizra_proto::parameters::Parameters;
+use bizra_proto::policy::{Admission, Policy};
+use bizra_simplex::Protocol;
 use bizra_simplex::types::Digest;
 use serde_json::json;
 
@@ -81,11 +83,16 @@ impl Layout {
             time_milliseconds: now_milliseconds(),
             validators: validators.collect(),
             accounts,
-            parameters: Parameters { epoch_blocks: EPOCH_BLOCKS, ..Parameters::default() },
+            parameters: Parameters {
+                epoch_blocks: EPOCH_BLOCKS,
+                protocol_version: Protocol::LATEST.version().0,
+                ..Parameters::default()
+            },
         };
-        genesis.check().map_err(|error| setup(&error))?;
+        // Like the networks that the operator creates, this one admits validators by approval.
+        let genesis = GenesisFile { genesis, policy: Policy { admission: Admission::Approval, ..Policy::default() } };
         let genesis_file = root.join("genesis.json");
-        write(&genesis_file, &serde_json::to_vec_pretty(&genesis).map_err(|error| setup(&error))?)?;
+        write(&genesis_file, genesis.to_json().map_err(|error| setup(&error))?.as_bytes())?;
         let loaded = LoadedGenesis::load(&genesis_file).map_err(|error| setup(&error))?;
 
         let certificates = root.join("certificates");

@@ -28,6 +28,7 @@ mod traffic;
 mod upgrade;
 mod volume;
 mod watcher;
+mod work;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -35,7 +36,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use serde_json::json;
 
 use campaign::{Campaign, Options};
@@ -123,16 +124,21 @@ struct RunArgs {
 }
 
 fn main() -> ExitCode {
-    match CommandLine::parse().command {
-        Command::Run(arguments) => end(run(&arguments)),
-        Command::Flood(arguments) => end(arguments.run(&stop_signal())),
-        Command::Soak(arguments) => end(arguments.run(&stop_signal())),
-        Command::Upgrade(arguments) => end(arguments.run(stop_signal())),
-        Command::Recorder(arguments) => end(arguments.run().map(|()| true)),
-    }
-}
-
-fn end(result: Result<bool, FaultError>) -> ExitCode {
+    let matches = CommandLine::command().get_matches();
+    let CommandLine { command } = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let execute = || match command {
+        Command::Run(arguments) => run(&arguments),
+        Command::Flood(arguments) => arguments.run(&stop_signal()),
+        Command::Soak(arguments) => arguments.run(&stop_signal()),
+        Command::Upgrade(arguments) => arguments.run(stop_signal()),
+        Command::Recorder(arguments) => arguments.run().map(|()| true),
+    };
+    // Looking the option up by name protects the directory of every command that has one.
+    let work = matches.subcommand().and_then(|(_, arguments)| arguments.try_get_one::<PathBuf>("work").ok()?);
+    let result = match work {
+        Some(work) => work::with_directory(work, execute),
+        None => execute(),
+    };
     match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
@@ -176,7 +182,7 @@ fn run(arguments: &RunArgs) -> Result<bool, FaultError> {
     let leftovers = Leftovers::begin(&work.with_extension("leftovers"))?;
     let options = Options { node, work, base_port: arguments.base_port, rate: arguments.rate };
     let mut campaign = Campaign::new(options, seed, leftovers, interrupted);
-    println!("seed {seed}, {} transfers a second", arguments.rate);
+    println!("seed {seed}, {} transfers per second", arguments.rate);
     let work = campaign.options.work.clone();
     campaign.leftovers.folder(&work)?;
 
@@ -207,9 +213,7 @@ fn run(arguments: &RunArgs) -> Result<bool, FaultError> {
         "findingsCount": count,
     });
     write_json(&arguments.out, &document)?;
-    println!(
-        "{count} found in {seconds} s: acknowledged votes, blocks or receipts lost, contradictions, silent wrong reads"
-    );
+    println!("{count} findings in {seconds} s (lost acknowledged data, contradictions or undetected corruption)");
     Ok(count == 0)
 }
 

@@ -110,6 +110,8 @@ pub(crate) struct Settled {
     pub(crate) receipts: u64,
     pub(crate) blocks: u64,
     pub(crate) votes: u64,
+    /// Acknowledged receipts and blocks that a validator lacks, counted once for each such validator.
+    pub(crate) missing: u64,
 }
 
 /// Stops the load, waits for all validators to catch up, stops them, and compares all acknowledged data with every
@@ -194,6 +196,7 @@ fn compare(testnet: &Testnet, campaign: &mut Campaign) -> Result<Settled, FaultE
         settled.blocks += 1;
         for (index, database) in databases.iter().enumerate() {
             if database.height_of(&hash)? != Some(reported) {
+                settled.missing += 1;
                 campaign
                     .found(format!("block {reported} was announced as {} but v{index} has another", hex::encode(hash)));
             }
@@ -204,6 +207,7 @@ fn compare(testnet: &Testnet, campaign: &mut Campaign) -> Result<Settled, FaultE
         for (index, database) in databases.iter().enumerate() {
             let found = database.receipt(&receipt.id)?;
             if found != Some(receipt.height) {
+                settled.missing += 1;
                 let (id, height) = (hex::encode(receipt.id), receipt.height);
                 campaign.found(format!("{id} was final at height {height}, and v{index} has it at {found:?}"));
             }

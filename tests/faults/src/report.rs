@@ -34,7 +34,7 @@ impl Recovery {
 
     fn text(&self) -> String {
         let at = |percent| self.percentile(percent);
-        format!("voting again after p50 {} ms, p99 {} ms, at most {} ms", at(50), at(99), at(100))
+        format!("time from restart to first vote: p50 {} ms, p99 {} ms, max {} ms", at(50), at(99), at(100))
     }
 }
 
@@ -50,15 +50,15 @@ impl Checked {
 
 impl Settled {
     fn json(self) -> Value {
-        let Self { height, receipts, blocks, votes } = self;
-        json!({ "height": height, "receipts": receipts, "announcedBlocks": blocks, "votes": votes })
+        let Self { height, receipts, blocks, votes, missing } = self;
+        json!({ "missing": missing, "height": height, "receipts": receipts, "announcedBlocks": blocks, "votes": votes })
     }
 }
 
 impl Kills {
     pub(crate) fn print(&self) {
         println!(
-            "kills         {} in {} strikes, {} of them all four validators",
+            "kills         {} in {} rounds; {} rounds killed all four validators",
             self.count, self.strikes, self.total
         );
         println!("              {}", self.recovery.text());
@@ -76,7 +76,7 @@ impl Kills {
 impl Cuts {
     pub(crate) fn print(&self) {
         println!(
-            "cuts on {:<5} {}, {} times all four validators at once; {} sectors lost",
+            "cuts on {:<5} {}; {} rounds cut all four validators; {} unflushed sectors lost",
             self.file_system.name(),
             self.count,
             self.total,
@@ -86,13 +86,13 @@ impl Cuts {
         print_checked(self.checked, self.settled);
         let Checked { receipts_behind, blocks_behind, .. } = self.checked;
         println!(
-            "              own disk behind what was said: {receipts_behind} receipts, {blocks_behind} blocks; all came back"
+            "              reported but missing from the validator's disk after a cut: {receipts_behind} receipts, {blocks_behind} blocks"
         );
         for arm in Arm::ALL {
             let (trials, lost, none, most) = self.arm(arm);
             let name = arm.name();
             println!(
-                "              record by {name}: {lost} of {trials} cuts lost acknowledged numbers, up to {most}; {none} left no record"
+                "              {name} record: {lost} of {trials} cuts lost acknowledged writes (max {most}); {none} lost the whole file"
             );
         }
     }
@@ -113,12 +113,12 @@ impl Cuts {
 impl Flips {
     pub(crate) fn print(&self) {
         println!(
-            "flips         {:<14} {:>6} {:>9} {:>12} {:>9} {:>13} {:>7}",
-            "file", "flips", "refused", "when read", "same", "rolled back", "silent"
+            "flips         {:<14} {:>6} {:>9} {:>12} {:>9} {:>13} {:>11}",
+            "file", "flips", "detected", "read error", "harmless", "rolled back", "undetected"
         );
         for (kind, count) in &self.kinds {
             println!(
-                "              {:<14} {:>6} {:>9} {:>12} {:>9} {:>13} {:>7}",
+                "              {:<14} {:>6} {:>9} {:>12} {:>9} {:>13} {:>11}",
                 kind.name(),
                 count.total(),
                 count.refused,
@@ -143,12 +143,15 @@ impl Flips {
 
 fn print_checked(checked: Checked, settled: Settled) {
     let Checked { votes, receipts, blocks, receipts_deferred, .. } = checked;
-    println!("              on the dead: {votes} votes, {receipts} receipts, {blocks} announced blocks looked for");
-    println!("              {receipts_deferred} of these receipts were to be made again from their blocks");
-    let Settled { height, receipts, blocks, votes } = settled;
     println!(
-        "              at the end, height {height}: {receipts} receipts, {blocks} announced blocks on all four; {votes} votes"
+        "              checked on stopped validators: {votes} votes, {receipts} receipts, {blocks} reported blocks"
     );
+    println!("              {receipts_deferred} of these receipts required executing their blocks again");
+    let Settled { height, receipts, blocks, votes, missing } = settled;
+    println!(
+        "              checked on all validators at height {height}: {receipts} receipts, {blocks} reported blocks, {votes} votes"
+    );
+    println!("              receipts or blocks that a validator lacks at the end: {missing}");
 }
 
 #[cfg(test)]

@@ -181,7 +181,7 @@ impl SoakArgs {
     pub(crate) fn run(&self, interrupted: &Arc<AtomicBool>) -> Result<bool, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(error.to_string());
         let rate = self.rate.map_or_else(usual_rate, Ok)?;
-        println!("{rate} transfers a second");
+        println!("{rate} transfers per second");
         if self.work.exists() {
             std::fs::remove_dir_all(&self.work)
                 .map_err(|error| FaultError::Io(self.work.display().to_string(), error))?;
@@ -204,7 +204,7 @@ impl SoakArgs {
         let started = Instant::now();
         let length = self.length();
         let (mut samples, pace) = (Vec::new(), Pace::default());
-        println!("{:>7} {:>9} {:>11} {:>26} {:>26}", "minute", "height", "finalised/s", "resident MiB", "disk MiB");
+        println!("{:>7} {:>9} {:>11} {:>26} {:>26}", "minute", "height", "finalized/s", "resident MiB", "disk MiB");
         let mut shown = 0;
         // Stop when the load ends, because an idle network produces only one block per second.
         while begun.elapsed() < length && !interrupted.load(Ordering::Relaxed) {
@@ -237,7 +237,7 @@ impl SoakArgs {
             good: Some(joined.is_some()),
             text: format!(
                 "join: a node without a database was in sync after {} (at most {} s)",
-                joined.map_or("too long".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())),
+                joined.map_or("the timeout".to_owned(), |time| format!("{:.1} s", time.as_secs_f64())),
                 JOIN_MAX.as_secs()
             ),
         });
@@ -479,7 +479,7 @@ fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> 
     let heights = Verdict {
         good: Some(longest.length <= GAP_MAX),
         text: format!(
-            "heights: {} ms at most between two of them, in minute {:.1} (at most {}); a process that slept woke {} ms late at most",
+            "longest gap between blocks: {} ms, in minute {:.1} (at most {} ms); longest scheduling delay: {} ms",
             longest.length.as_millis(),
             longest.at.as_secs_f64() / 60.0,
             GAP_MAX.as_millis(),
@@ -488,8 +488,8 @@ fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> 
     };
     let mut verdicts = vec![
         rises("memory", "MiB", memory),
-        rises("processor time of all validators, at an even pace of the machine", "µs a transaction", processor),
-        rises("written by all validators", "bytes a transaction", written),
+        rises("CPU time of all validators, adjusted for machine speed", "µs per transaction", processor),
+        rises("disk writes of all validators", "bytes per transaction", written),
         heights,
     ];
     if prunes {
@@ -498,7 +498,7 @@ fn verdicts(samples: &[Sample], pauses: &[Pause], prunes: bool) -> Vec<Verdict> 
         verdicts.push(Verdict {
             good: judged.then_some(each <= DISK_BYTES_PER_TRANSACTION_MAX),
             text: format!(
-                "disk: {each:+.0} bytes a transaction after warm-up (at most {DISK_BYTES_PER_TRANSACTION_MAX})"
+                "disk: {each:+.0} bytes per transaction after warm-up (at most {DISK_BYTES_PER_TRANSACTION_MAX})"
             ),
         });
     }
@@ -516,7 +516,7 @@ fn load_verdicts(load: &Value) -> [Verdict; 2] {
         Verdict {
             good: Some(offered > 0 && applied == offered),
             text: format!(
-                "load: {applied} of {offered} applied, {:.0} a second",
+                "load: {applied} of {offered} applied, {:.0} per second",
                 load["finalisedPerSecond"].as_f64().unwrap_or_default()
             ),
         },

@@ -43,17 +43,13 @@ pub fn forgeries() -> Vec<Frame> {
 impl Hostile {
     /// Returns large batches that the fourth validator has signed but that contain no transactions.
     pub fn batches(&self) -> Vec<Frame> {
-        (0..64).map(|number| self.batch(number)).collect()
+        let payload = Bytes::from(vec![7; 400_000]);
+        (0..64).map(|sequence| self.batch(Epoch(0), ValidatorIndex(3), sequence, payload.clone())).collect()
     }
 
-    fn batch(&self, sequence: u64) -> Frame {
-        let mut batch = Batch {
-            epoch: Epoch(0),
-            origin: ValidatorIndex(3),
-            sequence,
-            payload: Bytes::from(vec![7; 400_000]),
-            signature: Signature([0; 64]),
-        };
+    /// Returns a batch that is signed with this peer's key.
+    pub fn batch(&self, epoch: Epoch, origin: ValidatorIndex, sequence: u64, payload: Bytes) -> Frame {
+        let mut batch = Batch { epoch, origin, sequence, payload, signature: Signature([0; 64]) };
         batch.signature = Signature(self.key.sign(&batch.digest(self.genesis_hash).0).to_bytes());
         frame(PeerMessage::Batch(batch).encode())
     }

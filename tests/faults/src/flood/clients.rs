@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 use crate::layout::NodeFiles;
 
 /// Source addresses. There are several, so that the per-address limit does not cap the total.
-const ADDRESSES: [Ipv4Addr; 3] =
+pub(super) const ADDRESSES: [Ipv4Addr; 3] =
     [Ipv4Addr::new(127, 0, 0, 2), Ipv4Addr::new(127, 0, 0, 3), Ipv4Addr::new(127, 0, 0, 4)];
-/// The node's connection limit per address.
+/// Connections from each address. Together, they exceed what the node grants to three addresses.
 const CONNECTIONS_PER_ADDRESS: usize = 256;
 /// Interval between keepalive bytes, and the delay before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -24,16 +24,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 type Begin = fn(&[NodeFiles]) -> JoinSet<()>;
 
 pub(super) const KINDS: [(&str, Begin); 5] = [
-    ("event streams that nobody reads", |nodes| {
+    ("unread event streams", |nodes| {
         hold(nodes, |listen| listen.http, "GET /v1/events?from=1:0&follow=true HTTP/1.1\r\nHost: v\r\n\r\n", "")
     }),
-    ("headers without an end", |nodes| hold(nodes, |listen| listen.http, "GET /v1/chain HTTP/1.1\r\nA: ", "a")),
-    ("bodies without an end", |nodes| {
+    ("unfinished headers", |nodes| hold(nodes, |listen| listen.http, "GET /v1/chain HTTP/1.1\r\nA: ", "a")),
+    ("unfinished bodies", |nodes| {
         let request = "POST /v1/transactions HTTP/1.1\r\nHost: v\r\nContent-Length: 65536\r\n\r\n";
         hold(nodes, |listen| listen.http, request, "a")
     }),
     ("idle connections", |nodes| hold(nodes, |listen| listen.grpc, "", "")),
-    ("silent handshakes with peers", |nodes| hold(nodes, |listen| listen.peer, "", "")),
+    ("silent peer handshakes", |nodes| hold(nodes, |listen| listen.peer, "", "")),
 ];
 
 /// Holds as many connections as the limits allow. Each sends `request` once and then `keepalive` periodically.

@@ -3,10 +3,13 @@
 //!
 //! Each kind uses all connections that the limits allow, and no more. Honest clients use a separate address, as they
 //! would in production. In the last phases, the last validator is replaced by a hostile peer with its key and
-//! certificate. A separate quiet phase provides the baseline with that validator down.
+//! certificate. A separate quiet phase provides the baseline with that validator down. One of these phases uses
+//! only valid input; see [`accounts`].
 
+mod accounts;
 mod clients;
 mod peer;
+mod tactics;
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -14,14 +17,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bizra_simplex::types::Epoch;
 use clap::Args;
 use serde_json::{Value, json};
+use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use crate::layout::{Layout, create_folder};
 use crate::leftovers::Leftovers;
 use crate::node::Node;
 use crate::{FaultError, VALIDATORS, absolute, traffic, write_json};
+use accounts::Adversary;
 use peer::HostileValidator;
 
 /// Limit for the P99 latency of honest transfers, in milliseconds.
@@ -51,6 +57,9 @@ pub(crate) struct FloodArgs {
     /// Transfers per second.
     #[arg(long, default_value_t = 3_000)]
     rate: u32,
+    /// Transactions per second of the hostile accounts.
+    #[arg(long, value_name = "RATE", default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..))]
+    hostile_rate: u32,
     /// Duration of a phase, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u32,
@@ -103,13 +112,13 @@ impl FloodArgs {
         let work = absolute(&self.work)?;
         let mut leftovers = Leftovers::begin(&work.with_extension("leftovers"))?;
         leftovers.folder(&work)?;
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let runtime = runtime.map_err(|error| FaultError::Io("a runtime".to_owned(), error))?;
+        let runtime = start_runtime()?;
         let _inside = runtime.enter();
 
         let data: Vec<PathBuf> = (0..VALIDATORS).map(|index| work.join(format!("v{index}"))).collect();
         data.iter().try_for_each(|folder| create_folder(folder))?;
-        let layout = Layout::make(&work, &data, self.base_port, traffic::accounts(ACCOUNTS))?;
+        let funded = traffic::accounts(ACCOUNTS).into_iter().chain(accounts::genesis_accounts());
+        let layout = Layout::make(&work, &data, self.base_port, funded.collect())?;
         let nodes = layout.nodes.iter().map(|files| Node::new(self.node.clone(), files.clone()));
         let mut testnet = Testnet { arguments: self, nodes: nodes.collect(), interrupted };
         testnet.nodes.iter_mut().try_for_each(|node| node.start(&mut leftovers))?;
@@ -117,9 +126,10 @@ impl FloodArgs {
         // Warm up caches and buffers.
         testnet.load(self.seconds)?;
 
+        println!("{:<34} {:<49} | after recovery", "", "during the phase");
         println!(
             "{:<34} {:>8} {:>8} {:>6} {:>7} {:>6} {:>9} | {:>8} {:>11} {:>7}",
-            "", "p50 ms", "p99 ms", "ratio", "failed", "cpus", "resident", "p99 ms", "connections", "growth"
+            "phase", "p50 ms", "p99 ms", "ratio", "failed", "cores", "resident", "p99 ms", "connections", "growth"
         );
         let mut phases = vec![testnet.phase("quiet", None, JoinSet::new)?];
         let quiet = phases.iter().map(Phase::p99).next();
@@ -130,7 +140,7 @@ impl FloodArgs {
         testnet.nodes.iter_mut().skip(HONEST).for_each(Node::kill);
         // Let the other validators learn not to wait for it.
         testnet.load(self.seconds)?;
-        let down = testnet.phase("quiet, a validator is down", None, JoinSet::new)?;
+        let down = testnet.phase("quiet, one validator down", None, JoinSet::new)?;
         let quiet = Some(down.p99());
         phases.push(down);
         let hostile = HostileValidator::start(&layout, runtime.handle())?;
@@ -138,18 +148,41 @@ impl FloodArgs {
             phases.push(testnet.phase(name, quiet, || begin(&hostile))?);
         }
 
+        let mut violations = Vec::new();
+        let mut responses = None;
+        if accounts::NAME.contains(&self.only) {
+            // On the peer's runtime, its batches would starve the accounts.
+            let runtime = start_runtime()?;
+            let _inside = runtime.enter();
+            let adversary = runtime.block_on(Adversary::new(&layout))?;
+            phases.push(testnet.phase(accounts::NAME, quiet, || adversary.begin(&hostile, self.hostile_rate))?);
+            if !testnet.passes_two_epochs(|| runtime.block_on(adversary.position()))? {
+                violations.push(format!("{}: the chain has halted", accounts::NAME));
+            }
+            violations
+                .extend(runtime.block_on(adversary.violations(u64::from(self.hostile_rate) * u64::from(self.seconds))));
+            responses = Some(adversary.json());
+        }
+
         let document = json!({
+            "hostileRate": self.hostile_rate,
+            "responses": responses,
             "rate": self.rate,
             "seconds": self.seconds,
             "phases": phases.iter().map(Phase::json).collect::<Vec<_>>(),
         });
         write_json(&self.out, &document)?;
-        let violations: Vec<String> = phases.iter().flat_map(Phase::violations).collect();
+        violations.extend(phases.iter().flat_map(Phase::violations));
         for violation in &violations {
             println!("FAILED {violation}");
         }
         Ok(violations.is_empty())
     }
+}
+
+fn start_runtime() -> Result<Runtime, FaultError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    runtime.map_err(|error| FaultError::Io("a runtime".to_owned(), error))
 }
 
 impl Testnet<'_> {
@@ -184,6 +217,19 @@ impl Testnet<'_> {
         serde_json::from_slice(&output.stdout).map_err(|_| {
             FaultError::Setup(format!("the load failed: {}", String::from_utf8_lossy(&output.stderr).trim_end()))
         })
+    }
+
+    /// Runs the honest clients until any activation would have taken effect. Returns `false` if the chain halts first.
+    fn passes_two_epochs(&self, position: impl Fn() -> Result<(u64, Epoch), FaultError>) -> Result<bool, FaultError> {
+        let (mut height, Epoch(first)) = position()?;
+        loop {
+            self.load(self.arguments.seconds)?;
+            match position()? {
+                (_, Epoch(epoch)) if epoch >= first + 2 => return Ok(true),
+                (now, _) if now == height => return Ok(false),
+                (now, _) => height = now,
+            }
+        }
     }
 
     /// Returns the validators that run in every phase.

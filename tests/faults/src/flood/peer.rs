@@ -1,13 +1,16 @@
 //! A hostile peer that uses a validator's key and certificate.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bizra_driver::wire::PeerMessage;
 use bizra_hostile::Hostile;
 use bizra_hostile::frames::{expensive_requests, forgeries};
 use bizra_hostile::raw::{CONSENSUS_LANE, DATA_LANE, frame};
+use bizra_ledger::PayloadBuilder;
 use bizra_node::p2p::NetworkEvent;
 use bizra_simplex::Message;
+use bizra_simplex::types::{Epoch, ValidatorIndex};
+use bizra_transaction::TraceId;
 use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -21,15 +24,17 @@ use crate::{FaultError, VALIDATORS};
 type Begin = fn(&HostileValidator) -> JoinSet<()>;
 
 pub(super) const KINDS: [(&str, Begin); 3] = [
-    ("it asks for what is not there", HostileValidator::asks),
-    ("it repeats every certificate", HostileValidator::repeats),
-    ("it forges votes and certificates", HostileValidator::forges),
+    ("peer: requests for missing data", HostileValidator::asks),
+    ("peer: repeated certificates", HostileValidator::repeats),
+    ("peer: forged votes and batches", HostileValidator::forges),
 ];
 
+#[derive(Clone)]
 pub(super) struct HostileValidator {
     hostile: Arc<Hostile>,
     /// The newest certificate that the others have sent each other.
     certificate: watch::Receiver<Bytes>,
+    runtime: Handle,
 }
 
 impl HostileValidator {
@@ -58,7 +63,24 @@ impl HostileValidator {
         if !first {
             return Err(FaultError::Setup("no certificate was sent".to_owned()));
         }
-        Ok(Self { hostile: Arc::new(hostile), certificate })
+        Ok(Self { hostile: Arc::new(hostile), certificate, runtime: runtime.clone() })
+    }
+
+    /// Sends valid batches that each contain only this transaction, as fast as the other validators accept them.
+    pub(super) fn tiny_batches(&self, epoch: Epoch, origin: ValidatorIndex, transaction: &[u8]) -> JoinSet<()> {
+        let mut payload = PayloadBuilder::default();
+        payload.push(TraceId::default(), transaction);
+        let (hostile, payload) = (Arc::clone(&self.hostile), payload.finish().unwrap_or_default());
+        // All validators get the same batches. Signing each only once leaves the CPU to the validators.
+        let signed = Mutex::new(Vec::new());
+        let _inside = self.runtime.enter();
+        self.hostile.flood(DATA_LANE, move |index| {
+            let mut signed = signed.lock().unwrap_or_else(PoisonError::into_inner);
+            if index == signed.len() {
+                signed.push(hostile.batch(epoch, origin, index as u64, payload.clone()));
+            }
+            signed[index].clone()
+        })
     }
 
     fn asks(&self) -> JoinSet<()> {
