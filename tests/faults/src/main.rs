@@ -213,7 +213,7 @@ fn run(arguments: &RunArgs) -> Result<bool, FaultError> {
         "findingsCount": count,
     });
     write_json(&arguments.out, &document)?;
-    println!("{count} findings in {seconds} s (lost acknowledged data, contradictions or undetected corruption)");
+    println!("{count} findings in {seconds} s (lost acknowledged data, conflicting results or undetected corruption)");
     Ok(count == 0)
 }
 

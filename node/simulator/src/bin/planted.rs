@@ -135,7 +135,7 @@ fn main() -> ExitCode {
     times.sort_unstable();
     let hits = found.iter().filter(|result| result.violation.is_some() && result.without.is_none()).count();
     println!(
-        "found {hits} of {} planted bugs; median {:.2} s, slowest {:.2} s of the processor, {} seeds",
+        "found {hits} of {} planted bugs; median {:.2} s, slowest {:.2} s of CPU time, {} seeds",
         found.len(),
         times.get(times.len() / 2).map_or(0.0, Duration::as_secs_f64),
         times.last().map_or(0.0, Duration::as_secs_f64),
