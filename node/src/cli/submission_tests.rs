@@ -23,11 +23,15 @@ macro_rules! liar {
         impl Ledger for Liar {
             type SubmitStreamStream = tokio_stream::Empty<Result<v1::SubmitEvent, Status>>;
 
-            async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
+            async fn submit(
+                &self,
+                request: Request<v1::SubmitRequest>,
+            ) -> Result<Response<v1::SubmitResponse>, Status> {
                 let (mut node, request) = (self.node.clone(), request.into_inner());
                 let id = TransactionId::of(&request.transactions[0]);
                 let mut response = node.submit(request).await?;
-                if self.lies_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+                let count_down = |left: u32| left.checked_sub(1);
+                if self.lies_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
                     fetch(&mut node, id, Duration::from_mins(1)).await.unwrap();
                     response.get_mut().admissions[0].rejection = self.rejection.to_owned();
                 }

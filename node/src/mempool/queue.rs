@@ -14,8 +14,8 @@ use super::relaying::Outgoing;
 /// A sender with less load than this may exceed the window, so that it need not wait for the next block.
 const LIGHT_LOAD: usize = 5;
 
-/// A sender's recent usage plus its waiting transactions, which tell a flood from a steady sender. They count only up to
-/// a multiple of the usage, so that a sender with a long queue is not starved.
+/// A sender's recent usage plus its waiting transactions, which tell a flood from a steady sender. They count only up
+/// to a multiple of the usage, so that a sender with a long queue is not starved.
 fn load(usage: usize, waiting: usize) -> usize {
     usage + waiting.min(usage * 4).min(SENDER_SHARE_MIN)
 }

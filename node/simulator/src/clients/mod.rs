@@ -2,8 +2,8 @@
 //! snapshots, a second user of the key competes for its nonces, and one validator lies.
 //!
 //! The nodes' statements and the client's steps come from [`bizra_ledger::retry`], and blocks are executed by the
-//! production ledger. Consensus and the mempool are reduced to a set of pending transactions from which each block takes
-//! a random part. Each payment has its own recipient, so the oracle needs only the final balances.
+//! production ledger. Consensus and the mempool are reduced to a set of pending transactions from which each block
+//! takes a random part. Each payment has its own recipient, so the oracle needs only the final balances.
 
 mod chain;
 mod nodes;
