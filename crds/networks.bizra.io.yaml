@@ -62,6 +62,13 @@ spec:
                 - Running
                 - Hibernated
                 type: string
+              admission:
+                default: Approval
+                description: How validators gain voting power. With `Approval`, owners with more than two thirds of the power must approve it, and the operator votes for every `Validator` of this network. With `Stake`, any account that reserves a stake can join, so a funded attacker can halt the chain. On a running chain, the operator votes for this value with the owner keys that it holds. Requires protocol version 4; see the `PolicyApplied` condition.
+                enum:
+                - Approval
+                - Stake
+                type: string
               affinity:
                 description: Scheduling constraints, in addition to `hostSpread`.
                 properties:
@@ -1005,6 +1012,13 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+              minimumFee:
+                default: '0'
+                description: Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`.
+                maxLength: 18
+                minLength: 1
+                pattern: ^(0|[1-9][0-9]*)$
+                type: string
               networkPolicy:
                 default:
                   mode: DefaultDeny
@@ -1543,6 +1557,12 @@ spec:
               observedGeneration: -1
             description: Observed state of a validator network.
             properties:
+              admission:
+                description: How validators gain voting power.
+                enum:
+                - Approval
+                - Stake
+                type: string
               conditions:
                 description: 'Conditions, by type. True is the healthy status, except for these types, which report an abnormal state: Stalled, Reconciling, Degraded, KeyNotInGenesis, Paused, Fenced, Hibernated, Replaced, Jailed, JailedValidator, PowerConcentrated.'
                 items:
@@ -1670,6 +1690,10 @@ spec:
                 description: Number of blocks by which the slowest reporting validator is behind.
                 format: int64
                 type: integer
+              minimumFee:
+                description: The minimum fee in force on the chain, in base units, as a decimal string.
+                maxLength: 20
+                type: string
               observedGeneration:
                 default: -1
                 description: Generation of the spec that this status describes.

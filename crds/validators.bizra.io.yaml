@@ -75,7 +75,7 @@ spec:
                 type: string
               fee:
                 default: '0'
-                description: Fee for each transaction that the operator submits for the owner, in base units.
+                description: Fee for each stake or validator transaction that the operator submits for the owner, in base units. The operator raises it to the chain's minimum fee unless the owner is exempt. The owner's votes are free.
                 maxLength: 18
                 minLength: 1
                 pattern: ^(0|[1-9][0-9]*)$
@@ -205,11 +205,15 @@ spec:
                   description: The outcome of a transaction.
                   properties:
                     failure:
-                      description: Why the transaction had no effect. Unset if it succeeded.
+                      description: 'Why the transaction had no effect. Unset if it succeeded. `NonceUsed` means that the outcome is unknown: either another transaction used the nonce, or the nodes no longer have the receipt.'
                       maxLength: 64
                       type: string
                     height:
-                      description: Height of the block that includes the transaction. Unset if the transaction expired.
+                      description: Height of the block that includes the transaction. Unset if the nodes have no receipt for it.
+                      format: int64
+                      type: integer
+                    settledHeight:
+                      description: For a transaction without a receipt, a height after which no block can include it.
                       format: int64
                       type: integer
                     step:
@@ -223,6 +227,8 @@ spec:
                       - DeregisterValidator
                       - ReleaseStake
                       - CollectStake
+                      - ApproveValidator
+                      - UpdatePolicy
                       type: string
                     time:
                       description: Time at which the operator observed the outcome.
@@ -282,6 +288,8 @@ spec:
                     - DeregisterValidator
                     - ReleaseStake
                     - CollectStake
+                    - ApproveValidator
+                    - UpdatePolicy
                     type: string
                 required:
                 - generation
@@ -291,6 +299,10 @@ spec:
               replacement:
                 description: The `BizraNode` that will replace it. The replacement is complete once its key is the validator's only key in the set.
                 maxLength: 63
+                type: string
+              requestedPowerLimit:
+                description: 'The power limit that the members'' owners are asked to approve, as a decimal string: the power from the stake, or 0 once a deleted validator has left. Unset if no approval is needed.'
+                maxLength: 20
                 type: string
               stake:
                 description: Reserved stake in base units, as a decimal string.
@@ -307,6 +319,8 @@ spec:
                 - DeregisterValidator
                 - ReleaseStake
                 - CollectStake
+                - ApproveValidator
+                - UpdatePolicy
                 type: string
               transaction:
                 description: The pending signed transaction. It is stored before submission, so that a restarted operator resubmits the same transaction.
@@ -342,6 +356,8 @@ spec:
                     - DeregisterValidator
                     - ReleaseStake
                     - CollectStake
+                    - ApproveValidator
+                    - UpdatePolicy
                     type: string
                 required:
                 - bytes

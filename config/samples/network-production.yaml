@@ -6,6 +6,11 @@ metadata:
 spec:
   chainId: ledger-1
   validators: 7
+  # Voting power needs the approval of owners with more than two thirds of the power. The operator gives it to every
+  # Validator resource of this network, so restrict who can write them. With `Stake`, any funded account can join.
+  admission: Approval
+  # In base units. Raise it if account holders are untrusted, so that filling the chain has a cost.
+  minimumFee: "0"
   genesis:
     accounts:
       # Addresses are Ed25519 public keys. Balances are in base units.

@@ -22,6 +22,9 @@ pub const NODE_NAME_MAX_BYTES: usize = 63;
 /// Maximum number of validators in a genesis. Votes are kept per view, so the set's size bounds memory use.
 pub const VALIDATORS_MAX: usize = 128;
 
+/// Starts the line of a key report's certificate request that names the node's newest protocol version.
+const PROTOCOL_NOTE: &str = "Protocol-Version: ";
+
 /// The JSON termination message of the `key` init container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -30,11 +33,29 @@ pub struct KeyReport {
     pub public_key: String,
     /// Signature over (domain, chain id, public key) with that key, lower-case hex.
     pub proof_of_possession: String,
-    /// PEM certificate signing request for the node's TLS key.
+    /// PEM certificate signing request for the node's TLS key. See also [`Self::protocol_version`].
     pub certificate_request: String,
     /// Hash of the genesis this volume has pinned, lower-case hex; absent on a fresh volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub genesis_hash: Option<String>,
+}
+
+impl KeyReport {
+    /// Notes the newest protocol version that the node supports.
+    ///
+    /// Released operators reject a report with an unknown field, so the note is a line before the PEM block of the
+    /// certificate request. PEM parsers skip such text (RFC 7468, section 2).
+    #[must_use]
+    pub fn with_protocol_version(self, version: u32) -> Self {
+        Self { certificate_request: format!("{PROTOCOL_NOTE}{version}\n{}", self.certificate_request), ..self }
+    }
+
+    /// The newest protocol version that the node is known to support. A node that notes none supports at least the
+    /// version of a genesis without parameters.
+    pub fn protocol_version(&self) -> u32 {
+        let note = self.certificate_request.lines().next().and_then(|line| line.strip_prefix(PROTOCOL_NOTE));
+        note.and_then(|version| version.parse().ok()).unwrap_or(0).max(Parameters::default().protocol_version)
+    }
 }
 
 /// The genesis file, except for its policy; see [`GenesisFile`].

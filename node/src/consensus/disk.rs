@@ -6,6 +6,7 @@ use bizra_driver::light::Link;
 use bizra_driver::signing_record::BlockWrite;
 use bizra_driver::{Batch, Change, Disk, DiskError, Member, PublicKey, Recovered};
 use bizra_ledger::ValidatorSetRecord;
+use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Epoch, Height};
 use bizra_simplex::{Block, Certificate, Checkpoint, Version};
 
@@ -74,6 +75,11 @@ impl NodeDisk {
     /// Voting power in the latest computed set that signals this version or a higher one (P1).
     pub fn power_signalling(&self, version: Version) -> u64 {
         self.ledger.power_signalling(version.0)
+    }
+
+    /// The policy in force.
+    pub fn policy(&self) -> Policy {
+        self.ledger.policy()
     }
 
     /// Writes the effects of the blocks since the last checkpoint, so that a stopped node's database is complete

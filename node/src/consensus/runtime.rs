@@ -432,6 +432,7 @@ fn publish(
         status.protocol_version = core.config().protocol.version().0;
         status.supported_protocol_version = supported.version().0;
         status.newer_protocol_power = newer_power;
+        status.policy = Some(driver.disk().policy().into());
         status.total_power = core.config().validators.total().0;
         status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
         status.set_sync_state(match () {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 use bizra_proto::ceremony::{KeyReport, prove_possession};
+use bizra_simplex::Protocol;
 use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData as _};
 use zeroize::{Zeroize as _, Zeroizing};
@@ -61,12 +62,13 @@ impl ConsensusKey {
         node_name: &str,
         genesis_hash: Option<String>,
     ) -> Result<KeyReport, IdentityError> {
-        Ok(KeyReport {
+        let report = KeyReport {
             public_key: hex::encode(self.public_key()),
             proof_of_possession: prove_possession(&self.0, chain_id),
             certificate_request: tls.certificate_request(node_name)?,
             genesis_hash,
-        })
+        };
+        Ok(report.with_protocol_version(Protocol::LATEST.version().0))
     }
 }
 
@@ -166,6 +168,15 @@ mod tests {
         assert_eq!(ConsensusKey::load(&path).unwrap().public_key(), key.public_key());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(key.create(&path).is_err(), "a key is never overwritten");
+    }
+
+    #[test]
+    fn a_report_names_the_protocol_version_without_a_new_field_and_its_request_can_be_signed() {
+        let report =
+            ConsensusKey::generate().unwrap().report(&TlsKey::generate().unwrap(), "demo-1", "v0", None).unwrap();
+        assert_eq!(report.protocol_version(), Protocol::LATEST.version().0);
+        assert_eq!(serde_json::to_value(&report).unwrap().as_object().unwrap().len(), 3);
+        rcgen::CertificateSigningRequestParams::from_pem(&report.certificate_request).unwrap();
     }
 
     #[test]

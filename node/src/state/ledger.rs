@@ -189,6 +189,11 @@ impl Ledger {
         self.registry.power_signalling(version)
     }
 
+    /// The policy in force.
+    pub fn policy(&self) -> Policy {
+        self.registry.policy()
+    }
+
     /// True if a block of this epoch must not report this consensus key any more (V7).
     pub fn is_reported(&self, key: [u8; 32], epoch: u64) -> Result<bool, StorageError> {
         bizra_ledger::is_reported(&self.entries, key, epoch)

@@ -17,10 +17,10 @@ pub use bizra_node::{
 pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec};
 pub use modes::{Activity, Reconciliation, Signing};
 pub use network::{
-    CanarySpec, CertificatesSpec, DeletionPolicy, Endpoints, FailedRevision, GenesisAccountSpec, GenesisSpec,
-    IpFamilyPolicy, Jailing, LedgerParametersSpec, Network, NetworkPolicyMode, NetworkPolicySpec, NetworkSpec,
-    NetworkStatus, Offender, Permit, PermitPurpose, ProvenSet, QuorumStatus, ServiceBackends, ServiceSpec, ServiceType,
-    TrafficPolicy, ValidatorCounts,
+    Admission, CanarySpec, CertificatesSpec, DeletionPolicy, Endpoints, FailedRevision, GenesisAccountSpec,
+    GenesisSpec, IpFamilyPolicy, Jailing, LedgerParametersSpec, Network, NetworkPolicyMode, NetworkPolicySpec,
+    NetworkSpec, NetworkStatus, Offender, Permit, PermitPurpose, ProvenSet, QuorumStatus, ServiceBackends, ServiceSpec,
+    ServiceType, TrafficPolicy, ValidatorCounts,
 };
 pub use node_pool::{NodePool, NodePoolSpec, NodePoolStatus};
 pub use node_template::{
@@ -62,6 +62,8 @@ pub mod condition {
     pub const UP_TO_DATE: &str = "UpToDate";
     /// Exactly one CA is trusted, and it signed every certificate.
     pub const CERTIFICATES_CURRENT: &str = "CertificatesCurrent";
+    /// The chain's admission mode and minimum fee are those of the spec.
+    pub const POLICY_APPLIED: &str = "PolicyApplied";
     /// The node is meant to be a genesis validator, but its key is not in the genesis, so it runs as a full node.
     pub const KEY_NOT_IN_GENESIS: &str = "KeyNotInGenesis";
     /// The node has a fault that does not clear immediately. The reason names the fault and the message describes the

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use bizra_proto::parameters::Parameters;
+use bizra_proto::{
+    parameters::Parameters,
+    policy::{self, Policy},
+};
 use k8s_openapi::{
     api::networking::v1::NetworkPolicyPeer,
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
@@ -79,6 +82,19 @@ pub struct NetworkSpec {
     /// Initial state of the chain, apart from the validators. Immutable.
     #[serde(default)]
     pub genesis: GenesisSpec,
+
+    /// How validators gain voting power. With `Approval`, owners with more than two thirds of the power must approve
+    /// it, and the operator votes for every `Validator` of this network. With `Stake`, any account that reserves a
+    /// stake can join, so a funded attacker can halt the chain. On a running chain, the operator votes for this value
+    /// with the owner keys that it holds. Requires protocol version 4; see the `PolicyApplied` condition.
+    #[serde(default)]
+    pub admission: Admission,
+
+    /// Lowest fee that a transaction must pay, in base units, as a decimal string of at most 18 digits. The validator
+    /// operations and votes of members and approved owners are exempt. It takes effect in the same way as `admission`.
+    #[serde(default = "default_minimum_fee")]
+    #[schemars(length(min = 1, max = 18), regex(pattern = r"^(0|[1-9][0-9]*)$"))]
+    pub minimum_fee: String,
 
     /// Settings of every validator's pod and volume.
     #[serde(flatten)]
@@ -166,6 +182,40 @@ pub struct NetworkSpec {
         extend("x-kubernetes-list-type" = "set")
     )]
     pub acknowledged_jailings: Vec<String>,
+}
+
+impl NetworkSpec {
+    /// The policy that the chain should have.
+    pub fn policy(&self) -> Policy {
+        let admission = match self.admission {
+            Admission::Approval => policy::Admission::Approval,
+            Admission::Stake => policy::Admission::Stake,
+        };
+        Policy { admission, minimum_fee: self.minimum_fee.parse().unwrap_or(0) }
+    }
+}
+
+/// How validators gain voting power.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Admission {
+    /// Owners with more than two thirds of the power approve each validator's power.
+    #[default]
+    Approval,
+    /// Stake alone determines power. New members are on probation until they lead a block.
+    Stake,
+}
+
+impl From<policy::Admission> for Admission {
+    fn from(admission: policy::Admission) -> Self {
+        match admission {
+            policy::Admission::Approval => Self::Approval,
+            policy::Admission::Stake => Self::Stake,
+        }
+    }
+}
+
+fn default_minimum_fee() -> String {
+    "0".to_owned()
 }
 
 fn default_update_deadline() -> i32 {
@@ -506,6 +556,13 @@ pub struct NetworkStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub version: Option<String>,
+    /// The admission mode in force on the chain. The `PolicyApplied` condition explains a difference from the spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admission: Option<Admission>,
+    /// The minimum fee in force on the chain, in base units, as a decimal string.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 20))]
+    pub minimum_fee: Option<String>,
     /// SHA-256 hash of the genesis file, in lowercase hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -81,7 +81,7 @@ fn reasons_in(directory: &std::path::Path, found: &mut std::collections::BTreeSe
         if path.is_dir() && name != "model" {
             reasons_in(&path, found);
         }
-        let is_test = name.ends_with("_tests.rs") || matches!(name, "fixtures.rs" | "small_ledger.rs");
+        let is_test = name.ends_with("_tests.rs") || matches!(name, "fixtures.rs" | "test_chain.rs");
         if is_test || path.extension().is_none_or(|extension| extension != "rs") {
             continue;
         }

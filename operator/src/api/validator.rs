@@ -67,7 +67,8 @@ pub struct ValidatorSpec {
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^[1-9][0-9]*$"))]
     pub stake: String,
 
-    /// Fee for each transaction that the operator submits for the owner, in base units.
+    /// Fee for each stake or validator transaction that the operator submits for the owner, in base units. The operator
+    /// raises it to the chain's minimum fee unless the owner is exempt. The owner's votes are free.
     #[serde(default = "default_fee")]
     #[schemars(length(min = 1, max = 18), regex(pattern = r"^(0|[1-9][0-9]*)$"))]
     pub fee: String,
@@ -153,6 +154,17 @@ pub enum SagaStep {
     ReleaseStake,
     /// Returns unbonded stake to the balance.
     CollectStake,
+    /// Votes, as a member, for the power limit of a validator of this network.
+    ApproveValidator,
+    /// Votes, as a member, for the Network's admission mode and minimum fee.
+    UpdatePolicy,
+}
+
+impl SagaStep {
+    /// True for a vote, which does not change the sender's own stake or validator.
+    pub fn is_ballot(self) -> bool {
+        matches!(self, Self::ApproveValidator | Self::UpdatePolicy)
+    }
 }
 
 /// Observed state of a validator.
@@ -192,6 +204,11 @@ pub struct ValidatorStatus {
     /// Epoch of that validator set: the current or the next epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effective_epoch: Option<i64>,
+    /// The power limit that the members' owners are asked to approve, as a decimal string: the power from the stake, or
+    /// 0 once a deleted validator has left. Unset if no approval is needed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 20))]
+    pub requested_power_limit: Option<String>,
     /// Reserved stake in base units, as a decimal string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
@@ -273,12 +290,16 @@ pub struct SagaRecord {
     /// Transaction ID, in lowercase hex.
     #[schemars(length(max = 64))]
     pub transaction_id: String,
-    /// Height of the block that includes the transaction. Unset if the transaction expired.
+    /// Height of the block that includes the transaction. Unset if the nodes have no receipt for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<i64>,
+    /// For a transaction without a receipt, a height after which no block can include it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settled_height: Option<i64>,
     /// Time at which the operator observed the outcome.
     pub time: Time,
-    /// Why the transaction had no effect. Unset if it succeeded.
+    /// Why the transaction had no effect. Unset if it succeeded. `NonceUsed` means that the outcome is unknown: either
+    /// another transaction used the nonce, or the nodes no longer have the receipt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub failure: Option<String>,

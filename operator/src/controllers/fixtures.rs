@@ -1,6 +1,7 @@
 //! Test fixtures for plans and reports.
 
-use bizra_proto::ceremony::{Genesis, GenesisValidator, KeyReport, prove_possession};
+use bizra_proto::ceremony::{Genesis, GenesisFile, GenesisValidator, KeyReport, prove_possession};
+use bizra_proto::policy::Policy;
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use k8s_openapi::{
     api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret},
@@ -262,22 +263,29 @@ pub(crate) fn written<K: serde::de::DeserializeOwned>(write: &Write) -> K {
 
 /// A genesis without owners, such as a handwritten one.
 pub(crate) fn genesis_map(reports: &[KeyReport]) -> ConfigMap {
-    crate::resources::genesis::config_map("demo", "default", &genesis(reports)).unwrap()
+    crate::resources::genesis::config_map(
+        "demo",
+        "default",
+        &GenesisFile { genesis: genesis(reports), policy: Policy::default() },
+    )
+    .unwrap()
 }
 
 /// The genesis that the operator creates from these reports.
 pub(crate) fn endowed(reports: &[KeyReport]) -> ConfigMap {
     let mut genesis = genesis(reports);
     let network = network("demo-1");
-    genesis.accounts = network::owners::endow(&mut genesis.validators, &network, &genesis.parameters, &seed());
-    crate::resources::genesis::config_map("demo", "default", &genesis).unwrap()
+    let policy = Policy::default();
+    genesis.accounts =
+        network::owners::endow(&mut genesis.validators, &network, (&genesis.parameters, policy), &seed());
+    crate::resources::genesis::config_map("demo", "default", &GenesisFile { genesis, policy }).unwrap()
 }
 
 pub(crate) fn seed() -> OwnerSeed {
     OwnerSeed::parse(&"07".repeat(32)).unwrap()
 }
 
-fn genesis(reports: &[KeyReport]) -> Genesis {
+pub(crate) fn genesis(reports: &[KeyReport]) -> Genesis {
     Genesis {
         version: 1,
         chain_id: "demo-1".to_owned(),

@@ -228,6 +228,12 @@ impl Wakes for Validator {
         if relevant(&change.old) != relevant(&change.new) {
             queues.nodes_of(context, &validator.metadata, &validator.spec.network_ref.name);
         }
+        // The members vote on a request.
+        let request =
+            |validator: &Option<Arc<Self>>| validator.as_ref()?.status.as_ref()?.requested_power_limit.clone();
+        if request(&change.new).is_some() && request(&change.old) != request(&change.new) {
+            queues.validators_of(context, &validator.metadata, &validator.spec.network_ref.name, None);
+        }
         let jailed = |validator: &Option<Arc<Self>>| validator.as_ref()?.status.as_ref()?.jailed_at;
         if jailed(&change.old) != jailed(&change.new) {
             queues.network(&validator.metadata, Some(&validator.spec.network_ref.name));

@@ -1,17 +1,17 @@
 //! Queries the ledger on several nodes at once.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use bizra_proto::v1::{
-    self, GetAccountRequest, GetTransactionRequest, GetValidatorRequest, GetValidatorSetRequest, ProveKeyRequest,
-    SubmitRequest, admin_client::AdminClient, ledger_client::LedgerClient,
+    self, GetAccountRequest, GetChainRequest, GetTransactionRequest, GetValidatorRequest, GetValidatorSetRequest,
+    ProveKeyRequest, SubmitRequest, admin_client::AdminClient, ledger_client::LedgerClient,
 };
 use bizra_simplex::types::{Digest, Signature};
 use bizra_transaction::{Address, KeyProof, TransactionId};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use tonic::{Code, Status, transport::Channel};
 
-use super::OwnerView;
+use super::{OwnerView, read_policy};
 use crate::chain::reached;
 
 /// Timeout of a request to a node.
@@ -51,6 +51,17 @@ pub struct LedgerNode {
     pub channel: Channel,
 }
 
+/// What to read about an owner.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnerQuery<'a> {
+    /// The owner's account.
+    pub owner: Address,
+    /// A transaction whose receipt is needed.
+    pub transaction: Option<TransactionId>,
+    /// Other owners whose validators are needed.
+    pub candidates: &'a [Address],
+}
+
 /// The ledger, as a network's nodes report it.
 pub struct Ledger {
     voters: Vec<LedgerNode>,
@@ -71,7 +82,7 @@ fn witnesses(mut voters: Vec<LedgerNode>) -> Result<(u64, Vec<LedgerNode>), Ledg
 }
 
 /// The response on which more than a third of the power agrees.
-fn agreed<T: PartialEq>(responses: Vec<(u64, T)>, total: u64) -> Result<T, LedgerError> {
+pub fn agreed<T: PartialEq>(responses: Vec<(u64, T)>, total: u64) -> Result<T, LedgerError> {
     let mut counted: Vec<(u128, T)> = Vec::new();
     for (power, response) in responses {
         match counted.iter_mut().find(|(_, known)| *known == response) {
@@ -90,14 +101,13 @@ impl Ledger {
     }
 
     /// Returns the state of an owner and the outcome of a transaction.
-    pub async fn owner(&self, owner: Address, transaction: Option<TransactionId>) -> Result<OwnerView, LedgerError> {
+    pub async fn owner(&self, query: OwnerQuery<'_>) -> Result<OwnerView, LedgerError> {
         let (height, voters) = witnesses(self.voters.clone())?;
         let total = total_power(&voters);
         let mut requests: FuturesUnordered<_> = voters
             .into_iter()
             .map(|voter| async move {
-                let response =
-                    tokio::time::timeout(REQUEST_TIMEOUT, query_owner(voter.channel, owner, transaction, height)).await;
+                let response = tokio::time::timeout(REQUEST_TIMEOUT, query_owner(voter.channel, query, height)).await;
                 response.ok()?.ok().map(|response| (voter.power, response))
             })
             .collect();
@@ -133,22 +143,24 @@ impl Ledger {
     }
 }
 
-async fn query_owner(
-    channel: Channel,
-    owner: Address,
-    transaction: Option<TransactionId>,
-    height: u64,
-) -> Result<OwnerView, Status> {
+async fn query_owner(channel: Channel, query: OwnerQuery<'_>, height: u64) -> Result<OwnerView, Status> {
     let mut ledger = LedgerClient::new(channel);
-    let address = owner.0.to_vec();
+    let address = query.owner.0.to_vec();
     let account = ledger.get_account(GetAccountRequest { address: address.clone(), height }).await?.into_inner();
     let validator = ledger.get_validator(GetValidatorRequest { owner: address, height }).await?.into_inner();
+    let mut candidates = BTreeMap::new();
+    for &owner in query.candidates {
+        let request = GetValidatorRequest { owner: owner.0.to_vec(), height };
+        candidates.insert(owner, ledger.get_validator(request).await?.into_inner());
+    }
+    let chain = ledger.get_chain(GetChainRequest {}).await?.into_inner();
+    let policy = read_policy(chain.policy.as_ref()).ok_or_else(|| Status::unimplemented("unknown admission mode"))?;
     let set = ledger.get_validator_set(GetValidatorSetRequest { epoch: None }).await?.into_inner();
     let before = match set.epoch.checked_sub(1) {
         Some(epoch) => ledger.get_validator_set(GetValidatorSetRequest { epoch: Some(epoch) }).await?.into_inner(),
         None => v1::GetValidatorSetResponse::default(),
     };
-    let receipt = match transaction {
+    let receipt = match query.transaction {
         None => None,
         Some(TransactionId(id)) => {
             let request = GetTransactionRequest { transaction_id: id.to_vec(), wait_milliseconds: 0 };
@@ -160,7 +172,8 @@ async fn query_owner(
             }
         }
     };
-    Ok(OwnerView { height, balance: account.balance, nonce: account.nonce, validator, set, before, receipt })
+    let (balance, nonce) = (account.balance, account.nonce);
+    Ok(OwnerView { height, balance, nonce, validator, set, before, receipt, policy, candidates })
 }
 
 /// Asks a node to prove that its consensus key is to belong to this owner.

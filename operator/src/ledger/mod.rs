@@ -7,10 +7,19 @@
 mod client;
 mod owner;
 
-pub use client::{Ledger, LedgerError, LedgerNode, prove_key};
+pub use client::{Ledger, LedgerError, LedgerNode, OwnerQuery, agreed, prove_key};
 pub use owner::{OwnerKey, OwnerKeyError, OwnerSeed, SEED};
 
-use bizra_proto::v1;
+use std::collections::BTreeMap;
+
+use bizra_proto::{policy::Policy, v1};
+use bizra_transaction::Address;
+
+/// Reads the policy that a node reports; `None` if its admission mode is unknown. Earlier node versions report no
+/// policy. They must agree with newer nodes, which report the default on such a chain.
+pub fn read_policy(reported: Option<&v1::Policy>) -> Option<Policy> {
+    reported.map_or_else(|| Some(Policy::default()), |policy| policy.try_into().ok())
+}
 
 /// The on-chain state of an owner at one finalized height.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,12 +38,23 @@ pub struct OwnerView {
     pub before: v1::GetValidatorSetResponse,
     /// The receipt of the requested transaction, if it is final.
     pub receipt: Option<v1::Receipt>,
+    /// The policy in force. Like the sets, it may be newer than the height.
+    pub policy: Policy,
+    /// The validators of the other requested owners.
+    pub candidates: BTreeMap<Address, v1::GetValidatorResponse>,
 }
 
 impl OwnerView {
     /// The owner's entry in the most recently computed set.
     pub fn member(&self, owner: &[u8; 32]) -> Option<&v1::ValidatorSetMember> {
         self.set.members.iter().find(|member| member.owner == owner)
+    }
+
+    /// The fee that the owner's next operation pays: the offered fee, but at least the minimum unless the owner is
+    /// exempt as a member or by approval.
+    pub fn fee(&self, owner: &[u8; 32], offered: u64) -> u64 {
+        let is_exempt = self.member(owner).is_some() || self.validator.power_limit > 0;
+        if is_exempt { offered } else { offered.max(self.policy.minimum_fee) }
     }
 
     /// True if the owner's validator is in the active or the upcoming set.

@@ -14,7 +14,10 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use k8s_openapi::{
     NamespaceResourceScope,
-    api::{coordination::v1::Lease, core::v1::Pod},
+    api::{
+        coordination::v1::{Lease, LeaseSpec},
+        core::v1::Pod,
+    },
     jiff::Timestamp,
 };
 use kube::{Api, Client, Resource, ResourceExt, api::ListParams, client::UpgradeConnectionError};
@@ -129,9 +132,16 @@ pub(super) async fn operator(client: &Client, network: &Network) -> Operator {
     };
     // A single replica may run without leader election.
     let Some(lease) = lease else { return Operator::Unknown(format!("there is no lease in namespace {namespace}")) };
-    let idle_seconds = lease.renew_time.map_or(i64::MAX, |at| Timestamp::now().as_second() - at.0.as_second());
+    lease_state(&lease, namespace, Timestamp::now())
+}
+
+fn lease_state(lease: &LeaseSpec, namespace: &str, now: Timestamp) -> Operator {
+    let Some(renewed) = &lease.renew_time else {
+        return Operator::Absent(format!("no replica holds the lease in namespace {namespace}"));
+    };
+    let idle_seconds = now.as_second() - renewed.0.as_second();
     if idle_seconds > 2 * i64::from(lease.lease_duration_seconds.unwrap_or(15))
-        || lease.holder_identity.is_none_or(|holder| holder.is_empty())
+        || lease.holder_identity.as_ref().is_none_or(String::is_empty)
     {
         return Operator::Absent(format!(
             "no replica has held the lease in namespace {namespace} for {idle_seconds} s"
@@ -197,5 +207,26 @@ fn code(error: &kube::Error) -> u16 {
         kube::Error::Api(status) => status.code,
         kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => status.as_u16(),
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::{apimachinery::pkg::apis::meta::v1::MicroTime, jiff::SignedDuration};
+
+    use super::*;
+
+    #[test]
+    fn the_age_of_a_lease_is_shown_only_if_it_was_ever_renewed() {
+        let state = |renewed: Option<Timestamp>, age_seconds| {
+            let (holder_identity, renew_time) = (Some("replica".to_owned()), renewed.map(MicroTime));
+            let now = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(age_seconds);
+            lease_state(&LeaseSpec { holder_identity, renew_time, ..LeaseSpec::default() }, "ops", now)
+        };
+        let absent = |why: &str| Operator::Absent(why.to_owned());
+        assert_eq!(state(None, 5), absent("no replica holds the lease in namespace ops"));
+        assert_eq!(state(Some(Timestamp::UNIX_EPOCH), 5), Operator::Leading);
+        let expired = absent("no replica has held the lease in namespace ops for 31 s");
+        assert_eq!(state(Some(Timestamp::UNIX_EPOCH), 31), expired);
     }
 }

@@ -20,6 +20,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Operator, QueryError,
     ask::{describe_error, list, networks, nodes_of, operator},
+    judge::policy_risk,
 };
 use crate::{
     api::{BizraNode, GROUP, Network, Reconciliation, ServiceBackends, Signing, condition, definitions},
@@ -150,6 +151,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
                 .to_owned(),
         );
     }
+    found.extend(policy_risk(&observed.network));
     if let Some(revision) = &spec.allow_quorum_loss_for {
         found.push(format!(
             "spec.allowQuorumLossFor lets revision {revision} stop the chain; remove it once that is rolled out"

@@ -3,7 +3,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{controllers::fixtures, resources::budget};
+use crate::{api::Admission, controllers::fixtures, resources::budget};
 
 type Inject = fn(&mut Observed);
 
@@ -48,7 +48,10 @@ fn healthy() -> Observed {
 #[test]
 fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
     assert_eq!(examine(&healthy()), Findings { network: "default/demo".to_owned(), ..Findings::default() });
-    let cases: [(&str, Inject); 15] = [
+    let cases: [(&str, Inject); 16] = [
+        ("any account that reserves a stake", |observed| {
+            observed.network.status.as_mut().unwrap().admission = Some(Admission::Stake);
+        }),
         ("no operator", |observed| observed.operator = Operator::Absent("it is gone".to_owned())),
         ("drop Network.retention", |observed| observed.unknown_fields = Ok(vec!["Network.retention".to_owned()])),
         ("certificates are not renewed", |observed| observed.network.spec.reconciliation = Reconciliation::Paused),

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::NodeMetrics;
 use crate::{
-    api::{BizraNode, Network, QuorumStatus, condition},
+    api::{Admission, BizraNode, Network, QuorumStatus, condition},
     domain::conditions::{find, is_true},
 };
 
@@ -167,6 +167,9 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
         Operator::Unknown(why) => troubles.push(format!("cannot determine whether an operator is active: {why}")),
     }
 
+    // A risk, not a fault, so it does not change the verdict.
+    troubles.extend(policy_risk(network));
+
     let height = samples
         .iter()
         .map(|sample| sample[1].height)
@@ -189,6 +192,23 @@ pub fn evaluate(network: &Network, nodes: &[Node], operator: &Operator) -> Netwo
         power,
         nodes: nodes.iter().map(node_sample).collect(),
     }
+}
+
+/// Describes a chain that admits validators by stake, or whose policy differs from the spec.
+pub(super) fn policy_risk(network: &Network) -> Option<String> {
+    let status = network.status.as_ref()?;
+    let difference = find(&status.conditions, condition::POLICY_APPLIED).filter(|applied| applied.status == "False");
+    let difference = difference.map(|applied| applied.message.as_str());
+    if status.admission != Some(Admission::Stake) {
+        return difference.map(str::to_owned);
+    }
+    let remedy = match network.spec.admission {
+        Admission::Stake => "set spec.admission to Approval",
+        Admission::Approval => difference.unwrap_or("see the PolicyApplied condition"),
+    };
+    Some(format!(
+        "any account that reserves a stake can join the validator set, and a funded attacker can halt the chain; {remedy}"
+    ))
 }
 
 /// The power that the operator last reported.
@@ -322,6 +342,29 @@ mod tests {
             text.starts_with("default/demo: UNKNOWN\nchain demo-1, last known height ?, power in sync ?\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn admission_by_stake_is_shown_with_its_remedy_but_is_not_a_fault() {
+        let nodes: Vec<Node> =
+            (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
+        let notes = |wanted, in_force: &str, applied: &str| {
+            let mut network = fixtures::network("demo-1");
+            network.spec.admission = wanted;
+            let applied = serde_json::json!({
+                "type": "PolicyApplied", "status": applied, "reason": "", "message": "upgrade",
+                "lastTransitionTime": fixtures::now(),
+            });
+            let status = serde_json::json!({"admission": in_force, "conditions": [applied]});
+            network.status = Some(serde_json::from_value(status).unwrap());
+            let health = evaluate(&network, &nodes, &Operator::Leading);
+            assert_eq!(health.verdict, Verdict::Well);
+            health.troubles.concat()
+        };
+        assert_eq!(notes(Admission::Approval, "Approval", "True"), "");
+        assert_eq!(notes(Admission::Stake, "Approval", "False"), "upgrade");
+        assert!(notes(Admission::Approval, "Stake", "False").ends_with("can halt the chain; upgrade"));
+        assert!(notes(Admission::Stake, "Stake", "True").ends_with("; set spec.admission to Approval"));
     }
 
     #[test]

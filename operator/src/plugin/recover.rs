@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bizra_proto::{ceremony::KeyReport, exit::Termination};
+use bizra_proto::{
+    ceremony::{Genesis, GenesisValidator, KeyReport},
+    exit::Termination,
+};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::{
@@ -42,7 +45,7 @@ use crate::{
 pub struct Surveyed {
     /// The node.
     pub name: String,
-    /// Last known voting power; 0 for a full node.
+    /// Last known voting power; 0 for a full node, and for a later node that has never reported its power.
     pub power: u64,
     /// The height that the node's report attests, or why there is no report.
     pub height: Result<u64, String>,
@@ -74,7 +77,9 @@ pub async fn survey(
     }
     let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get(&names::genesis(&network.name_any())).await?;
     let folder = OutputDir::create(folder)?;
-    folder.write(genesis::FILE, map.data.unwrap_or_default().get(genesis::FILE).map_or("", String::as_str))?;
+    let file = map.data.unwrap_or_default().remove(genesis::FILE).unwrap_or_default();
+    folder.write(genesis::FILE, &file)?;
+    let founders = Genesis::parse(file.as_bytes()).map(|genesis| genesis.validators).unwrap_or_default();
 
     let nodes: Vec<&BizraNode> = nodes_of(network, &nodes).collect();
     let image = node_builder::settled_image(nodes.iter().copied()).unwrap_or_default();
@@ -98,10 +103,17 @@ pub async fn survey(
             }
             Err(why) => Err(why),
         };
-        let power = node.status.as_ref().and_then(|status| status.power.as_ref()?.parse().ok()).unwrap_or(1);
+        let power = last_power(node, &founders);
         surveyed.push(Surveyed { name, power, height, has_key: output.key.is_some() });
     }
     Ok(surveyed)
+}
+
+/// The power in a node's status, or else in the genesis. A node that neither names must not become a validator.
+fn last_power(node: &BizraNode, founders: &[GenesisValidator]) -> u64 {
+    let reported = node.status.as_ref().and_then(|status| status.power.as_ref()?.parse().ok());
+    let of_genesis = || founders.iter().find(|validator| validator.name == node.name_any())?.power();
+    reported.or_else(of_genesis).unwrap_or(0)
 }
 
 /// Runs a pod that reads the volume of a node, then deletes the pod.
@@ -221,4 +233,21 @@ pub fn show(folder: &Path, surveyed: &[Surveyed]) -> String {
     let reports = reports.map(|node| format!("{folder}/{}.report.json", node.name));
     let command: Vec<String> = [draft].into_iter().chain(validators).chain(reports).collect();
     format!("{}\n{}\n", surveyed.iter().map(line).collect::<String>(), command.join(" \\\n  "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::fixtures;
+
+    #[test]
+    fn a_node_that_never_reported_its_power_has_that_of_the_genesis_or_none() {
+        let mut founders = fixtures::genesis(&[fixtures::report(1, "demo-1", None)]).validators;
+        founders[0].power = "7".to_owned();
+        assert_eq!(last_power(&fixtures::node(0), &founders), 7);
+        assert_eq!(last_power(&fixtures::node(4), &founders), 0);
+        let mut departed = fixtures::node(0);
+        departed.status.get_or_insert_default().power = Some("0".to_owned());
+        assert_eq!(last_power(&departed, &founders), 0);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bizra_proto::ceremony::{Genesis, genesis_hash};
+use bizra_proto::ceremony::{CeremonyError, GenesisFile, genesis_hash};
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 
 use super::{labels, names};
@@ -11,11 +11,11 @@ use super::{labels, names};
 pub const FILE: &str = "genesis.json";
 
 /// Builds the `ConfigMap`. These exact bytes are the genesis permanently; they are never serialized again.
-pub fn config_map(network: &str, namespace: &str, genesis: &Genesis) -> Result<ConfigMap, serde_json::Error> {
-    let file = serde_json::to_string_pretty(genesis)?;
+pub fn config_map(network: &str, namespace: &str, genesis: &GenesisFile) -> Result<ConfigMap, CeremonyError> {
+    let file = genesis.to_json()?;
     let hash = hash(&file);
     let mut all_labels = labels::of_network(network);
-    all_labels.insert(labels::CHAIN_ID.to_owned(), genesis.chain_id.clone());
+    all_labels.insert(labels::CHAIN_ID.to_owned(), genesis.genesis.chain_id.clone());
     all_labels.insert(labels::GENESIS_HASH.to_owned(), labels::genesis_label(&hash).to_owned());
     Ok(ConfigMap {
         metadata: ObjectMeta {

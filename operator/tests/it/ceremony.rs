@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use bizra_operator::api::{BizraNode, Network, condition};
+use bizra_operator::api::{Admission, BizraNode, Network, condition};
 use bizra_proto::ceremony::{Genesis, genesis_hash};
 use bizra_test_support::{
     cluster::{OPERATOR_NAMESPACE, cluster},
@@ -44,6 +44,9 @@ async fn one_network_becomes_four_nodes_with_a_genesis_of_their_keys() {
     let names: Vec<&str> = genesis.validators.iter().map(|validator| validator.name.as_str()).collect();
     assert_eq!(names, ["demo-v0", "demo-v1", "demo-v2", "demo-v3"]);
     assert_eq!(genesis.accounts.len(), 1 + 16);
+
+    let applied = scenario.wait_for_condition("demo", condition::POLICY_APPLIED, "True", Some("PolicyInForce")).await;
+    assert_eq!(applied.status.unwrap().admission, Some(Admission::Approval), "the nodes read it from the genesis");
 
     let map: ConfigMap = scenario.api().get("demo-genesis").await.unwrap();
     assert_eq!((map.immutable, map.owner_references().len()), (Some(true), 0));

@@ -266,7 +266,7 @@ pub(crate) fn valid(path: &[Step], schema: &Value) -> Value {
         "name" if within("imagePullSecrets") => "registry",
         "name" if within("nodeRef") => "reader",
         "secretName" => "owner",
-        "fee" => "1",
+        "fee" | "minimumFee" => "1",
         _ => "value",
     };
     match schema["type"].as_str() {

@@ -17,13 +17,13 @@ use bizra_operator::{
     resources::quantity,
 };
 use bizra_proto::{
-    ceremony::{Genesis, KeyReport, genesis_hash, prove_possession},
+    ceremony::{GenesisFile, KeyReport, genesis_hash, prove_possession},
     v1::{
         GetStatusRequest, GetStatusResponse, NodeStatus, ProveKeyRequest, ProveKeyResponse, SigningState, SyncState,
         admin_server::{Admin, AdminServer},
     },
 };
-use bizra_simplex::types::Digest;
+use bizra_simplex::{Protocol, types::Digest};
 use bizra_transaction::{Address, KeyProof};
 use ed25519_zebra::{SigningKey, VerificationKeyBytes};
 use futures::{
@@ -263,7 +263,7 @@ impl Kubelet {
             return patch(pods, &name, crashed(code, &message)).await;
         }
         let address = next_address();
-        let genesis = Genesis::parse(genesis.as_bytes()).unwrap();
+        let GenesisFile { genesis, policy } = GenesisFile::parse(genesis.as_bytes()).unwrap();
         let is_validator = genesis.validators.iter().any(|validator| validator.name == name);
         let reported = NodeStatus {
             node_name: name.clone(),
@@ -275,6 +275,8 @@ impl Kubelet {
             signing_state: if is_validator { SigningState::Allowed } else { SigningState::NotAValidator }.into(),
             power: u64::from(is_validator),
             total_power: 4,
+            protocol_version: genesis.parameters.protocol_version,
+            policy: Some(policy.into()),
             ..NodeStatus::default()
         };
         let started = Started { reported, key, tls_key, address, certificates, stop: Arc::default() };
@@ -386,13 +388,13 @@ impl Kubelet {
             pinned: None,
         });
         let request = rcgen::CertificateParams::default().serialize_request(&volume.tls_key).unwrap();
-        serde_json::to_string(&KeyReport {
+        let report = KeyReport {
             public_key: public_key(&volume.key),
             proof_of_possession: prove_possession(&volume.key, chain_id),
             certificate_request: request.pem().unwrap(),
             genesis_hash: volume.pinned.clone(),
-        })
-        .unwrap()
+        };
+        serde_json::to_string(&report.with_protocol_version(Protocol::LATEST.version().0)).unwrap()
     }
 }
 

@@ -3,12 +3,17 @@
 //! An existing genesis is authoritative. If it is missing but a volume is pinned to one, that genesis must be restored,
 //! because a new one would start a different chain. A genesis is composed only if no volume is pinned and every
 //! validator has proven its key. The keys come from a single list of all pods, each with the UID of the PVC that holds
-//! its key.
+//! its key. The chain starts at the newest protocol version that the reports name, and with the spec's policy if that
+//! version has one.
 
 use std::collections::BTreeSet;
 
-use bizra_proto::ceremony::{CeremonyError, Genesis, GenesisAccount, GenesisValidator, KeyReport};
-use bizra_proto::parameters::Parameters;
+use bizra_proto::ceremony::{CeremonyError, Genesis, GenesisAccount, GenesisFile, GenesisValidator, KeyReport};
+use bizra_proto::{
+    parameters::Parameters,
+    policy::{POLICY_PROTOCOL_VERSION, Policy},
+};
+use bizra_simplex::Protocol;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
@@ -39,7 +44,7 @@ pub enum Ceremony {
         hash: String,
     },
     /// Every validator has proven its key, and this genesis is to be created.
-    Compose(Genesis),
+    Compose(GenesisFile),
     /// These validators have not reported a key yet. If the list is empty, the owners' seed is missing.
     Waiting(Vec<String>),
     /// A person must intervene.
@@ -117,7 +122,10 @@ pub(super) fn chain_of(network: &Network, config_map: &ConfigMap) -> Result<(Gen
     let wanted = &network.spec.genesis;
     let theirs: BTreeSet<_> = genesis.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
     let ours: BTreeSet<_> = wanted.accounts.iter().map(|account| (&account.address, &account.balance)).collect();
-    if !ours.is_subset(&theirs) || theirs.len() - ours.len() != owners::spare_accounts(&genesis, wanted) {
+    let is_owner =
+        |address: &String| genesis.validators.iter().any(|validator| validator.owner.as_ref() == Some(address));
+    let spare = theirs.difference(&ours).filter(|(address, _)| !is_owner(address));
+    if !ours.is_subset(&theirs) || spare.count() != owners::spare_accounts(&genesis, wanted) {
         return Err(other("its accounts differ from spec.genesis".to_owned()));
     }
     let is_ours = |(ordinal, validator): (i32, &GenesisValidator)| {
@@ -162,7 +170,7 @@ pub fn assess(
             },
         },
         None if !pinned.is_empty() => Ceremony::Stalled(genesis_lost(network, &pinned)),
-        None => compose(network, readings, seed, now_milliseconds),
+        None => compose(network, readings, protocol_version(chain_id, pods, claims), seed, now_milliseconds),
     }
 }
 
@@ -214,9 +222,20 @@ fn pinned_hashes(readings: &[(String, KeyReading)], claims: &[PersistentVolumeCl
     reported.chain(labeled).collect()
 }
 
+/// The newest protocol version that this operator and every node with a key report support. The ceremony waits only for
+/// the validators, so a full node counts if it has reported by then.
+fn protocol_version(chain_id: &str, pods: &[Pod], claims: &[PersistentVolumeClaim]) -> u32 {
+    let supported = pods.iter().filter_map(|pod| match read(pod.name_any(), chain_id, pods, claims) {
+        (_, KeyReading::Reported(report)) => Some(report.protocol_version()),
+        _ => None,
+    });
+    supported.fold(Protocol::LATEST.version().0, u32::min)
+}
+
 fn compose(
     network: &Network,
     readings: Vec<(String, KeyReading)>,
+    protocol_version: u32,
     seed: Option<&OwnerSeed>,
     time_milliseconds: u64,
 ) -> Ceremony {
@@ -237,6 +256,9 @@ fn compose(
     let Some(seed) = seed.filter(|_| missing.is_empty()) else { return Ceremony::Waiting(missing) };
     let parameters = network.spec.genesis.parameters.as_ref();
     let parameters = parameters.map_or_else(Parameters::default, LedgerParametersSpec::of_genesis);
+    let parameters = Parameters { protocol_version, ..parameters };
+    // Older nodes cannot read a genesis with a policy. The owners vote for it after the upgrade.
+    let policy = if protocol_version >= POLICY_PROTOCOL_VERSION { network.spec.policy() } else { Policy::default() };
     let validator = |(name, report): (String, KeyReport)| GenesisValidator {
         name,
         public_key: report.public_key,
@@ -246,7 +268,7 @@ fn compose(
         stake: None,
     };
     let mut validators: Vec<GenesisValidator> = reports.into_iter().map(validator).collect();
-    let spare = owners::endow(&mut validators, network, &parameters, seed);
+    let spare = owners::endow(&mut validators, network, (&parameters, policy), seed);
     let account = |account: &GenesisAccountSpec| GenesisAccount {
         address: account.address.clone(),
         balance: account.balance.clone(),
@@ -259,8 +281,9 @@ fn compose(
         accounts: network.spec.genesis.accounts.iter().map(account).chain(spare).collect(),
         parameters,
     };
-    match genesis.check() {
-        Ok(()) => Ceremony::Compose(genesis),
+    let file = GenesisFile { genesis, policy };
+    match file.check() {
+        Ok(()) => Ceremony::Compose(file),
         Err(error) => Ceremony::Stalled(Reason::new("InvalidGenesis", format!("cannot create the genesis: {error}"))),
     }
 }

@@ -16,6 +16,22 @@ fn claims() -> Vec<PersistentVolumeClaim> {
     (0..4).map(claim_of).collect()
 }
 
+fn composed(network: &Network, reports: &[KeyReport]) -> GenesisFile {
+    let claims: Vec<_> = (0..).zip(reports).map(|(ordinal, _)| claim_of(ordinal)).collect();
+    match assess(network, None, &pods(reports), &claims, Some(&seed()), NOW) {
+        Ceremony::Compose(file) => file,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// The reports of nodes with these protocol versions. A released node reports none.
+fn reports_of(versions: &[Option<u32>]) -> Vec<KeyReport> {
+    let noted = |(seed, version): (u8, &Option<u32>)| {
+        version.iter().copied().fold(report(seed, "demo-1", None), KeyReport::with_protocol_version)
+    };
+    (1..).zip(versions).map(noted).collect()
+}
+
 fn stall_code(ceremony: Ceremony) -> String {
     match ceremony {
         Ceremony::Stalled(reason) => reason.code,
@@ -26,10 +42,7 @@ fn stall_code(ceremony: Ceremony) -> String {
 #[test]
 fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
     let reports = reports();
-    let Ceremony::Compose(genesis) = assess(&network("demo-1"), None, &pods(&reports), &claims(), Some(&seed()), NOW)
-    else {
-        panic!("not composed")
-    };
+    let genesis = composed(&network("demo-1"), &reports).genesis;
     let keys: Vec<&String> = genesis.validators.iter().map(|validator| &validator.public_key).collect();
     assert!(keys.iter().copied().eq(reports.iter().map(|report| &report.public_key)));
     // Each validator has its own owner account and the stake for its power. Spare validators have their stake as a
@@ -42,6 +55,42 @@ fn a_genesis_is_composed_when_every_validator_has_proven_its_key() {
     let spare: Vec<String> = genesis.accounts.iter().map(|account| account.address.clone()).collect();
     assert_eq!(spare, (4..20).map(owner).collect::<Vec<_>>());
     assert!(genesis.accounts.iter().all(|account| account.balance == "1000"));
+}
+
+#[test]
+fn a_chain_starts_at_the_newest_version_of_all_nodes_and_with_the_policy_if_that_version_has_one() {
+    let (network, latest) = (network("demo-1"), Protocol::LATEST.version().0);
+    let start = |versions: &[Option<u32>]| {
+        let file = composed(&network, &reports_of(versions));
+        (file.genesis.parameters.protocol_version, file.policy)
+    };
+    assert_eq!(start(&[Some(latest); 4]), (latest, network.spec.policy()));
+    assert_eq!(start(&[Some(latest + 1); 4]).0, latest, "the operator must be able to verify the chain");
+    assert_eq!(start(&[Some(4), Some(3), Some(4), Some(4)]), (3, Policy::default()));
+    assert_eq!(start(&[Some(4), Some(4), Some(4), Some(4), None]), (2, Policy::default()), "a released full node");
+}
+
+#[test]
+fn a_released_node_gets_a_genesis_without_new_fields() {
+    let mut network = network("demo-1");
+    network.spec.minimum_fee = "5".to_owned();
+    let file = composed(&network, &reports_of(&[Some(4), Some(4), None, Some(4)]));
+    let map = genesis::config_map("demo", "default", &file).unwrap();
+    let written: serde_json::Value = serde_json::from_str(&map.data.unwrap()[genesis::FILE]).unwrap();
+    let fields: BTreeSet<&str> = written.as_object().unwrap().keys().map(String::as_str).collect();
+    assert_eq!(fields, ["version", "chainId", "timeMilliseconds", "validators", "accounts"].into());
+}
+
+#[test]
+fn a_genesis_with_a_minimum_fee_funds_the_owners_and_stays_valid_when_the_policy_changes() {
+    let mut network = network("demo-1");
+    network.spec.minimum_fee = "5".to_owned();
+    let file = composed(&network, &reports_of(&[Some(4); 4]));
+    let balances: Vec<&str> = file.genesis.accounts.iter().map(|account| account.balance.as_str()).collect();
+    assert_eq!(balances, [vec!["80"; 4], vec!["1080"; 16]].concat());
+    let map = genesis::config_map("demo", "default", &file).unwrap();
+    (network.spec.admission, network.spec.minimum_fee) = (crate::api::Admission::Stake, "0".to_owned());
+    assert_eq!(genesis_of(&network, &map).map(|(genesis, _)| genesis), Ok(file.genesis));
 }
 
 #[test]

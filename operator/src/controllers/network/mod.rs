@@ -11,6 +11,7 @@ pub mod observe;
 pub mod owners;
 pub mod placement;
 pub mod plan;
+mod policy;
 mod projections;
 pub mod report;
 pub mod roll;
@@ -79,9 +80,12 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     context.succeeded(&uid);
     let replaces = plan.authorities.trusted.len() > 1;
     let is_blocked = plan.roll.as_ref().is_some_and(|roll| matches!(roll.progress, roll::Progress::Waiting(_)));
+    // The chain does not notify the operator when a vote takes effect.
+    let in_force = policy::in_force(&observed);
+    let is_voting = in_force.is_some_and(|in_force| in_force.is_votable() && in_force.policy != network.spec.policy());
     let wait = if replaces || plan.roll.as_ref().is_some_and(|roll| roll.permit.is_some()) {
         REQUEUE_IN_PROGRESS
-    } else if ready && !is_blocked && !projections::are_late(&network, &observed) {
+    } else if ready && !is_blocked && !is_voting && !projections::are_late(&network, &observed) {
         context.settings.status_interval
     } else {
         REQUEUE_NOT_READY.min(context.settings.status_interval)

@@ -6,6 +6,7 @@
 use bizra_proto::{
     ceremony::{Genesis, GenesisAccount, GenesisValidator},
     parameters::Parameters,
+    policy::Policy,
 };
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{ResourceExt as _, api::ObjectMeta};
@@ -21,6 +22,9 @@ use crate::{
     resources::{controlled_by, labels, names},
     runtime::{Manifest, Write},
 };
+
+/// Number of minimum fees with which the genesis funds each owner. Joining and leaving take at most six.
+const FEES_FUNDED: u64 = 16;
 
 /// The Secret, read from the API server.
 pub async fn read(context: &Context, network: &Network) -> Result<Option<Secret>, ReconcileError> {
@@ -70,25 +74,26 @@ pub(in crate::controllers) fn create(network: &Network, operator_namespace: &str
     Ok(Write::Create(Manifest::of(&secret)?))
 }
 
-/// Assigns each genesis validator an owner and the stake for its power. Returns funded accounts for spare validators.
+/// Assigns each genesis validator an owner and the stake for its power. Returns the owners' accounts that need funds:
+/// the stake of each spare validator, and the fees for joining and leaving.
 pub(in crate::controllers) fn endow(
     validators: &mut [GenesisValidator],
     network: &Network,
-    parameters: &Parameters,
+    (parameters, policy): (&Parameters, Policy),
     seed: &OwnerSeed,
 ) -> Vec<GenesisAccount> {
-    let stake = parameters.stake_per_power.to_string();
+    let stake = parameters.stake_per_power;
     for validator in validators.iter_mut() {
         validator.owner = Some(seed.owner(&validator.name).address().to_string());
-        validator.stake = Some(stake.clone());
+        validator.stake = Some(stake.to_string());
     }
-    let first = network.spec.validators;
-    let spare = first..first.saturating_add(network.spec.genesis.spare_validators);
+    let (first_spare, fees) = (network.spec.validators, policy.minimum_fee.saturating_mul(FEES_FUNDED));
     let account = |ordinal| {
+        let balance = if ordinal < first_spare { fees } else { fees.saturating_add(stake) };
         let owner = seed.owner(&names::validator(&network.name_any(), ordinal));
-        GenesisAccount { address: owner.address().to_string(), balance: stake.clone() }
+        (balance > 0).then(|| GenesisAccount { address: owner.address().to_string(), balance: balance.to_string() })
     };
-    spare.map(account).collect()
+    (0..first_spare.saturating_add(network.spec.genesis.spare_validators)).filter_map(account).collect()
 }
 
 /// True if every genesis validator has an owner. Only then can the Network add and remove validators.
@@ -96,7 +101,7 @@ pub(super) fn are_known(genesis: &Genesis) -> bool {
     genesis.validators.iter().all(|validator| validator.owner.is_some())
 }
 
-/// Number of accounts in a genesis created from this spec, beyond those that the spec lists.
+/// Number of spare validators' accounts in a genesis created from this spec.
 pub(super) fn spare_accounts(genesis: &Genesis, spec: &GenesisSpec) -> usize {
     if are_known(genesis) { usize::try_from(spec.spare_validators).unwrap_or(0) } else { 0 }
 }

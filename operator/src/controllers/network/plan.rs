@@ -532,12 +532,14 @@ impl Planner<'_> {
     }
 
     fn ceremony(&mut self) -> Result<(), ReconcileError> {
-        if let Ceremony::Compose(genesis) = &self.plan.ceremony {
-            let config_map = genesis::config_map(&self.name, &self.namespace, genesis)?;
+        if let Ceremony::Compose(file) = &self.plan.ceremony {
+            let config_map = genesis::config_map(&self.name, &self.namespace, file)
+                .map_err(|error| ReconcileError::Build(error.to_string()))?;
             let message = format!(
-                "created the genesis of chain {} from the keys of {} validators",
-                genesis.chain_id,
-                genesis.validators.len()
+                "created the genesis of chain {} from the keys of {} validators, with protocol version {}",
+                file.genesis.chain_id,
+                file.genesis.validators.len(),
+                file.genesis.parameters.protocol_version
             );
             self.write(Write::Create(Manifest::of(&config_map)?), Some(Reason::new("GenesisCreated", message)));
         }

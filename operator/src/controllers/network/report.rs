@@ -12,7 +12,7 @@ use super::{
     ceremony::{self, Ceremony},
     observe::Observed,
     plan::{Plan, serving},
-    projections,
+    policy, projections,
     roll::{self, Progress},
 };
 use crate::{
@@ -170,6 +170,9 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         let (condition_status, reason) = projections::readiness(network, observed);
         conditions.set(condition::PROJECTIONS_READY, condition_status, &reason);
     }
+    let in_force = policy::in_force(observed);
+    let (condition_status, reason) = policy::condition(network, observed, in_force);
+    conditions.set(condition::POLICY_APPLIED, condition_status, &reason);
     set_quorum(&mut conditions, plan, ready_power, total_power);
     set_synced(&mut conditions, lag);
     set_up_to_date(&mut conditions, plan);
@@ -190,6 +193,8 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
         height: height.or(old.height),
         lag,
         version: (!versions.is_empty()).then(|| shorten(&versions, 256)),
+        admission: in_force.map(|in_force| in_force.policy.admission.into()).or(old.admission),
+        minimum_fee: in_force.map(|in_force| in_force.policy.minimum_fee.to_string()).or(old.minimum_fee),
         genesis_hash: match &plan.ceremony {
             Ceremony::Done { hash, .. } => Some(hash.clone()),
             // Keep the hash: it identifies the network's volumes if the genesis file is lost.

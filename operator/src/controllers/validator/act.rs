@@ -1,6 +1,6 @@
 //! Executes the plan: at most one write to the API server, or one transaction submitted to the nodes.
 
-use bizra_transaction::{Address, ChainId, Operation, Terms, TransactionId};
+use bizra_transaction::{Address, ChainId, KeyProof, Operation, Terms, TransactionId};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 
@@ -10,7 +10,7 @@ use super::{
     replacement, saga,
 };
 use crate::{
-    api::{PendingTransaction, SagaStep, Validator},
+    api::{PendingTransaction, Validator},
     controllers::{Context, ReconcileError, signed},
     domain::conditions::Reason,
     ledger::{self, OwnerKey, OwnerView},
@@ -77,45 +77,48 @@ async fn prepare(
     let (Some(Ok(owner)), Some(Ok(view)), Some(network)) = (&observed.owner, &observed.view, &observed.network) else {
         return Ok(Outcome::Done);
     };
-    let step = operation.step();
-    let address = owner.address();
-    let operation = match operation {
-        saga::Operation::Reserve(amount) => Operation::ReserveStake { amount: *amount },
-        saga::Operation::Register(name) => Operation::RegisterValidator { name: name.clone() },
+    let proof = match operation {
         saga::Operation::Activate | saga::Operation::Rotate => {
-            let proof = match prove(validator, observed, address).await {
-                Ok(proof) => proof,
+            match prove(validator, observed, owner.address()).await {
+                Ok(proof) => Some(proof),
                 Err(reason) => return Ok(Outcome::NotYet(reason)),
-            };
-            match operation {
-                saga::Operation::Activate => Operation::ActivateValidator(proof),
-                _ => Operation::RotateConsensusKey(proof),
             }
         }
-        saga::Operation::Deactivate => Operation::DeactivateValidator,
-        saga::Operation::Deregister => Operation::DeregisterValidator,
-        saga::Operation::Release(amount) => Operation::ReleaseStake { amount: *amount },
-        saga::Operation::Collect => Operation::ReleaseStake { amount: 0 },
+        _ => None,
     };
-    let signed = sign(validator, &network.spec.chain_id, view, owner, (step, &operation))?;
+    let signed = sign(validator, &network.spec.chain_id, view, owner, (operation, proof))?;
     Ok(Outcome::Prepared(Box::new(signed)))
 }
 
-/// Signs the transaction for a step, with the observed nonce.
+/// Signs the transaction for a step, with the observed nonce. An activation or a rotation needs the node's key proof.
 pub(super) fn sign(
     validator: &Validator,
     chain_id: &str,
     view: &OwnerView,
     owner: &OwnerKey,
-    (step, operation): (SagaStep, &Operation),
+    (operation, proof): (&saga::Operation, Option<KeyProof>),
 ) -> Result<PendingTransaction, ReconcileError> {
     let chain = ChainId::new(chain_id).ok_or_else(|| build_error(&"the Network's chain ID is invalid"))?;
     let expiry_height = view.height.saturating_add(EXPIRY_BLOCKS);
-    let fee = validator.spec.fee.parse().map_err(|error| build_error(&error))?;
+    let fee = view.fee(&owner.address().0, validator.spec.fee.parse().map_err(|error| build_error(&error))?);
     let terms = Terms { chain, nonce: view.nonce, fee, expiry_height };
-    let bytes = terms.sign(operation, owner.signing_key()).map_err(|error| build_error(&error))?;
+    let sign = |operation: Operation| terms.sign(&operation, owner.signing_key());
+    let proof = || proof.ok_or_else(|| build_error(&"the node's key proof is missing"));
+    let bytes = match operation {
+        saga::Operation::Reserve(amount) => sign(Operation::ReserveStake { amount: *amount }),
+        saga::Operation::Register(name) => sign(Operation::RegisterValidator { name: name.clone() }),
+        saga::Operation::Activate => sign(Operation::ActivateValidator(proof()?)),
+        saga::Operation::Rotate => sign(Operation::RotateConsensusKey(proof()?)),
+        saga::Operation::Deactivate => sign(Operation::DeactivateValidator),
+        saga::Operation::Deregister => sign(Operation::DeregisterValidator),
+        saga::Operation::Release(amount) => sign(Operation::ReleaseStake { amount: *amount }),
+        saga::Operation::Collect => sign(Operation::ReleaseStake { amount: 0 }),
+        // Only members vote. They are exempt from the minimum fee, and often have no balance.
+        saga::Operation::Vote(ballot) => Terms { fee: 0, ..terms }.sign_ballot(ballot, owner.signing_key()),
+    };
+    let bytes = bytes.map_err(|error| build_error(&error))?;
     Ok(PendingTransaction {
-        step,
+        step: operation.step(),
         id: TransactionId::of(&bytes).to_string(),
         nonce: signed(view.nonce),
         expiry_height: signed(expiry_height),
@@ -124,11 +127,7 @@ pub(super) fn sign(
     })
 }
 
-async fn prove(
-    validator: &Validator,
-    observed: &Observed,
-    owner: Address,
-) -> Result<bizra_transaction::KeyProof, Reason> {
+async fn prove(validator: &Validator, observed: &Observed, owner: Address) -> Result<KeyProof, Reason> {
     let node = replacement::target_node(validator);
     let not_ready = |why: String| Reason::new("NodeNotReady", why);
     let channel = observed.channel.clone().ok_or_else(|| not_ready(format!("BizraNode {node} is unreachable")))?;

@@ -1,11 +1,11 @@
 //! Model checks the saga. Between any two of its effects, an operator may crash or a second one may lead concurrently.
 //!
 //! Production code makes all decisions: [`plan`](super::plan::plan), which calls [`saga::next`](super::saga::next),
-//! [`status`](super::report::status), and [`sign`](super::act::sign), whose bytes the ledger decodes. The rest is
-//! modeled:
+//! [`status`](super::report::status), and [`sign`](super::act::sign), whose bytes the node's ledger executes. The rest
+//! is modeled:
 //!
-//! * The ledger ([`SmallLedger`]): blocks that include a submitted transaction, are empty, or end an epoch, and
-//!   transactions that expire.
+//! * Consensus ([`TestChain`]): blocks that include a submitted transaction or end an epoch, and transactions that
+//!   expire. The chain admits by approval, and the other members vote just before an epoch ends.
 //! * The API server: patches and status writes with compare-and-swap.
 //! * Two operators. Each reads, acts and reports, and may stop permanently after any of these. Its reads of the
 //!   Validator and of the ledger may each be one version old. A lost submission is modeled as a crash before
@@ -18,32 +18,39 @@
 //! visited. Scenarios in which the owner changes the spec midway use one operator at a time.
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, HashMap, HashSet, VecDeque, hash_map::Entry},
     hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::Arc,
 };
 
-use bizra_proto::v1;
-use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
+use bizra_ledger::Member;
+use bizra_proto::{ceremony::decode_hex, v1};
+use bizra_transaction::TransactionId;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
 use super::{
-    act::{self, EXPIRY_BLOCKS, Outcome},
+    act::{EXPIRY_BLOCKS, Outcome},
+    ballots,
     observe::Observed,
-    plan::{FINALIZER, Step, plan},
+    plan::{FINALIZER, Step, plan, tests::owner},
     replacement::RelatedResources,
     report::status,
-    saga,
-    small_ledger::{KEY, OWNER_SEED, SmallLedger, operation},
+    saga::Operation,
+    test_chain::{self, TestChain, founder, key_of, total_funds},
 };
 use crate::{
-    api::{PendingTransaction, Validator, condition},
+    api::{Network, PendingTransaction, Validator, condition},
     controllers::fixtures::{network, now},
     domain::conditions::{Reason, find, is_true},
-    ledger::{Ledger, OwnerKey, OwnerView},
+    ledger::{Ledger, OwnerQuery, OwnerView},
     probe::ReportedStatus,
 };
 
+const OWNER_SEED: u8 = 7;
+/// The owners of the other validators, which have so much power that changes are never queued.
+const OTHERS: std::ops::Range<u8> = 20..24;
 const BALANCE: u64 = 1_000;
 const FEE: u64 = 1;
 
@@ -71,16 +78,29 @@ fn hashed_validator(value: Validator) -> Arc<Hashed<Validator>> {
     Arc::new(Hashed { value, hash })
 }
 
-/// The ledger and its transaction receipts.
+/// The chain, and the Network that describes it.
 #[derive(Clone, Debug)]
 struct Chain {
-    ledger: SmallLedger,
-    receipts: BTreeMap<String, v1::Receipt>,
+    ledger: TestChain,
+    network: Network,
+    /// The owner's state.
+    view: OwnerView,
+    owner: [u8; 32],
 }
 
-fn hashed_chain(value: Chain) -> Arc<Hashed<Chain>> {
-    let hash = hash_of(&format!("{value:?}"));
-    Arc::new(Hashed { value, hash })
+fn hashed_chain(ledger: TestChain, network: Network) -> Arc<Hashed<Chain>> {
+    let hash = hash_of(&(ledger.fingerprint() + &network.spec.minimum_fee));
+    let owner = owner(OWNER_SEED).address();
+    Arc::new(Hashed { value: Chain { view: ledger.owner(owner), ledger, network, owner: owner.0 }, hash })
+}
+
+thread_local! {
+    /// The chain that follows from a chain and an event. Most states differ only in the operators.
+    static SUCCESSORS: RefCell<HashMap<(u64, String), Arc<Hashed<Chain>>>> = RefCell::default();
+}
+
+fn id_of(pending: &PendingTransaction) -> TransactionId {
+    TransactionId(decode_hex(&pending.id).unwrap())
 }
 
 /// A safeguard for the funds. Each can be disabled to verify that the check detects its absence.
@@ -96,6 +116,8 @@ enum Guard {
     FreshResponses,
     /// A pending transaction is awaited.
     Pending,
+    /// The validator's own step waits for a pending vote.
+    PendingVote,
 }
 
 /// What the owner may do, each once.
@@ -169,26 +191,43 @@ impl State {
         hasher.finish()
     }
 
-    fn ledger(&self) -> &SmallLedger {
-        &self.chain.value.ledger
+    fn ledger(&self) -> &Chain {
+        &self.chain.value
     }
 
     fn write(&mut self, object: Option<Arc<Hashed<Validator>>>) {
         self.previous = std::mem::replace(&mut self.object, object);
     }
 
-    fn block(&mut self, change: impl FnOnce(&mut Chain)) {
-        let mut chain = self.chain.value.clone();
-        change(&mut chain);
-        // Drop transactions that can never be applied.
-        let (height, nonce) = (chain.ledger.view.height, chain.ledger.view.nonce);
-        let may_still = |pending: &PendingTransaction| {
-            pending.expiry_height > height.cast_signed()
-                && pending.nonce >= nonce.cast_signed()
-                && !chain.receipts.contains_key(&pending.id)
-        };
-        self.pool.retain(|_, pending| may_still(pending));
-        self.earlier = std::mem::replace(&mut self.chain, hashed_chain(chain));
+    /// Changes the chain. Equal events must have equal effects.
+    fn block(&mut self, event: String, change: impl FnOnce(&mut TestChain)) {
+        let chain = SUCCESSORS.with_borrow_mut(|known| {
+            Arc::clone(known.entry((self.chain.hash, event)).or_insert_with(|| {
+                let Chain { mut ledger, network, .. } = self.chain.value.clone();
+                change(&mut ledger);
+                hashed_chain(ledger, network)
+            }))
+        });
+        self.pool.retain(|_, pending| may_apply(&chain.value.view, pending));
+        self.earlier = std::mem::replace(&mut self.chain, chain);
+    }
+
+    /// The other members vote on the Validator's request, and the epoch ends.
+    fn end_epoch(&mut self) {
+        let object = self.object.clone();
+        let event = format!("{:?}", object.as_ref().map(|object| object.hash));
+        self.block(event, |ledger| {
+            let peers: Vec<Arc<Validator>> = object.iter().map(|object| Arc::new(object.value.clone())).collect();
+            let candidates: Vec<_> = ballots::candidates(&peers).map(|(owner, _)| owner).collect();
+            for voter in OTHERS.map(owner) {
+                let view =
+                    ledger.query(OwnerQuery { owner: voter.address(), transaction: None, candidates: &candidates });
+                if let Some(ballot) = ballots::next(&view, &voter.address().0, &network("demo-1"), &peers) {
+                    ledger.apply(&voter, &Operation::Vote(ballot), [0; 32]);
+                }
+            }
+            ledger.end_epoch(&[]);
+        });
     }
 
     /// Applies an action of the owner.
@@ -212,12 +251,13 @@ impl State {
 
     fn include(&mut self, id: &str) {
         let Some(pending) = self.pool.get(id).cloned() else { return };
-        self.block(|chain| {
-            let failure = chain.ledger.include(&hex::decode(&pending.bytes).unwrap()).to_owned();
-            let receipt = v1::Receipt { height: chain.ledger.view.height, failure, ..Default::default() };
-            chain.receipts.insert(pending.id, receipt);
-        });
+        self.block(pending.id.clone(), |ledger| assert!(ledger.include(&pending).is_some(), "{pending:?} is skipped"));
     }
+}
+
+/// False if no later block can apply the transaction.
+fn may_apply(view: &OwnerView, pending: &PendingTransaction) -> bool {
+    pending.expiry_height > view.height.cast_signed() && pending.nonce >= view.nonce.cast_signed()
 }
 
 /// The model check of one scenario.
@@ -226,16 +266,6 @@ struct Check {
     reconciles: HashMap<(u64, u64, OwnerSecret), Arc<Reconcile>>,
     known_good: HashSet<u64>,
     goal: fn(&State) -> Result<(), String>,
-}
-
-fn owner(seed: u8) -> OwnerKey {
-    let data = k8s_openapi::ByteString(hex::encode([seed; 32]).into_bytes());
-    let secret: Secret = serde_json::from_value(json!({"data": {"owner.key": data}})).unwrap();
-    OwnerKey::read(&secret, "owner.key").unwrap()
-}
-
-fn key_of(node: &str) -> [u8; 32] {
-    if node == "reader-0" { KEY } else { [6; 32] }
 }
 
 fn fresh() -> Validator {
@@ -286,17 +316,18 @@ impl Check {
         }
         if let Some(status) = &mut validator.status {
             if !self.has(Guard::FreshResponses) {
-                status.history.iter_mut().for_each(|record| record.height = None);
+                status.history.iter_mut().for_each(|record| (record.height, record.settled_height) = (None, None));
             }
-            if !self.has(Guard::Pending) {
+            let is_vote = status.transaction.as_ref().is_some_and(|pending| pending.step.is_ballot());
+            let has_own_step = chain.value.view.validator.reserved_stake != stake_of(&seen.value);
+            if !self.has(Guard::Pending) || !self.has(Guard::PendingVote) && is_vote && has_own_step {
                 status.transaction = None;
             }
         }
         let node = &validator.spec.node_ref.name;
         let polled = v1::NodeStatus { public_key: hex::encode(key_of(node)), ..Default::default() };
-        let mut view = chain.value.ledger.view.clone();
         let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
-        view.receipt = pending.and_then(|pending| chain.value.receipts.get(&pending.id)).cloned();
+        let transaction = pending.map(id_of);
         let key = match secret {
             OwnerSecret::Good => Ok(owner(OWNER_SEED)),
             OwnerSecret::Another => Ok(owner(OWNER_SEED + 1)),
@@ -304,35 +335,23 @@ impl Check {
         };
         let mut observed = Observed {
             now: now(),
-            network: Some(network("demo-1")),
+            network: Some(chain.value.network.clone()),
             reported: ReportedStatus::Status(Box::new(polled)),
             channel: None,
             owner: Some(key),
             older_duplicate: None,
+            peers: Vec::new(),
             view: None,
             ledger: Ledger::new(Vec::new()),
             related: RelatedResources::default(),
             is_early: false,
         };
-        observed.view = observed.address(&validator).map(|address| {
-            let is_owner = address.0 == chain.value.ledger.owner;
-            Ok(if is_owner {
-                view
-            } else {
-                OwnerView {
-                    balance: 0,
-                    nonce: 0,
-                    validator: v1::GetValidatorResponse::default(),
-                    receipt: None,
-                    ..view
-                }
-            })
-        });
+        let query = |owner| Ok(chain.value.ledger.query(OwnerQuery { owner, transaction, candidates: &[] }));
+        observed.view = observed.address(&validator).map(query);
         let plan = plan(&validator, &observed);
         let prepared = match (&plan.step, &observed.owner, &observed.view) {
             (Some(Step::Prepare(wanted)), Some(Ok(owner)), Some(Ok(view))) => {
-                let signed = (wanted.step(), &operation(wanted, key_of(node)));
-                Some(act::sign(&validator, "demo-1", view, owner, signed).unwrap())
+                Some(test_chain::sign(&validator, view, owner, (wanted, key_of(node))))
             }
             _ => None,
         };
@@ -348,11 +367,7 @@ impl Check {
     }
 
     fn submit(state: &mut State, pending: &PendingTransaction) -> Result<(), String> {
-        let ledger = state.ledger();
-        let is_over = state.chain.value.receipts.contains_key(&pending.id)
-            || pending.nonce < ledger.view.nonce.cast_signed()
-            || pending.expiry_height <= ledger.view.height.cast_signed();
-        if is_over {
+        if !may_apply(&state.ledger().view, pending) {
             return Ok(());
         }
         let rival = state.pool.values().find(|other| other.nonce == pending.nonce && other.id != pending.id);
@@ -487,19 +502,19 @@ impl Check {
         }
         if self.waits(state) {
             let mut later = state.clone();
-            later.block(|chain| chain.ledger.cut_off());
+            later.end_epoch();
             add("the epoch that is waited for ends".to_owned(), later);
         }
         if state.epochs > 0 {
             let mut later = state.clone();
             later.epochs -= 1;
-            later.block(|chain| chain.ledger.cut_off());
+            later.end_epoch();
             add("an epoch ends".to_owned(), later);
         }
         if state.expiries > 0 && !state.pool.is_empty() {
             let mut later = state.clone();
             later.expiries -= 1;
-            later.block(|chain| chain.ledger.view.height += EXPIRY_BLOCKS);
+            later.block("expiry".to_owned(), |ledger| ledger.height += EXPIRY_BLOCKS);
             add("the transactions in flight expire".to_owned(), later);
         }
         if state.secret != OwnerSecret::Good {
@@ -518,8 +533,9 @@ impl Check {
     /// Checks the invariants.
     fn check_invariants(state: &State) -> Result<(), String> {
         let ledger = state.ledger();
-        if ledger.total_funds() != BALANCE {
-            return Err(format!("{} of {BALANCE} are left", ledger.total_funds()));
+        let funds = total_funds(&ledger.view) + ledger.ledger.fees();
+        if funds != BALANCE {
+            return Err(format!("{funds} of {BALANCE} are left"));
         }
         let validator = &ledger.view.validator;
         if validator.reserved_stake > state.max_stake {
@@ -566,7 +582,7 @@ impl Check {
                 if (self.goal)(&state).is_ok() {
                     break;
                 }
-                state.block(|chain| chain.ledger.cut_off());
+                state.end_epoch();
                 state.earlier = Arc::clone(&state.chain);
             }
         }
@@ -614,8 +630,16 @@ fn check(without: &[Guard], goal: fn(&State) -> Result<(), String>) -> Check {
 }
 
 fn start(owner_actions: &[OwnerAction]) -> State {
-    let ledger = SmallLedger::new(owner(OWNER_SEED).address().0, BALANCE);
-    let chain = hashed_chain(Chain { ledger, receipts: BTreeMap::new() });
+    start_beside(|_| {}, owner_actions)
+}
+
+/// The initial state, in which `adjust` has changed one of the other validators.
+fn start_beside(adjust: fn(&mut Member), owner_actions: &[OwnerAction]) -> State {
+    let mut others: Vec<Member> =
+        OTHERS.map(|seed| founder(&owner(seed), &format!("other-{seed}"), 1_000_000)).collect();
+    adjust(&mut others[0]);
+    let (funds, network) = ([(owner(OWNER_SEED).address(), BALANCE)], network("demo-1"));
+    let chain = hashed_chain(TestChain::new(others, &funds, test_chain::parameters(), network.spec.policy()), network);
     State {
         earlier: Arc::clone(&chain),
         chain,
@@ -669,8 +693,8 @@ fn validates(state: &State) -> Result<(), String> {
 /// The Validator is deleted, and all funds except fees are on the balance.
 fn is_gone(state: &State) -> Result<(), String> {
     let ledger = state.ledger();
-    let is_out = !ledger.view.may_vote(&ledger.owner);
-    expect(state.object.is_none() && is_out && ledger.view.balance + ledger.fees == BALANCE, state)
+    let is_out = !ledger.view.may_vote(&ledger.owner) && ledger.view.validator.power_limit == 0;
+    expect(state.object.is_none() && is_out && ledger.view.balance + ledger.ledger.fees() == BALANCE, state)
 }
 
 /// The chain rejected a step, everything is rolled back, and the status reports that.
@@ -681,7 +705,7 @@ fn is_rolled_back(state: &State) -> Result<(), String> {
     };
     let stalled = find(&status.conditions, condition::STALLED);
     let is_reported = stalled.is_some_and(|stalled| stalled.reason == "KeyInUse" || stalled.reason == "NameTaken");
-    let is_back = ledger.view.balance + ledger.fees == BALANCE && !ledger.view.validator.registered;
+    let is_back = ledger.view.balance + ledger.ledger.fees() == BALANCE && !ledger.view.validator.registered;
     expect(is_reported && is_back && status.transaction.is_none(), state)
 }
 
@@ -726,15 +750,29 @@ fn deletion_at_any_point_returns_the_stake() {
 
 #[test]
 fn a_rejection_is_rolled_back_despite_operator_crashes() {
-    let register = saga::Operation::Register(String::new());
-    for (wanted, refusal) in [(register, "NameTaken"), (saga::Operation::Activate, "KeyInUse")] {
-        let mut refused = start(&[]);
-        let mut chain = refused.chain.value.clone();
-        chain.ledger.refuses = Some((operation(&wanted, KEY).kind(), refusal));
-        refused.chain = hashed_chain(chain);
-        refused.earlier = Arc::clone(&refused.chain);
-        assert_holds(refusal, refused, is_rolled_back);
-    }
+    assert_holds("NameTaken", start_beside(|other| other.name = "reader-0".to_owned(), &[]), is_rolled_back);
+    assert_holds("KeyInUse", start_beside(|other| other.consensus_key = key_of("reader-0"), &[]), is_rolled_back);
+}
+
+/// A state in which the validator is active, and the Network asks for another minimum fee.
+fn voting(owner_actions: &[OwnerAction]) -> State {
+    let mut state = joined(&[], owner_actions);
+    let Chain { ledger, mut network, .. } = state.chain.value.clone();
+    "9".clone_into(&mut network.spec.minimum_fee);
+    state.chain = hashed_chain(ledger, network);
+    state.earlier = Arc::clone(&state.chain);
+    state
+}
+
+fn has_voted(state: &State) -> Result<(), String> {
+    let vote = state.ledger().view.validator.policy_vote.clone();
+    validates(state).and_then(|()| expect(vote.is_some_and(|vote| vote.minimum_fee == 9), state))
+}
+
+#[test]
+fn a_vote_neither_repeats_nor_displaces_a_stake_transaction() {
+    assert_holds("vote", voting(&[]), has_voted);
+    assert_holds("more stake during a vote", voting(&[OwnerAction::Edit("700")]), has_voted);
 }
 
 #[test]
@@ -754,6 +792,7 @@ fn disabling_any_safeguard_causes_a_violation() {
     assert_violated(Guard::CompareAndSwap, start(&[]), validates, rivals);
     assert_violated(Guard::RecordedFirst, start(&[]), validates, rivals);
     assert_violated(Guard::Pending, start(&[]), validates, "it ends with");
+    assert_violated(Guard::PendingVote, voting(&[OwnerAction::Edit("700")]), has_voted, rivals);
     assert_violated(Guard::AddFinalizer, start(&[OwnerAction::Delete]), is_gone, "it ends with");
     let stalled = [OwnerAction::Take(OwnerSecret::Missing), OwnerAction::Delete];
     assert_violated(Guard::FreshResponses, start(&stalled), is_gone, "the object is gone and left");

@@ -1,19 +1,21 @@
 //! The `Validator` controller. It turns an account and its stake into a validator of the chain, and back. The next step
 //! of the saga is derived from the finalized state (see [`saga`]). Each transaction is recorded in the status before it
-//! is submitted.
+//! is submitted. A member also casts its owner's votes (see [`ballots`]).
 
 mod act;
+pub mod ballots;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 mod crash_tests;
 pub mod observe;
 pub mod plan;
+mod probation;
 pub mod replacement;
 pub mod report;
 pub mod saga;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic)]
-mod small_ledger;
+mod test_chain;
 
 use std::{sync::Arc, time::Duration};
 

@@ -10,7 +10,10 @@ use k8s_openapi::{
 use kube::{Api, ResourceExt as _};
 use tonic::transport::Channel;
 
-use super::replacement::{self, RelatedResources};
+use super::{
+    ballots,
+    replacement::{self, RelatedResources},
+};
 use crate::{
     api::{BizraNode, Network, Validator, ValidatorStatus},
     controllers::{Context, ReconcileError, Source, network::owners, reading},
@@ -19,7 +22,7 @@ use crate::{
         ownership::{Ownership, ownership},
         quorum,
     },
-    ledger::{Ledger, LedgerError, LedgerNode, OwnerKey, OwnerView},
+    ledger::{Ledger, LedgerError, LedgerNode, OwnerKey, OwnerQuery, OwnerView},
     probe::ReportedStatus,
     resources::names,
     runtime::{find, named},
@@ -39,6 +42,8 @@ pub struct Observed {
     pub owner: Option<Result<OwnerKey, Reason>>,
     /// An older Validator with the same account.
     pub older_duplicate: Option<String>,
+    /// Every Validator of the network, including this one.
+    pub peers: Vec<Arc<Validator>>,
     /// The account's state on the chain. `None` while the account is unknown.
     pub view: Option<Result<OwnerView, LedgerError>>,
     /// True if this operator has just started and has not polled every node yet.
@@ -69,7 +74,8 @@ fn address_of(validator: &Validator, owner: Option<&Result<OwnerKey, Reason>>) -
     if is_bound(validator) { known.or_else(of_key) } else { of_key().or(known) }
 }
 
-fn known_address(validator: &Validator) -> Option<Address> {
+/// The owner's address in the status. The operator records only addresses whose key it has read.
+pub(super) fn known_address(validator: &Validator) -> Option<Address> {
     let address = validator.status.as_ref()?.address.as_deref()?;
     bizra_proto::ceremony::decode_hex(address).map(Address)
 }
@@ -137,8 +143,9 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
     let older_duplicate = address.and_then(|address| older_duplicate(context, &namespace, validator, address));
     let pending = validator.status.as_ref().and_then(|status| status.transaction.as_ref());
     let pending = pending.and_then(|pending| bizra_proto::ceremony::decode_hex(&pending.id)).map(TransactionId);
+    let candidates: Vec<Address> = ballots::candidates(&validators).map(|(owner, _)| owner).collect();
     let view = match address {
-        Some(address) => Some(ledger.owner(address, pending).await),
+        Some(owner) => Some(ledger.owner(OwnerQuery { owner, transaction: pending, candidates: &candidates }).await),
         None => None,
     };
     let of_node = |claim: &str| names::node_of_claim(claim).is_some_and(|node| replacement::matters(validator, node));
@@ -152,6 +159,7 @@ pub async fn observe(context: &Context, source: Source, validator: &Validator) -
         channel,
         owner,
         older_duplicate,
+        peers: validators,
         view,
         ledger,
         related,

@@ -1,15 +1,18 @@
 //! Plans the next step for a validator. Pure and total.
 
+use bizra_transaction::Address;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 
 use super::{
+    ballots,
     observe::Observed,
+    probation,
     replacement::{self, NodeAssignment},
     saga::{self, DesiredState, FailureKind, Next, Operation},
 };
 use crate::{
-    api::{PendingTransaction, Refusal, SagaRecord, SagaStep, Validator, ValidatorDeletionPolicy},
+    api::{Network, PendingTransaction, Refusal, SagaRecord, SagaStep, Validator, ValidatorDeletionPolicy},
     controllers::{jailings, signed},
     domain::{
         conditions::Reason,
@@ -22,6 +25,9 @@ use crate::{
 
 /// Keeps the object until its stake is returned.
 pub const FINALIZER: &str = "bizra.io/stake";
+
+/// The outcome of a transaction whose nonce is used, but for which the nodes have no receipt.
+pub(super) const NONCE_USED: &str = "NonceUsed";
 
 /// Maximum number of transactions in `status.history`.
 const HISTORY_MAX: usize = 16;
@@ -135,12 +141,12 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             return;
         }
     }
-    if network.is_none() {
+    let Some(network) = network else {
         let name = &validator.spec.network_ref.name;
         let message = format!("Network {name} does not exist in this namespace, or is being deleted");
         plan.stalled = Some(Reason::new("NetworkMissing", message));
         return;
-    }
+    };
     if let Some(older_duplicate) = &observed.older_duplicate {
         let message = format!(
             "Validator {older_duplicate} uses the same owner account; delete one of the two, or give this one a different owner"
@@ -161,7 +167,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
         }
     };
     // The responding nodes may be behind those that responded earlier, and may not have seen a completed step.
-    let known = status.history.iter().filter_map(|record| record.height).max().unwrap_or(0);
+    let known = status.history.iter().filter_map(|record| record.height.or(record.settled_height)).max().unwrap_or(0);
     if signed(view.height) < known {
         let message = format!(
             "the responding nodes are at height {}, behind the last recorded transaction at height {known}",
@@ -172,23 +178,46 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
     }
     if let Some(pending) = &status.transaction {
         settle(validator, observed, view, pending, plan);
-        if plan.settled.is_none() {
+    }
+    let pending = status.transaction.filter(|_| plan.settled.is_none());
+    // A pending vote delays the validator's own next step, but does not affect its readiness.
+    if pending.as_ref().is_none_or(|pending| pending.step.is_ballot()) {
+        plan_saga(validator, observed, (network, view, address), plan);
+    }
+    if let Some(pending) = pending {
+        if !pending.step.is_ballot() || plan.step.is_some() {
             let message = format!("{:?} is in progress: transaction {}", pending.step, pending.id);
             plan.waiting = Some(Reason::new(&format!("{:?}", pending.step), message));
-            plan.step = Some(Step::Submit(pending.clone()));
-            return;
         }
+        plan.step = Some(Step::Submit(pending));
+    } else if plan.step.is_none() && key_problem(observed, address).is_none() {
+        let ballot = ballots::next(view, &address.0, network, &observed.peers);
+        plan.step = ballot.map(|ballot| Step::Prepare(Operation::Vote(ballot)));
     }
+}
+
+/// Plans the next change to the owner's own stake or validator.
+fn plan_saga(
+    validator: &Validator,
+    observed: &Observed,
+    (network, view, address): (&Network, &OwnerView, Address),
+    plan: &mut Plan,
+) {
+    let is_leaving = validator.metadata.deletion_timestamp.is_some();
+    let status = validator.status.as_ref();
     let desired = desired(validator, observed, is_leaving, plan.refusal.as_ref());
     let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
     match saga::next(view, &address.0, &desired, fee) {
         Next::Step(operation) => {
             // A jailed validator may leave. All others stay unchanged until the jailing is acknowledged.
-            let is_jailed = status.jailed_at.is_some() || view.validator.status == saga::JAILED;
-            let suspension = network.filter(|_| !is_jailed).and_then(jailings::suspension_of);
+            let is_jailed =
+                status.is_some_and(|status| status.jailed_at.is_some()) || view.validator.status == saga::JAILED;
+            let suspension = jailings::suspension_of(network).filter(|_| !is_jailed);
+            let history = status.map(|status| status.history.as_slice()).unwrap_or_default();
+            let backoff = probation::backoff(view, history).filter(|_| operation == Operation::Activate);
             if let Some(reason) = key_problem(observed, address) {
                 plan.stalled = Some(reason);
-            } else if let Some(reason) = suspension {
+            } else if let Some(reason) = suspension.or(backoff) {
                 plan.waiting = Some(reason);
             } else if !has_finalizer(validator) && !is_leaving {
                 plan.step = Some(Step::AddFinalizer);
@@ -200,6 +229,7 @@ fn decide(validator: &Validator, observed: &Observed, plan: &mut Plan) {
             }
         }
         Next::Wait(reason) => plan.waiting = Some(reason),
+        Next::Approval(power) => plan.waiting = Some(ballots::awaited(view, address, power, network, &observed.peers)),
         Next::Stop(reason) => plan.stalled = Some(reason),
         Next::Done if is_leaving => plan.step = Some(Step::RemoveFinalizer),
         // A stake that predates this object also needs the finalizer, so that deletion releases it.
@@ -248,7 +278,7 @@ fn desired<'a>(
 }
 
 /// Why the owner's key cannot sign.
-pub(super) fn key_problem(observed: &Observed, address: bizra_transaction::Address) -> Option<Reason> {
+pub(super) fn key_problem(observed: &Observed, address: Address) -> Option<Reason> {
     match observed.owner.as_ref()? {
         Err(reason) => Some(reason.clone()),
         Ok(key) if key.address() != address => {
@@ -262,12 +292,17 @@ pub(super) fn key_problem(observed: &Observed, address: bizra_transaction::Addre
     }
 }
 
-/// Determines the result of the pending transaction from the finalized state.
+/// Determines the result of the pending transaction from the finalized state. Until then, only the same bytes are sent.
+///
+/// A missing receipt proves nothing, because nodes prune receipts and join from snapshots. The transaction was not
+/// applied only if its nonce is still unused at its expiry. If the nonce is used, the step is not repeated either: the
+/// next one is derived from a state that includes whatever used the nonce.
 fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending: &PendingTransaction, plan: &mut Plan) {
     let record = |height: Option<u64>, failure: Option<&str>| SagaRecord {
         step: pending.step,
         transaction_id: pending.id.clone(),
         height: height.map(signed),
+        settled_height: height.is_none().then(|| signed(view.height)),
         time: Time(observed.now),
         failure: failure.map(str::to_owned),
     };
@@ -281,10 +316,10 @@ fn settle(validator: &Validator, observed: &Observed, view: &OwnerView, pending:
             let (step, generation) = (pending.step, pending.generation);
             plan.refusal = Some(Refusal { step, reason: failure.to_owned(), generation });
         }
+    } else if signed(view.nonce) > pending.nonce {
+        plan.settled = Some(record(None, Some(NONCE_USED)));
     } else if signed(view.height) >= pending.expiry_height {
         plan.settled = Some(record(None, Some("Expired")));
-    } else if signed(view.nonce) > pending.nonce {
-        plan.settled = Some(record(None, Some("BadNonce")));
     }
 }
 

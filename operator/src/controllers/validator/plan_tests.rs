@@ -50,6 +50,7 @@ pub(in crate::controllers::validator) fn observed(balance: u64) -> Observed {
         channel: None,
         owner: Some(Ok(owner(7))),
         older_duplicate: None,
+        peers: Vec::new(),
         view: Some(Ok(OwnerView { height: 100, balance, nonce: 3, set, ..OwnerView::default() })),
         ledger: Ledger::new(Vec::new()),
         related: RelatedResources::default(),
@@ -108,9 +109,23 @@ fn a_pending_transaction_is_resubmitted_until_the_chain_reports_its_result() {
     view(&mut world).height = 200;
     let expired = plan(&validator, &world).settled.unwrap();
     assert_eq!((expired.height, expired.failure.as_deref()), (None, Some("Expired")));
-    view(&mut world).height = 100;
-    view(&mut world).nonce = 4;
-    assert_eq!(plan(&validator, &world).settled.unwrap().failure.as_deref(), Some("BadNonce"));
+}
+
+#[test]
+fn a_used_nonce_without_a_receipt_is_neither_reported_as_failed_nor_repeated() {
+    let (mut validator, _) = with_pending(held(validator(&json!({}))), SagaStep::ReserveStake);
+    // The transaction was applied and has since passed its expiry height, and the nodes have pruned the receipt.
+    let mut world = observed(400);
+    let pruned = view(&mut world);
+    (pruned.height, pruned.nonce, pruned.validator.reserved_stake) = (500, 4, 600);
+    let next = plan(&validator, &world);
+    assert_eq!(next.settled.as_ref().unwrap().failure.as_deref(), Some("NonceUsed"));
+    assert_eq!(next.step, Some(Step::Prepare(Operation::Register("reader-0".to_owned()))));
+
+    // Nodes that are behind show no stake. That must not let the object go.
+    validator.status = Some(status(&validator, &world, &next, Ok(&Outcome::Done)));
+    let stale = plan(&deleting(validator), &observed(1_000));
+    assert_eq!((stale.step, code_of(stale.waiting.as_ref())), (None, "ChainSilent"));
 }
 
 #[test]
@@ -255,6 +270,7 @@ fn record(height: i64) -> SagaRecord {
         step: SagaStep::CollectStake,
         transaction_id: String::new(),
         height: Some(height),
+        settled_height: None,
         time: Time(now()),
         failure: None,
     }

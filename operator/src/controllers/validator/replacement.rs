@@ -162,7 +162,7 @@ pub fn blocker(validator: &Validator, observed: &Observed) -> Option<Reason> {
         return Some(reason);
     }
     let chain = &view.validator;
-    let fee = validator.spec.fee.parse().unwrap_or(u64::MAX);
+    let fee = view.fee(&address.0, validator.spec.fee.parse().unwrap_or(u64::MAX));
     let (code, message) = if observed.older_duplicate.is_some() {
         ("OwnerInUse", "another Validator manages the account".to_owned())
     } else if chain.status == saga::JAILED {

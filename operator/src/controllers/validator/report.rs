@@ -5,8 +5,9 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{
     act::Outcome,
+    ballots,
     observe::Observed,
-    plan::{Plan, append_history},
+    plan::{NONCE_USED, Plan, append_history},
     replacement, saga,
 };
 use crate::{
@@ -60,6 +61,9 @@ pub async fn report(
                 let id = &settled.transaction_id;
                 let (code, note) = match (&settled.failure, settled.height) {
                     (None, height) => ("Applied", format!("transaction {id} at height {}", height.unwrap_or(0))),
+                    (Some(failure), _) if failure == NONCE_USED => {
+                        ("Unconfirmed", format!("transaction {id}: its nonce is used, and the nodes have no receipt"))
+                    }
                     (Some(failure), _) => ("Failed", format!("transaction {id}: {failure}")),
                 };
                 NewEvent::from(Reason::new(&format!("{:?}{code}", settled.step), note))
@@ -144,6 +148,10 @@ pub fn status(
             .or(old.public_key.filter(|_| view.is_none())),
         power: of_view(&|view| member(view).unwrap_or(0).to_string()).or(old.power),
         effective_epoch: view.map(|view| signed(view.set.epoch)).or(old.effective_epoch),
+        requested_power_limit: view.map_or(old.requested_power_limit, |view| {
+            let owner = address.filter(|_| observed.older_duplicate.is_none())?;
+            ballots::request(validator, owner, view).map(|limit| limit.to_string())
+        }),
         stake: of_view(&|view| view.validator.reserved_stake.to_string()).or(old.stake),
         unbonding: view.map_or(old.unbonding, |view| {
             let parts = view.validator.unbonding.iter();

@@ -4,9 +4,12 @@
 //! and activated determines what remains, in either direction, so any operator can resume and repeating a step has no
 //! further effect.
 //!
-//! * Joining: `ReserveStake → RegisterValidator → ActivateValidator`.
+//! * Joining: `ReserveStake → RegisterValidator → ActivateValidator`, then any approval that the chain needs.
 //! * Leaving: `DeactivateValidator → DeregisterValidator → ReleaseStake → CollectStake`.
 //! * Moving to another node does both.
+
+use bizra_proto::policy::Admission;
+use bizra_transaction::Ballot;
 
 use crate::{api::SagaStep, domain::conditions::Reason, ledger::OwnerView};
 
@@ -33,6 +36,8 @@ pub enum Next {
     Step(Operation),
     /// Wait for a temporary condition to clear.
     Wait(Reason),
+    /// Wait until the members' owners have approved this power.
+    Approval(u64),
     /// Stop until a person intervenes.
     Stop(Reason),
     /// The desired state is reached.
@@ -58,6 +63,8 @@ pub enum Operation {
     Release(u64),
     /// Collects the unbonded stake.
     Collect,
+    /// Casts a vote.
+    Vote(Ballot),
 }
 
 impl Operation {
@@ -72,6 +79,8 @@ impl Operation {
             Self::Deregister => SagaStep::DeregisterValidator,
             Self::Release(_) => SagaStep::ReleaseStake,
             Self::Collect => SagaStep::CollectStake,
+            Self::Vote(Ballot::ApproveValidator { .. }) => SagaStep::ApproveValidator,
+            Self::Vote(Ballot::UpdatePolicy(_)) => SagaStep::UpdatePolicy,
         }
     }
 }
@@ -103,6 +112,8 @@ pub fn classify_failure(step: SagaStep, failure: &str) -> FailureKind {
         | "InsufficientBalance" => FailureKind::Retry,
         // The funds moved between the read and the block.
         "InsufficientStake" if step == SagaStep::ReleaseStake => FailureKind::Retry,
+        // The voter has left the set or the policy has changed. Neither is a fault of this validator.
+        _ if step.is_ballot() => FailureKind::Retry,
         _ => FailureKind::Definite,
     }
 }
@@ -111,18 +122,19 @@ pub fn classify_failure(step: SagaStep, failure: &str) -> FailureKind {
 const UNBONDING_MAX: usize = 32;
 
 const INACTIVE: &str = "Inactive";
-const ACTIVE: &str = "Active";
+/// The chain's status for a validator that is in the set or queued for it.
+pub const ACTIVE: &str = "Active";
 /// The chain's status for a validator that signed two conflicting votes.
 pub const JAILED: &str = "Jailed";
 
-/// The next action for this owner. `fee` is paid with each transaction.
+/// The next action for this owner. `fee` is offered with each transaction.
 pub fn next(view: &OwnerView, owner: &[u8; 32], desired: &DesiredState<'_>, fee: u64) -> Next {
     let next = match desired {
         DesiredState::Member { node, key, stake } => toward_membership(view, owner, node, *key, *stake),
         DesiredState::Out => toward_exit(view, owner),
     };
     match next {
-        Next::Step(operation) => affordable(view, operation, fee),
+        Next::Step(operation) => affordable(view, operation, view.fee(owner, fee)),
         next => next,
     }
 }
@@ -187,12 +199,12 @@ fn toward_membership(view: &OwnerView, owner: &[u8; 32], node: &str, key: Option
     match member {
         // Earlier node versions do not report the power that the stake gives.
         Some(member) if member.consensus_key == key && (power == 0 || member.power == power) => Next::Done,
-        _ => Next::Wait(queued(view, member.map_or(0, |member| member.power), power)),
+        _ => queued(view, member.map_or(0, |member| member.power), power),
     }
 }
 
 /// Explains why the validator set differs from the registry (E3, E4).
-fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
+fn queued(view: &OwnerView, held: u64, power: u64) -> Next {
     let total: u128 = view.set.members.iter().map(|member| u128::from(member.power)).sum();
     let (held, power) = (u128::from(held), u128::from(power));
     let after = total.saturating_sub(held).saturating_add(power);
@@ -200,13 +212,16 @@ fn queued(view: &OwnerView, held: u64, power: u64) -> Reason {
         let message = format!(
             "the stake would give it power {power} of {after}, but no validator may reach a third; it keeps power {held} until the others have more; wait, or lower spec.stake"
         );
-        return Reason::new("ShareTooLarge", message);
+        return Next::Wait(Reason::new("ShareTooLarge", message));
+    }
+    if view.policy.admission == Admission::Approval && view.validator.power > view.validator.power_limit {
+        return Next::Approval(view.validator.power);
     }
     let epoch = view.set.epoch.saturating_add(1);
     let message = format!(
         "its current power is {held}; the change takes effect in epoch {epoch}, or later if the changes queued before it amount to a third of the power"
     );
-    Reason::new("Queued", message)
+    Next::Wait(Reason::new("Queued", message))
 }
 
 /// Removes a registered validator from the set and then from the registry.

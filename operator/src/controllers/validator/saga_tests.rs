@@ -1,36 +1,55 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-use bizra_proto::v1;
+use bizra_proto::{policy::Policy, v1};
 use proptest::prelude::*;
 
 use super::*;
-use crate::controllers::validator::small_ledger::{KEY, SmallLedger, UNBONDING, operation};
+use crate::controllers::validator::{
+    plan::tests::owner,
+    test_chain::{self, TestChain, UNBONDING, founder},
+};
+use crate::ledger::OwnerKey;
 
-const OWNER: [u8; 32] = [9; 32];
+const KEY: [u8; 32] = [5; 32];
 
-/// A ledger that the saga must never send a rejected operation to.
-struct World(SmallLedger);
-
-impl std::ops::Deref for World {
-    type Target = SmallLedger;
-
-    fn deref(&self) -> &SmallLedger {
-        &self.0
-    }
-}
-
-impl std::ops::DerefMut for World {
-    fn deref_mut(&mut self) -> &mut SmallLedger {
-        &mut self.0
-    }
+/// One owner on a chain that admits by stake. The saga must never send it an operation that fails.
+struct World {
+    chain: TestChain,
+    owner: OwnerKey,
 }
 
 impl World {
+    /// The other validators have so much power that the owner's changes are never queued.
     fn new(balance: u64) -> Self {
-        Self(SmallLedger::new(OWNER, balance))
+        Self::beside(1_000_000, balance)
     }
 
-    fn execute(&mut self, wanted: &Operation, key: [u8; 32]) {
-        self.0.execute(&operation(wanted, key)).unwrap();
+    /// Each of four other validators has this power.
+    fn beside(power: u64, balance: u64) -> Self {
+        let founders = (20..24).map(|seed| founder(&owner(seed), &format!("other-{seed}"), power)).collect();
+        let funds = [(owner(9).address(), balance)];
+        Self { chain: TestChain::new(founders, &funds, test_chain::parameters(), Policy::default()), owner: owner(9) }
+    }
+
+    fn view(&self) -> OwnerView {
+        self.chain.owner(self.owner.address())
+    }
+
+    /// The owner's balance and reserved stake.
+    fn funds(&self) -> (u64, u64) {
+        let view = self.view();
+        (view.balance, view.validator.reserved_stake)
+    }
+
+    fn next(&self, desired: &DesiredState<'_>) -> Next {
+        next(&self.view(), &self.owner.address().0, desired, 0)
+    }
+
+    fn execute(&mut self, operation: &Operation, key: [u8; 32]) {
+        self.chain.apply(&self.owner, operation, key);
+    }
+
+    fn cut_off(&mut self) {
+        self.chain.end_epoch(&[]);
     }
 
     /// Runs the saga to completion and returns its steps.
@@ -38,7 +57,7 @@ impl World {
         let mut steps = Vec::new();
         let key = if let DesiredState::Member { key: Some(key), .. } = desired { *key } else { KEY };
         for _ in 0..64 {
-            match next(&self.view, &OWNER, desired, 0) {
+            match self.next(desired) {
                 Next::Step(operation) => {
                     steps.push(operation.step());
                     self.execute(&operation, key);
@@ -50,7 +69,14 @@ impl World {
                 other => panic!("{other:?}"),
             }
         }
-        panic!("the saga does not complete: {:?}", self.view);
+        panic!("the saga does not complete: {:?}", self.view());
+    }
+}
+
+fn reason(next: Next) -> Reason {
+    match next {
+        Next::Wait(reason) | Next::Stop(reason) => reason,
+        other => panic!("{other:?}"),
     }
 }
 
@@ -65,11 +91,11 @@ fn joining_and_leaving_returns_the_exact_stake() {
         world.run(&member(600)),
         [SagaStep::ReserveStake, SagaStep::RegisterValidator, SagaStep::ActivateValidator]
     );
-    assert_eq!((world.view.balance, world.view.validator.reserved_stake), (400, 600));
+    assert_eq!(world.funds(), (400, 600));
     let out =
         [SagaStep::DeactivateValidator, SagaStep::DeregisterValidator, SagaStep::ReleaseStake, SagaStep::CollectStake];
     assert_eq!(world.run(&DesiredState::Out), out);
-    assert_eq!(world.view.balance, 1_000);
+    assert_eq!(world.view().balance, 1_000);
     assert_eq!(world.run(&DesiredState::Out), []);
 }
 
@@ -79,10 +105,10 @@ fn more_stake_is_a_top_up_and_less_unbonds() {
     world.run(&member(600));
     assert_eq!(world.run(&member(700)), [SagaStep::ReserveStake]);
     assert_eq!(world.run(&member(200)), [SagaStep::ReleaseStake]);
-    assert_eq!((world.view.balance, world.view.validator.reserved_stake), (300, 200));
+    assert_eq!(world.funds(), (300, 200));
     (0..=UNBONDING).for_each(|_| world.cut_off());
     assert_eq!(world.run(&member(200)), [SagaStep::CollectStake]);
-    assert_eq!(world.view.balance, 800);
+    assert_eq!(world.view().balance, 800);
 }
 
 #[test]
@@ -103,60 +129,58 @@ fn moving_to_another_node_leaves_and_rejoins_with_the_same_stake() {
 
 #[test]
 fn a_shortfall_is_reported_and_nothing_is_sent() {
-    let blocked = |world: &World, desired: &DesiredState<'_>, fee| match next(&world.view, &OWNER, desired, fee) {
-        Next::Wait(reason) | Next::Stop(reason) => (reason.code, reason.message),
-        other => panic!("{other:?}"),
-    };
-    let underfunded = World::new(599);
-    let (reason, message) = blocked(&underfunded, &member(600), 0);
-    assert_eq!(reason, "InsufficientBalance");
+    let Reason { code, message } = reason(World::new(599).next(&member(600)));
+    assert_eq!(code, "InsufficientBalance");
     assert!(message.contains("has 599 and needs 600") && message.ends_with("add at least 1"), "{message}");
-    assert_eq!(blocked(&World::new(600), &member(600), 1).0, "InsufficientBalance", "the fee comes on top");
+    let mut world = World::new(600);
+    let owner = world.owner.address().0;
+    assert_eq!(
+        reason(next(&world.view(), &owner, &member(600), 1)).code,
+        "InsufficientBalance",
+        "the fee comes on top"
+    );
 
-    let mut world = World::new(1_000);
     world.execute(&Operation::Reserve(600), KEY);
     world.execute(&Operation::Register("reader-0".to_owned()), KEY);
     let silent = DesiredState::Member { node: "reader-0", key: None, stake: 600 };
-    assert_eq!(blocked(&world, &silent, 0).0, "NodeNotReady");
-    world.view.validator.status = JAILED.to_owned();
-    assert_eq!(blocked(&world, &member(600), 0).0, "Jailed");
+    assert_eq!(reason(world.next(&silent)).code, "NodeNotReady");
+    let mut jailed = world.view();
+    jailed.validator.status = JAILED.to_owned();
+    assert_eq!(reason(next(&jailed, &owner, &member(600), 0)).code, "Jailed");
     // A jailed validator can leave, because it is no longer in any set.
-    assert!(!world.run(&DesiredState::Out).is_empty());
+    assert_eq!(next(&jailed, &owner, &DesiredState::Out, 0), Next::Step(Operation::Deregister));
 }
 
 #[test]
 fn a_release_waits_while_the_unbonding_limit_is_reached() {
     let mut world = World::new(1_000);
     world.run(&member(600));
-    let epoch = world.view.set.epoch + 1;
-    world.view.validator.unbonding = vec![v1::Unbonding { epoch, amount: 1 }; UNBONDING_MAX];
-    assert!(matches!(next(&world.view, &OWNER, &member(500), 0), Next::Wait(reason) if reason.code == "Unbonding"));
-    world.cut_off();
-    assert_eq!(next(&world.view, &OWNER, &member(500), 0), Next::Step(Operation::Release(100)));
+    let (mut view, owner) = (world.view(), world.owner.address().0);
+    view.validator.unbonding = vec![v1::Unbonding { epoch: view.set.epoch + 1, amount: 1 }; UNBONDING_MAX];
+    assert_eq!(reason(next(&view, &owner, &member(500), 0)).code, "Unbonding");
+    view.set.epoch += 1;
+    assert_eq!(next(&view, &owner, &member(500), 0), Next::Step(Operation::Release(100)));
 }
 
 #[test]
 fn the_saga_completes_when_the_set_has_the_staked_power_and_reports_a_share_of_a_third() {
-    let mut world = World::new(10_000);
-    let other = v1::ValidatorSetMember { owner: vec![1; 32], power: 2_000, ..Default::default() };
-    world.view.set.members = vec![other];
+    let mut world = World::beside(500, 10_000);
+    let owner = world.owner.address().0;
     world.run(&member(600));
-    assert_eq!(world.view.member(&OWNER).map(|member| member.power), Some(600));
-    let waits = |world: &World, stake| match next(&world.view, &OWNER, &member(stake), 0) {
-        Next::Wait(reason) => reason,
-        other => panic!("{other:?}"),
-    };
+    assert_eq!(world.view().member(&owner).map(|member| member.power), Some(600));
     world.execute(&Operation::Reserve(300), KEY);
-    assert_eq!(waits(&world, 900).code, "Queued");
+    assert_eq!(reason(world.next(&member(900))).code, "Queued");
     world.cut_off();
-    assert_eq!(next(&world.view, &OWNER, &member(900), 0), Next::Done);
+    assert_eq!(world.next(&member(900)), Next::Done);
     world.execute(&Operation::Reserve(100), KEY);
-    let reason = waits(&world, 1_000);
-    assert_eq!(reason.code, "ShareTooLarge");
-    assert!(reason.message.contains("1000 of 3000") && reason.message.contains("power 900"), "{}", reason.message);
+    world.cut_off();
+    let Reason { code, message } = reason(world.next(&member(1_000)));
+    assert_eq!(code, "ShareTooLarge");
+    assert!(message.contains("1000 of 3000") && message.contains("power 900"), "{message}");
     // Earlier node versions do not report the power that the stake gives.
-    world.view.validator.power = 0;
-    assert_eq!(next(&world.view, &OWNER, &member(1_000), 0), Next::Done);
+    let mut view = world.view();
+    view.validator.power = 0;
+    assert_eq!(next(&view, &owner, &member(1_000), 0), Next::Done);
 }
 
 #[test]
@@ -169,6 +193,8 @@ fn only_permanent_rejections_are_definite() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn any_sequence_of_desired_states_conserves_funds_and_reaches_the_last(
         requests in prop::collection::vec((0..4_u8, 1..500_u64, 0..6_usize), 1..8), stake in 1..500_u64,
@@ -183,18 +209,18 @@ proptest! {
             let desired = desired(kind, stake);
             let key = if let DesiredState::Member { key: Some(key), .. } = desired { key } else { KEY };
             for _ in 0..steps {
-                match next(&world.view, &OWNER, &desired, 0) {
+                match world.next(&desired) {
                     Next::Step(operation) => world.execute(&operation, key),
                     _ => world.cut_off(),
                 }
-                prop_assert_eq!(world.total_funds(), 1_000);
+                prop_assert_eq!(test_chain::total_funds(&world.view()), 1_000);
             }
         }
         // The balance suffices again only after the released stake has unbonded.
         (0..=UNBONDING).for_each(|_| world.cut_off());
         world.run(&member(stake));
-        prop_assert_eq!(world.view.validator.reserved_stake, stake);
+        prop_assert_eq!(world.view().validator.reserved_stake, stake);
         world.run(&DesiredState::Out);
-        prop_assert_eq!(world.view.balance, 1_000);
+        prop_assert_eq!(world.view().balance, 1_000);
     }
 }

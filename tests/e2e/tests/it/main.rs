@@ -2,6 +2,7 @@
 //! time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod admission;
 mod alerts;
 mod changes;
 mod dashboards;
