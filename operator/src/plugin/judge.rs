@@ -348,7 +348,7 @@ mod tests {
     fn admission_by_stake_is_shown_with_its_remedy_but_is_not_a_fault() {
         let nodes: Vec<Node> =
             (0..4).map(|index| Node { object: fixtures::node(index), samples: Ok([sample(41), sample(42)]) }).collect();
-        let notes = |wanted, in_force: &str, applied: &str| {
+        let shown = |wanted, in_force: &str, applied: &str| {
             let mut network = fixtures::network("demo-1");
             network.spec.admission = wanted;
             let applied = serde_json::json!({
@@ -361,10 +361,10 @@ mod tests {
             assert_eq!(health.verdict, Verdict::Well);
             health.troubles.concat()
         };
-        assert_eq!(notes(Admission::Approval, "Approval", "True"), "");
-        assert_eq!(notes(Admission::Stake, "Approval", "False"), "upgrade");
-        assert!(notes(Admission::Approval, "Stake", "False").ends_with("can halt the chain; upgrade"));
-        assert!(notes(Admission::Stake, "Stake", "True").ends_with("; set spec.admission to Approval"));
+        assert_eq!(shown(Admission::Approval, "Approval", "True"), "");
+        assert_eq!(shown(Admission::Stake, "Approval", "False"), "upgrade");
+        assert!(shown(Admission::Approval, "Stake", "False").ends_with("can halt the chain; upgrade"));
+        assert!(shown(Admission::Stake, "Stake", "True").ends_with("; set spec.admission to Approval"));
     }
 
     #[test]

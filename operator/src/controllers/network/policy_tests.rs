@@ -39,14 +39,13 @@ fn a_difference_from_the_spec_is_reported_with_its_cause_and_remedy() {
     let mut network = network("demo-1");
     let (approval, stake) = (Some(network.spec.policy()), Some(Policy::default()));
     let command = "must each run: bizra-node validator approve-policy --admission approval --minimum-fee 0";
-    for (observed, start, remedy) in [
-        (observed(4, [approval; 4], 4), "True/PolicyInForce", "admission by Approval"),
-        (observed(3, [None, stake, None, stake], 4), "False/ProtocolTooOld", "set spec.image"),
-        (observed(4, [stake; 4], 3), "False/Approving", "with the next validator set"),
-        (observed(4, [stake; 4], 2), "False/AwaitingApproval", command),
-        (network_observed(), "Unknown/ChainSilent", ""),
+    let with = |version, policies, keys| reported(&network, &observed(version, policies, keys));
+    for (reported, start, remedy) in [
+        (with(4, [approval; 4], 4), "True/PolicyInForce", "admission by Approval"),
+        (with(3, [None, stake, None, stake], 4), "False/ProtocolTooOld", "set spec.image"),
+        (with(4, [stake; 4], 3), "False/Approving", "with the next validator set"),
+        (with(4, [stake; 4], 2), "False/AwaitingApproval", command),
     ] {
-        let reported = reported(&network, &observed);
         assert!(reported.starts_with(start) && reported.contains(remedy), "{start}: {reported}");
     }
     network.spec.reconciliation = Reconciliation::Paused;

@@ -174,7 +174,9 @@ impl World {
     fn settle(&mut self) {
         for _ in 0..200 {
             let before = self.validators.clone();
-            before.keys().for_each(|ordinal| self.reconcile(*ordinal, None));
+            for ordinal in before.keys() {
+                self.reconcile(*ordinal, None);
+            }
             if self.pool.is_empty() && self.validators == before {
                 return;
             }

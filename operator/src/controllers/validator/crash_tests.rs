@@ -94,9 +94,12 @@ fn hashed_chain(ledger: TestChain, network: Network) -> Arc<Hashed<Chain>> {
     Arc::new(Hashed { value: Chain { view: ledger.owner(owner), ledger, network, owner: owner.0 }, hash })
 }
 
+/// The chain that follows from the hash of a chain and an event.
+type Successors = HashMap<(u64, String), Arc<Hashed<Chain>>>;
+
 thread_local! {
-    /// The chain that follows from a chain and an event. Most states differ only in the operators.
-    static SUCCESSORS: RefCell<HashMap<(u64, String), Arc<Hashed<Chain>>>> = RefCell::default();
+    /// Saves executing blocks again, because most states differ only in the operators.
+    static SUCCESSORS: RefCell<Successors> = RefCell::default();
 }
 
 fn id_of(pending: &PendingTransaction) -> TransactionId {
