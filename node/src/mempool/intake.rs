@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use ahash::HashMap;
 use bizra_transaction::{Address, AnyTransaction, TraceId};
 use bytes::Bytes;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::answers::AnswerTo;
 use super::backlog::Occupancy;
@@ -22,7 +21,7 @@ pub(super) const ROUND_MAX: usize = 1_024;
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum waiting transactions of single requests. Beyond it, the largest requests get `Busy`.
-const REQUESTS_TRANSACTIONS_MAX: usize = 32_768;
+pub(super) const REQUESTS_TRANSACTIONS_MAX: usize = 32_768;
 
 /// A full node applies the backlog limit to its own clients, and a validator serves several full nodes.
 const RELAYED_LIMIT_FACTOR: usize = 4;
@@ -38,13 +37,16 @@ pub(super) enum Origin {
     Relay(u64),
 }
 
+/// The queue capacity of a stream, or the share of a single request's client. It is released on drop.
+pub(super) type Permit = Box<dyn Send>;
+
 /// A submitted transaction.
 pub(super) struct Item {
     pub(super) bytes: Bytes,
     pub(super) trace: TraceId,
     pub(super) answer: AnswerTo,
-    /// A stream's queue capacity, held by the last transaction of a request.
-    pub(super) permit: Option<OwnedSemaphorePermit>,
+    /// Held by the last transaction of a request.
+    pub(super) permit: Option<Permit>,
 }
 
 struct Source {

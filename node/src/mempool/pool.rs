@@ -9,13 +9,13 @@ use bizra_ledger::Payload;
 use bizra_simplex::Protocol;
 use bizra_transaction::{Address, AnyTransaction, ChainId, TraceId, TransactionId};
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use super::admission::{Admission, VoteDomains};
 use super::answers::Reply;
 use super::batcher::{Batcher, PackedBatch};
 use super::events::{EventSink, Naming, StreamEvent, StreamEvents, UNREAD_EVENTS_TOTAL_MAX, event_channel};
-use super::intake::Origin;
+use super::intake::{Origin, Permit, REQUESTS_TRANSACTIONS_MAX};
 use super::metrics::TransactionMetrics;
 use super::pending::{self, FinalityWaiter, Notices, PendingSet};
 use super::rejection::Rejection;
@@ -42,8 +42,8 @@ pub(super) struct Request {
     pub(super) trace: TraceId,
     pub(super) reply: Reply,
     pub(super) origin: Origin,
-    /// A stream's queue capacity, released when the transactions are checked.
-    pub(super) permit: Option<OwnedSemaphorePermit>,
+    /// Released when the transactions are checked.
+    pub(super) permit: Option<Permit>,
 }
 
 /// An input of the admission thread.
@@ -84,8 +84,10 @@ pub struct TransactionPool {
     admission: Arc<AdmissionThread>,
     capacity: Arc<Semaphore>,
     next_origin: Arc<AtomicU64>,
+    /// The waiting transactions of single requests.
+    requested: Shares,
     unread: Shares,
-    /// The client whose share of unread events this handle's streams use.
+    /// The client whose shares this handle uses.
     client: Option<Client>,
 }
 
@@ -138,25 +140,30 @@ impl TransactionPool {
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
-        let unread = Shares::new(UNREAD_EVENTS_TOTAL_MAX);
-        Ok(Self { shared, admission, capacity, next_origin: Arc::default(), unread, client: None })
+        let (requested, unread) = (Shares::new(REQUESTS_TRANSACTIONS_MAX), Shares::new(UNREAD_EVENTS_TOTAL_MAX));
+        Ok(Self { shared, admission, capacity, next_origin: Arc::default(), requested, unread, client: None })
     }
 
-    /// Returns a handle whose streams count against a client's shares.
+    /// Returns a handle whose submissions count against a client's shares.
     pub(crate) fn for_client(&self, client: Option<Client>) -> Self {
         Self { client, ..self.clone() }
     }
 
     /// Submits at most [`REQUEST_TRANSACTIONS_MAX`] transactions and returns the results in the same order. A
-    /// transaction gets `Busy` if its sender has used its share of the backlog for a second.
+    /// transaction gets `Busy` if its sender has used its share of the backlog for a second, or if the client has
+    /// used its share of the queue.
     pub async fn submit(&self, transactions: Vec<Bytes>, trace: TraceId) -> Vec<Admission> {
         if *self.shared.role.borrow() == Role::Refuses {
             return self.refuse(&transactions, &Rejection::Unavailable);
         }
+        let permit = match self.client.map(|client| self.requested.take(client, transactions.len())) {
+            Some(None) => return self.refuse(&transactions, &Rejection::Busy),
+            share => Some(Box::new(share) as Permit),
+        };
         let origin = Origin::Request(self.next_origin.fetch_add(1, Ordering::Relaxed));
         let (sender, receiver) = oneshot::channel();
         let copies = transactions.clone();
-        let request = Request { transactions, trace, reply: Reply::Once(sender), origin, permit: None };
+        let request = Request { transactions, trace, reply: Reply::Once(sender), origin, permit };
         if self.admission.send(Input::Request(request)).is_ok()
             && let Ok(answers) = receiver.await
         {
@@ -291,7 +298,7 @@ impl StreamSubmitter {
             Ok(permit) => permit,
             Err(_) => self.reserve.clone().acquire_many_owned(count).await.map_err(|_| PoolClosed)?,
         };
-        let (reply, origin, permit) = (Reply::Stream(sink), self.origin, Some(permit));
+        let (reply, origin, permit) = (Reply::Stream(sink), self.origin, Some(Box::new(permit) as Permit));
         self.pool.admission.send(Input::Request(Request { transactions, trace, reply, origin, permit }))
     }
 }

@@ -45,6 +45,17 @@ fn transfer(from: u8, nonce: u64, amount: u64, expiry_height: u64) -> Bytes {
     Transfer { chain: chain(), nonce, fee: 0, expiry_height, recipient, amount, memo: &[] }.sign(&key(from)).unwrap()
 }
 
+#[tokio::test]
+async fn a_client_that_fills_its_share_of_the_queue_does_not_block_others() {
+    let world = world(1);
+    let of = |host| world.pool.for_client(Some(Client::at([10, 0, 0, host].into())));
+    let greedy = of(1);
+    let _queued: Vec<_> = std::iter::from_fn(|| greedy.requested.take(greedy.client?, 1)).collect();
+    let submit = async |pool: TransactionPool| pool.submit(vec![transfer(1, 0, 1, 100)], TraceId::default()).await;
+    assert_eq!(submit(of(1)).await[0].result, Err(Rejection::Busy));
+    assert_eq!(submit(of(2)).await[0].result, Ok(()));
+}
+
 struct World {
     pool: TransactionPool,
     batches: mpsc::Receiver<PackedBatch>,
