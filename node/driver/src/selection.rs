@@ -27,6 +27,11 @@ pub(crate) struct Candidate {
 
 /// Returns the batches of the block in `view`. Each element of `origins` has one origin's candidates in sequence order.
 pub(crate) fn select(mut origins: Vec<Vec<Candidate>>, view: View) -> Vec<Digest> {
+    if planted(Bug::OldestBatchesFirst) {
+        let mut all = origins.concat();
+        all.sort_by_key(|candidate| candidate.arrival);
+        return all.iter().map(|candidate| candidate.digest).take(BATCHES_PER_BLOCK_MAX).collect();
+    }
     // The first turn rotates, because a full block may have no place for the last origins.
     let first = view.0.checked_rem(origins.len() as u64).unwrap_or_default();
     origins.rotate_left(first as usize);
@@ -50,9 +55,7 @@ fn allocate(origins: &[Vec<Candidate>]) -> Vec<(u64, usize)> {
         if let Some(next) = next.filter(|next| next.bytes <= free_bytes) {
             free_bytes -= next.bytes;
             places.push((next.arrival, origin));
-            let share = share + next.bytes.max(SHARE_BYTES_MIN);
-            let share = if planted(Bug::OldestBatchesFirst) { next.arrival as usize } else { share };
-            turns.push(Reverse((share, origin, listed + 1)));
+            turns.push(Reverse((share + next.bytes.max(SHARE_BYTES_MIN), origin, listed + 1)));
         }
     }
     places

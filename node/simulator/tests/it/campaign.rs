@@ -1,7 +1,7 @@
 //! The simulation finds no violation over many seeds, and each seed is deterministic.
 
 use bizra_simulator::campaign::{self, COVERING_SEEDS};
-use bizra_simulator::{ChangeKind, Fault, Scenario, Trace};
+use bizra_simulator::{Behavior, ChangeKind, Fault, Scenario, Trace};
 
 /// The size of a short campaign. `make test` also runs a long one, which requires every kind of fault to occur.
 const SEEDS: u64 = 40;
@@ -75,4 +75,15 @@ fn networks_upgraded_while_they_run_activate_the_new_version_and_laggards_follow
         followed += u64::from(report.activations > 0 && report.faults.of(Fault::OldBinary) > 0);
     }
     assert!(activated > 4 && followed > 0, "{activated} activated, {followed} of them without a laggard that follows");
+}
+
+/// D4: with full quotas, nodes fetch bodies beyond them and drop some again, while they crash and change epochs.
+#[test]
+#[ignore = "orders tens of thousands of batches; make test-all runs it"]
+fn floods_of_batches_combined_with_other_faults_violate_nothing() {
+    let floods = |scenario: &Scenario| scenario.byzantine.iter().any(|(_, does)| does.contains(&Behavior::Flood));
+    for scenario in (1..).map(Scenario::with_frequent_faults).filter(floods).take(8) {
+        let report = campaign::run_scenario(scenario, Trace::Off);
+        assert!(report.violations.is_empty(), "seed {}: {:#?}", report.seed, report.violations);
+    }
 }
