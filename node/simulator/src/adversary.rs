@@ -66,7 +66,7 @@ pub enum Behavior {
     InventBranches,
     /// Sends small batches to all validators but one, which then does not know that there is work when it leads.
     Tease,
-    /// Sends bursts of tiny valid batches, enough to fill many blocks.
+    /// Sends bursts of tiny valid batches, enough to fill many blocks, and orders nothing when it leads.
     Flood,
 }
 
@@ -479,6 +479,11 @@ impl Adversary {
             return;
         }
         let mut proposal = proposal.clone();
+        // Otherwise its own driver would order the honest batches that the flood delays.
+        if self.behaviors.contains(&Behavior::Flood) && proposal.view == proposal.block.view {
+            proposal.block.batches.clear();
+            proposal = self.signed(proposal);
+        }
         if self.does(random, Behavior::ProposeUnsound, 300) {
             // A proposer can signal any version.
             faults.count(Fault::FalseSignal);

@@ -36,7 +36,8 @@ const WAIT_MAX: f64 = 1.5;
 const BLOCKS_KEPT_MAX: u64 = 64;
 
 /// The maximum number of blocks from an honest payload's arrival to the block that orders it, during a flood (D6).
-pub const WAIT_BLOCKS_MAX: u64 = 6;
+/// Three honest leaders in four would need more blocks than this to order one full quota first.
+pub const WAIT_BLOCKS_MAX: u64 = 8;
 
 /// The maximum number of unordered batches that an honest node may hold. It covers one origin's quota of 2,048 (D4),
 /// what was fetched for unfinalized blocks, and the honest batches.

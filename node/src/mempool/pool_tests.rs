@@ -192,10 +192,7 @@ async fn admitted_transactions_leave_in_order_in_a_valid_payload() {
     assert_eq!(answers.iter().map(|answer| answer.id).collect::<Vec<_>>(), ids);
     assert!(answers.iter().all(|answer| answer.result.is_ok()));
     let batch = world.batches.recv().await.unwrap();
-    assert_eq!(
-        PayloadVerifier::new(chain()).verify(&[(batch.payload.clone(), bizra_simplex::Protocol::LATEST)]),
-        [Ok(())]
-    );
+    assert_eq!(PayloadVerifier::new(chain()).verify(&[(batch.payload.clone(), Protocol::LATEST)]), [Ok(())]);
     let packed: Vec<_> = Payload::parse(&batch.payload).unwrap().entries().map(|entry| entry.transaction).collect();
     assert_eq!(packed, transactions);
     assert!(Payload::parse(&batch.payload).unwrap().entries().all(|entry| entry.trace == trace));
