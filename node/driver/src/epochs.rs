@@ -127,8 +127,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         }
     }
 
-    /// D1: returns the protocol of the epoch in which a batch was created, which is the current or the previous one. All
-    /// nodes thus reach the same verdict, whichever version they support and in whichever epoch they get the batch.
+    /// D1: returns the protocol of the epoch in which a batch was created, which is the current or the previous one.
+    /// All nodes thus reach the same verdict, whichever version they support and in whichever epoch they get the batch.
     pub(crate) fn protocol_of(&self, batch: &Batch) -> Protocol {
         if planted(Bug::BatchVersionIgnored) {
             return self.settings.supported;

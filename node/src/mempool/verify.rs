@@ -1,7 +1,7 @@
 //! Stateless validation of a batch (D1): its layout, and the encoding, chain id and signature of every transaction. The
 //! result depends only on the payload, the chain and the protocol version of the batch's epoch, never on a node's
-//! release, height or state, so all validators agree. A well-formed expiry height is part of the encoding. Whether it has
-//! passed is checked at execution against the block height.
+//! release, height or state, so all validators agree. A well-formed expiry height is part of the encoding. Whether it
+//! has passed is checked at execution against the block height.
 
 use std::ops::Range;
 
@@ -66,9 +66,9 @@ impl PayloadVerifier {
         Self { chain, signatures: SignatureChecker::default() }
     }
 
-    /// Verifies payloads, each under the protocol of its batch's epoch, and returns the results in the same order. Up to
-    /// 4,096 signatures are verified at once across payloads, and the payloads are bisected when a check fails (D5). Call
-    /// it on a verification thread, once per payload. Payloads that this node packed were verified at admission.
+    /// Verifies payloads, each under the protocol of its batch's epoch, and returns the results in the same order. Up
+    /// to 4,096 signatures are verified at once across payloads, and the payloads are bisected when a check fails (D5).
+    /// Call it on a verification thread, once per payload. Payloads that this node packed were verified at admission.
     pub fn verify(&mut self, payloads: &[(Bytes, Protocol)]) -> Vec<Result<(), PayloadError>> {
         let mut results = Vec::with_capacity(payloads.len());
         let mut items = Vec::new();

@@ -30,8 +30,8 @@ const RECYCLED: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// Checks the logs in `directory`, and returns the options with which RocksDB must read and write them.
 ///
 /// [`RECOVERY`] tolerates a torn end in *any* log. If a power loss keeps the unsynced start of a log but not the end of
-/// its predecessor, RocksDB would apply the later writes without the earlier ones. With `track_and_verify_wals`, each log
-/// records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
+/// its predecessor, RocksDB would apply the later writes without the earlier ones. With `track_and_verify_wals`, each
+/// log records the number, size and last sequence number of its predecessor, and a difference is corruption. Earlier
 /// releases ignore that record. `track_and_verify_wals_in_manifest` would not help, because it covers only synced logs.
 pub(super) fn options(directory: &Path) -> Result<Options, StorageError> {
     // That option rejects a database without a log, which is also the result of a crash during its creation.
