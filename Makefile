@@ -205,10 +205,17 @@ soak: build-dist ## Run a devnet for MINUTES=30 at RATE=n and check for losses a
 	@$(DIST)/bizra-faults soak --node $(DIST)/bizra-node --minutes $(or $(MINUTES),30) $(if $(RATE),--rate $(RATE))
 
 .PHONY: upgrade
-upgrade: binaries ## Upgrade four validators from a release (ea1cc75, or OLD=path/to/bizra-node) one at a time under load; JSON in target/upgrade/
+upgrade: binaries ## Upgrade four validators from each release (or from OLD=path/to/bizra-node) one at a time under load; JSON in target/upgrade/
 	@scripts/step.sh build-faults cargo build --release --locked --workspace --bin bizra-faults
-	@$(if $(OLD),,scripts/step.sh build-released scripts/released.sh ea1cc75)
-	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(or $(OLD),$$(scripts/released.sh ea1cc75))"
+ifdef OLD
+	@$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$(OLD)"
+else
+	@for release in ea1cc75 072e8a8; do \
+		scripts/step.sh "build-$$release" scripts/released.sh "$$release"; \
+		$(BIN)/bizra-faults upgrade --node $(BIN)/bizra-node --old "$$(scripts/released.sh "$$release")"; \
+		cp target/upgrade/upgrade.json "target/upgrade/$$release.json"; \
+	done
+endif
 
 .PHONY: upgrade-operator
 upgrade-operator: binaries ## Hand a running network from the operator of ea1cc75 to this one and back; no pod may be replaced

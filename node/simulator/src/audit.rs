@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bizra_ledger::{Member, ValidatorSetRecord, ValidatorStatus};
+use bizra_proto::policy::Admission;
 
 use crate::accounts::account_of;
+use crate::hostile_audit::HostileAudit;
 use crate::ledger::{Ledger, STAKE_PER_POWER};
 use crate::schedule::{Schedule, node_of};
 
@@ -85,6 +87,7 @@ pub(crate) struct Audit {
     /// Every validator set, as its cut-off determined it.
     sets: Vec<Arc<ValidatorSetRecord>>,
     turnover: Turnover,
+    hostile: HostileAudit,
 }
 
 fn total<'a>(members: impl IntoIterator<Item = &'a Member>) -> u128 {
@@ -98,6 +101,7 @@ impl Audit {
             granted: seats.iter().enumerate().map(|(owner, (_, power))| (owner, *power)).collect(),
             sets: ledger.set(0).cloned().into_iter().collect(),
             turnover: Turnover::default(),
+            hostile: HostileAudit::default(),
         }
     }
 
@@ -107,8 +111,8 @@ impl Audit {
 
     /// Checks, after every block, that the supply is conserved (H4) and that determined validator sets are unchanged
     /// (E3).
-    pub(crate) fn block(&self, ledger: &Ledger) -> Vec<String> {
-        let mut found = Vec::new();
+    pub(crate) fn block(&mut self, ledger: &Ledger) -> Vec<String> {
+        let mut found = self.hostile.block(ledger);
         let (height, sums) = (ledger.height(), ledger.sums());
         if !sums.are_conserved() {
             found.push(format!("the supply is not conserved at height {height}: {sums:?}"));
@@ -130,8 +134,8 @@ impl Audit {
         is_bad: impl Fn(usize) -> bool,
     ) -> Vec<String> {
         let Some(present) = self.sets.last().cloned() else { return Vec::new() };
+        let mut found = HostileAudit::cutoff(&self.sets, next, ledger);
         self.sets.push(Arc::clone(next));
-        let mut found = Vec::new();
         let epoch = next.epoch;
         let mut report_violation = |what: String| found.push(format!("at the cut-off before epoch {epoch}: {what}"));
         let owner = |member: &Member| account_of(member.owner).unwrap_or(usize::MAX);
@@ -186,7 +190,8 @@ impl Audit {
             }
         }
 
-        // Each validator either is unchanged or has the key and power that its owner requested and paid for.
+        // Each validator either is unchanged or has the key and power that its owner requested and paid for, within
+        // its limit.
         let mut keys = BTreeSet::new();
         for member in &next.members {
             let owner = owner(member);
@@ -196,6 +201,10 @@ impl Audit {
                 .copied()
                 .filter(|_| validator(member).is_some_and(|known| known.granted_power > 0));
             let paid = granted.unwrap_or_default() + ledger.stake(owner).reserved / STAKE_PER_POWER;
+            let paid = match ledger.policy().admission {
+                Admission::Approval => paid.min(ledger.standing(owner).power_limit),
+                Admission::Stake => paid,
+            };
             let before = present.of_owner(&member.owner);
             let as_before =
                 before.is_some_and(|old| (old.consensus_key, old.power) == (member.consensus_key, member.power));

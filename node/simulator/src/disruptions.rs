@@ -218,8 +218,10 @@ impl World {
     fn is_witnessed(&self, node: usize) -> bool {
         let Some(copied) = self.nodes[node].copied_until() else { return false };
         let knows = |other: usize| {
-            let kept = self.nodes[other].disk.with_durable(|store| store.highest_vote(key_of(node)));
-            other != node && self.nodes[other].adversary.is_none() && kept > Some(copied)
+            // A hostile account's validator has no node.
+            let Some(peer) = self.nodes.get(other) else { return false };
+            let kept = peer.disk.with_durable(|store| store.highest_vote(key_of(node)));
+            other != node && peer.adversary.is_none() && kept > Some(copied)
         };
         (copied.0.0..=self.oracle.epochs() + 1).map(Epoch).all(|epoch| {
             let members = self.scenario.schedule.of(epoch);

@@ -123,6 +123,14 @@ faults! {
     BatchFlood = "batch_flood",
     /// A Byzantine validator sent a batch that is valid only from protocol version 4.
     NewerPayload = "newer_payload",
+    /// An account holder sent a valid transaction that should fail, be skipped or have no effect.
+    HostileTransaction = "hostile_transaction",
+    /// An account holder staked for, registered or activated a validator that no node runs.
+    DeadValidator = "dead_validator",
+    /// An account holder sent more false equivocation reports than a block can check.
+    FalseReports = "false_reports",
+    /// An account holder tried to spend from the zero address.
+    SmallOrderSender = "small_order_sender",
     /// The snapshot of a cut-off was slow on all nodes.
     SlowSnapshot = "slow_snapshot",
     /// A Byzantine leader proposed many blocks at heights that no node has reached.

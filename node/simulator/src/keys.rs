@@ -10,6 +10,15 @@ use bizra_simplex::types::Signature;
 use crate::random::{Random, fold, fold_bytes};
 use crate::schedule::key_of;
 
+/// The numbers of the keys that hostile accounts hold and no node runs.
+pub(crate) const DEAD_KEYS: std::ops::Range<usize> = 200..240;
+
+/// Returns the signature of any of the [`DEAD_KEYS`]. Only the ledger accepts it, in key proofs.
+pub(crate) fn dead_key_signature(message: &[u8]) -> Signature {
+    let tag = fold_bytes(0, message).to_le_bytes();
+    Signature(std::array::from_fn(|index| tag[index % tag.len()]))
+}
+
 /// The secret of every node, held by the simulator.
 #[derive(Debug)]
 pub struct KeyBook {

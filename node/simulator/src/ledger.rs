@@ -6,16 +6,16 @@ use std::sync::Arc;
 use bizra_driver::{Batch, Member, PublicKey};
 use bizra_ledger::{
     Account, BlockAccounts, BlockEnvironment, Domain, Entries, EntryKey, LeaderRecord, Ordered, RECEIPT_BLOCKS,
-    RECENT_BLOCKS, Registry, Stake, State, StorageError, Validator, ValidatorSetRecord, is_reported,
+    RECENT_BLOCKS, Registry, Skip, Stake, Standing, State, StorageError, Validator, ValidatorSetRecord, is_reported,
 };
 use bizra_proto::parameters::Parameters;
 use bizra_proto::policy::Policy;
 use bizra_simplex::types::{Digest, Epoch, Signature};
-use bizra_simplex::{Block, Rules, Version};
+use bizra_simplex::{Block, Protocol, Rules, Version};
 use bizra_transaction::{Address, AnyTransaction, TraceId, TransactionId};
 
-use crate::accounts::{CLIENTS, address};
-use crate::keys::KeyBook;
+use crate::accounts::{UNFUNDED_HOSTILE, address};
+use crate::keys::{DEAD_KEYS, KeyBook, dead_key_signature};
 use crate::oracle::VALID_PAYLOAD;
 use crate::random::{fold, fold_bytes};
 use crate::schedule::{Schedule, key_of, node_of};
@@ -88,6 +88,10 @@ pub(crate) struct Ledger {
     supply: u64,
     height: u64,
     recent: VecDeque<Digest>,
+    /// The protocol version of the block executed last.
+    protocol: Protocol,
+    /// That block had no proof check left for the first transaction of a member's owner.
+    crowded_out_member: bool,
     broken: Option<String>,
 }
 
@@ -109,9 +113,10 @@ impl Ledger {
             protocol_version: schedule.first().version().0,
         };
         let mut book = Book::default();
-        let registry = Registry::genesis(members, parameters, Policy::default(), &mut book);
+        let registry = Registry::genesis(members, parameters, schedule.policy(), &mut book);
         let account = Account { balance: BALANCE, nonce: 0 };
-        let accounts: BTreeMap<Address, Account> = (0..CLIENTS.end).map(|number| (address(number), account)).collect();
+        let accounts: BTreeMap<Address, Account> =
+            (0..UNFUNDED_HOSTILE.start).map(|number| (address(number), account)).collect();
         Self {
             keys,
             genesis_hash,
@@ -124,6 +129,8 @@ impl Ledger {
             sums: bizra_ledger::Sums { next_cutoff: blocks, ..bizra_ledger::Sums::default() },
             height: 0,
             recent: VecDeque::new(),
+            protocol: schedule.first(),
+            crowded_out_member: false,
             broken: None,
         }
     }
@@ -156,14 +163,23 @@ impl Ledger {
         let transactions: Vec<Ordered<'_>> = batches.iter().filter_map(|batch| ordered(&batch.payload)).collect();
         let verify = |key: [u8; 32], signature: Signature, message: &[u8]| {
             let node = node_of(key);
-            key_of(node).0 == key && keys.verify(node, message, signature)
+            let is_dead = DEAD_KEYS.contains(&node) && signature == dead_key_signature(message);
+            key_of(node).0 == key && (is_dead || keys.verify(node, message, signature))
         };
+        let members = Arc::clone(registry.latest()?);
         let mut state = BlockState { book, accounts, receipts };
         let surroundings = BlockEnvironment { recent, domain: &|_| *genesis_hash, verify: &verify };
         let executed = bizra_ledger::execute(block, &transactions, sums, registry, &mut state, &surroundings)?;
         if !executed.charges_failures {
             receipts.extend(executed.receipts.iter().map(|(receipt, _)| (receipt.id, height)));
         }
+        let sender = |place: usize| Some(AnyTransaction::decode_any(transactions.get(place)?.bytes).ok()?.sender);
+        self.crowded_out_member = executed.skipped.iter().any(|&(place, _, reason)| {
+            reason == Skip::Busy
+                && sender(place).is_some_and(|owner| members.of_owner(&owner).is_some())
+                && (0..place).all(|earlier| sender(earlier) != sender(place))
+        });
+        self.protocol = self.version(block.epoch).and_then(Protocol::known).unwrap_or(self.protocol);
         for account in executed.accounts.touched().iter().filter(|account| account.changed()) {
             self.book.hash = fold(
                 fold_bytes(self.book.hash, &account.address.0),
@@ -233,9 +249,37 @@ impl Ledger {
         value.as_slice().try_into().ok().map(u64::from_be_bytes)
     }
 
-    /// An account.
+    /// The protocol version of the block executed last.
+    pub(crate) fn protocol(&self) -> Protocol {
+        self.protocol
+    }
+
+    /// True if that block had no proof check left for the first transaction of a member's owner.
+    pub(crate) fn crowded_out_member(&self) -> bool {
+        self.crowded_out_member
+    }
+
+    pub(crate) fn parameters(&self) -> &Parameters {
+        self.registry.parameters()
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.registry.policy()
+    }
+
+    /// The power limit and the probation of an account.
+    pub(crate) fn standing(&self, owner: usize) -> Standing {
+        self.registry.standing(address(owner))
+    }
+
+    /// An account, by number.
     pub(crate) fn account(&self, owner: usize) -> Account {
-        self.accounts.get(&address(owner)).copied().unwrap_or_default()
+        self.account_at(address(owner))
+    }
+
+    /// An account, by address.
+    pub(crate) fn account_at(&self, address: Address) -> Account {
+        self.accounts.get(&address).copied().unwrap_or_default()
     }
 
     /// The stake of an account, as stored.

@@ -49,6 +49,8 @@ mod disk;
 mod disruptions;
 mod falsify;
 mod faults;
+mod hostile;
+mod hostile_audit;
 mod keys;
 mod leaders;
 mod ledger;

@@ -1,18 +1,20 @@
-//! Validator owners and their requests: to join, leave, rotate a key, change stake or report an equivocation. Every
+//! Validator owners and their requests: to join, leave, rotate a key, change stake report an equivocation or vote. Every
 //! request is a real transaction, chosen from the state of the oracle's ledger. Byzantine validators stay below a third
 //! of the power, whichever requests take effect and in whichever order.
 
 use std::collections::BTreeMap;
 
-use bizra_ledger::{Validator, ValidatorSetRecord, ValidatorStatus};
+use bizra_ledger::{Probation, Validator, ValidatorSetRecord, ValidatorStatus};
+use bizra_proto::policy::{Admission, Policy};
 use bizra_simplex::SignedVote;
-use bizra_transaction::{Equivocation, KeyProof, Operation};
+use bizra_transaction::{Ballot, Equivocation, KeyProof, Operation};
 
-use crate::accounts::{address, operation};
+use crate::accounts::{FUNDED_HOSTILE, address, ballot, operation};
+use crate::hostile::HOSTILE_REQUESTS;
 use crate::ledger::{Ledger, STAKE_PER_POWER, name_of};
 use crate::queue::Scheduled;
 use crate::random::Random;
-use crate::schedule::key_of;
+use crate::schedule::{key_of, node_of};
 use crate::world::World;
 
 /// The average number of owner requests in an epoch.
@@ -20,6 +22,9 @@ const REQUESTS_PER_EPOCH: u64 = 8;
 
 /// The number of blocks after which an unexecuted request expires.
 const EXPIRY_BLOCKS: u64 = 24;
+
+/// The power limit that honest owners approve for each other. No stake reaches it.
+const GENEROUS_LIMIT: u64 = 1 << 20;
 
 /// The owners' state.
 #[derive(Default)]
@@ -43,17 +48,30 @@ fn power(ledger: &Ledger, latest: &ValidatorSetRecord, owner: usize) -> (u64, u6
 }
 
 impl World {
-    /// Generates owner requests at random for each newly executed block.
+    /// Generates the requests of owners and hostile accounts at random for each newly executed block.
     pub(crate) fn orders(&mut self) {
-        let Some(blocks) = self.scenario.schedule.blocks() else { return };
-        let height = self.oracle.ledger().height();
-        while self.owners.height < height {
+        let owners = self.scenario.schedule.blocks().map(|blocks| 1_000 * REQUESTS_PER_EPOCH / blocks);
+        let hostile = self.scenario.hostile_accounts.then_some(HOSTILE_REQUESTS);
+        while self.owners.height < self.oracle.ledger().height() {
             self.owners.height += 1;
-            if self.random.chance(1_000 * REQUESTS_PER_EPOCH / blocks) {
-                let delay = self.random.between(1, 100);
-                self.schedule(delay, Scheduled::Order);
+            for (per_thousand, request) in [(owners, Scheduled::Order), (hostile, Scheduled::HostileRequest)] {
+                if per_thousand.is_some_and(|per_thousand| self.random.chance(per_thousand)) {
+                    let delay = self.random.between(1, 100);
+                    self.schedule(delay, request);
+                }
             }
         }
+    }
+
+    /// Chooses a validator to submit to. A Byzantine one may drop the request.
+    pub(crate) fn entry_node(&mut self) -> Option<usize> {
+        let validators: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_validator()).collect();
+        (!validators.is_empty()).then(|| self.random.pick(&validators))
+    }
+
+    /// True if the node's current epoch has ballots. Otherwise, a real node would not admit them.
+    pub(crate) fn takes_ballots(&self, node: usize) -> bool {
+        self.nodes[node].driver.as_ref().is_some_and(|driver| driver.core().config().protocol.rules().has_ballots)
     }
 
     /// Stores conflicting votes that an owner may report.
@@ -61,30 +79,66 @@ impl World {
         self.owners.contradiction = Some((first, second));
     }
 
+    /// Lets a random owner vote or make a request.
     pub(crate) fn order(&mut self) {
-        if self.healed {
-            return;
+        let owner = self.random.index(self.nodes.len());
+        let Some(node) = self.entry_node().filter(|_| !self.healed && self.is_idle(owner)) else { return };
+        if let Some(vote) = self.vote(owner).filter(|_| self.takes_ballots(node)) {
+            self.say(owner, || format!("votes {vote:?}"));
+            self.submit(owner, node, u64::MAX, |nonce, until| ballot(owner, nonce, until, &vote));
+        } else if let Some((wanted, least)) = self.choose(owner) {
+            self.say(owner, || format!("orders {wanted:?}"));
+            self.submit(owner, node, least, |nonce, until| operation(owner, nonce, until, &wanted));
         }
+    }
+
+    /// Lets an owner rotate its validator to the key that it already has. This needs a proof check and changes nothing.
+    pub(crate) fn confirm_key(&mut self, node: usize) {
         let owner = self.random.index(self.nodes.len());
         let ledger = self.oracle.ledger();
-        let (height, nonce) = (ledger.height(), ledger.account(owner).nonce);
+        let key = ledger.validator(owner).and_then(|validator| validator.consensus_key);
+        let Some(proof) = key.and_then(|key| proof_of(ledger, owner, node_of(key))) else { return };
+        if self.is_idle(owner) {
+            let rotation = Operation::RotateConsensusKey(proof);
+            self.submit(owner, node, u64::MAX, |nonce, until| operation(owner, nonce, until, &rotation));
+        }
+    }
+
+    /// True if the owner has no request that may still be executed.
+    fn is_idle(&mut self, owner: usize) -> bool {
+        let ledger = self.oracle.ledger();
         self.owners
             .pending
-            .retain(|owner, (until, nonce, _)| height <= *until && ledger.account(*owner).nonce == *nonce);
-        if self.owners.pending.contains_key(&owner) {
-            return;
-        }
-        let Some((wanted, least)) = self.choose(owner) else { return };
-        let until = height + EXPIRY_BLOCKS;
+            .retain(|owner, (until, nonce, _)| ledger.height() <= *until && ledger.account(*owner).nonce == *nonce);
+        !self.owners.pending.contains_key(&owner)
+    }
+
+    /// Submits the transaction that `sign` makes from a nonce and an expiry height. `least` is the lowest power that may
+    /// result.
+    fn submit(&mut self, owner: usize, node: usize, least: u64, sign: impl FnOnce(u64, u64) -> Vec<u8>) {
+        let ledger = self.oracle.ledger();
+        let (nonce, until) = (ledger.account(owner).nonce, ledger.height() + EXPIRY_BLOCKS);
         self.owners.pending.insert(owner, (until, nonce, least));
-        self.say(owner, || format!("orders {wanted:?}"));
-        let transaction = operation(owner, nonce, until, &wanted);
-        // Submit to any validator. A Byzantine one may drop the request.
-        let validators: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_validator()).collect();
-        if !validators.is_empty() {
-            let node = self.random.pick(&validators);
-            self.inject_at(node, &transaction);
+        self.inject_at(node, &sign(nonce, until));
+    }
+
+    /// Sometimes chooses a ballot for a member's owner. Honest owners approve each other, and Byzantine owners approve a
+    /// hostile account.
+    fn vote(&mut self, owner: usize) -> Option<Ballot> {
+        let ledger = self.oracle.ledger();
+        ledger.latest()?.of_owner(&address(owner)).filter(|_| self.random.chance(600))?;
+        let approve =
+            |candidate: usize| Ballot::ApproveValidator { owner: address(candidate), power_max: GENEROUS_LIMIT };
+        let policy = ledger.policy();
+        if policy.admission == Admission::Stake {
+            let approval = Policy { admission: Admission::Approval, ..policy };
+            return self.scenario.adopts_approval.then_some(Ballot::UpdatePolicy(approval));
         }
+        if self.nodes[owner].adversary.is_some() {
+            return self.random.chance(300).then(|| approve(FUNDED_HOSTILE.start));
+        }
+        let limited = |candidate: &usize| ledger.standing(*candidate).power_limit < GENEROUS_LIMIT;
+        (0..self.nodes.len()).rfind(limited).map(approve)
     }
 
     /// Chooses an owner's request, and returns it with the lowest power that may result.
@@ -103,12 +157,17 @@ impl World {
                 now.max(wanted)
             })
             .sum();
+        // A validator on probation may be removed without a request.
+        let proven = |owner: usize| match ledger.standing(owner).probation {
+            Probation::None => power(ledger, latest, owner).0,
+            Probation::Serving | Probation::Failed => 0,
+        };
         let least = |owner: usize| {
-            let (now, wanted) = power(ledger, latest, owner);
+            let (now, wanted) = (proven(owner), power(ledger, latest, owner).1);
             owners.pending.get(&owner).map_or(u64::MAX, |(.., least)| *least).min(now).min(wanted)
         };
         let others: u64 = (0..nodes.len()).filter(|other| !is_bad(*other) && *other != owner).map(least).sum();
-        let is_safe = |left: u64| is_bad(owner) || others + left.min(now) > 2 * byzantine_power;
+        let is_safe = |left: u64| is_bad(owner) || others + left.min(proven(owner)) > 2 * byzantine_power;
         let validator = ledger.validator(owner);
         // Most requests should fit eventually. One that would reach a third of the power waits forever (E3, E4).
         let total = latest.total();
@@ -197,8 +256,13 @@ impl World {
                 random.pick(&free)
             }
         };
-        let (height, block) = (ledger.height(), ledger.last_block()?);
-        let signature = ledger.sign(node, &KeyProof::message(address(owner), height, block))?;
-        Some(KeyProof { public_key: key_of(node).0, height, block, signature })
+        proof_of(ledger, owner, node)
     }
+}
+
+/// Returns a node's proof that its key belongs to an owner.
+fn proof_of(ledger: &Ledger, owner: usize, node: usize) -> Option<KeyProof> {
+    let (height, block) = (ledger.height(), ledger.last_block()?);
+    let signature = ledger.sign(node, &KeyProof::message(address(owner), height, block))?;
+    Some(KeyProof { public_key: key_of(node).0, height, block, signature })
 }

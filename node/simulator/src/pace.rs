@@ -87,6 +87,8 @@ pub fn scenario(seed: u64, behaviors: &[Behavior]) -> Scenario {
         disruptions: Vec::new(),
         disruption_interval: LENGTH,
         payload_interval,
+        hostile_accounts: false,
+        adopts_approval: false,
         clients_pause: false,
         skews: vec![0; powers.len()],
         drifts: vec![0; powers.len()],

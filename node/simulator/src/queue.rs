@@ -24,6 +24,7 @@ pub(crate) enum Scheduled {
     Disruption,
     Payload,
     Order,
+    HostileRequest,
     Attack { node: usize },
     Repentance { node: usize },
 }

@@ -5,6 +5,7 @@ use crate::network::{Conditions, Order};
 use crate::random::Random;
 use crate::schedule::Schedule;
 use crate::world::LIVENESS_BOUND;
+use bizra_proto::policy::{Admission, Policy};
 use bizra_simplex::Protocol;
 
 /// A random event that affects nodes or links during the fault phase.
@@ -89,6 +90,10 @@ pub struct Scenario {
     pub payload_interval: u64,
     /// Whether clients pause occasionally.
     pub clients_pause: bool,
+    /// Whether hostile account holders send transactions.
+    pub hostile_accounts: bool,
+    /// Whether honest owners vote for admission by approval once the protocol version allows it.
+    pub adopts_approval: bool,
     /// Wall clock error of each node, in milliseconds.
     pub skews: Vec<i64>,
     /// The rate error of each node's clocks, in parts per million.
@@ -144,7 +149,11 @@ impl Scenario {
             (old && (late == Some(node) || random.chance(700))).then(|| random.between(latest / 2, latest))
         };
         let upgrades = (0..count + full_nodes).map(|node| upgrade(random, node)).collect();
-        let schedule = if old { schedule.beginning_with(Protocol::V1) } else { schedule };
+        // Use a separate generator, so that the other parameters of a seed do not depend on the policy.
+        let governance = &mut Random::new(seed ^ 0x0a99_70a1);
+        let admission = governance.pick(&[Admission::Stake, Admission::Approval]);
+        let policy = Policy { admission, minimum_fee: governance.below(2) };
+        let schedule = if old { schedule.beginning_with(Protocol::V1) } else { schedule.with_policy(policy) };
         // Some networks are local, so views are fast and the hundreds of slots in a signing record wrap around.
         let local = random.chance(120);
         let distant = !local && random.chance(100);
@@ -202,6 +211,8 @@ impl Scenario {
                 &[300, 1_500, 4_000, 10_000, 20_000]
             }),
             clients_pause: true,
+            hostile_accounts: true,
+            adopts_approval: admission == Admission::Approval,
             payload_interval: if local { 20 } else { random.pick(&[20, 100, 400, 2_000]) },
             skews,
             drifts,

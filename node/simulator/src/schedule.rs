@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bizra_driver::PublicKey;
 use bizra_ledger::ValidatorSetRecord;
+use bizra_proto::policy::Policy;
 use bizra_simplex::Protocol;
 use bizra_simplex::types::{Epoch, Height};
 
@@ -22,6 +23,7 @@ pub struct Schedule {
     blocks: Option<u64>,
     named: Arc<Mutex<Named>>,
     first: Protocol,
+    policy: Policy,
 }
 
 /// The public key of a node.
@@ -39,7 +41,12 @@ impl Schedule {
     /// number.
     pub fn fixed(powers: &[u64]) -> Self {
         let seats = (Arc::new(powers.iter().copied().enumerate().collect()), Arc::new((0..powers.len()).collect()));
-        Self { blocks: None, named: Arc::new(Mutex::new(vec![seats])), first: Protocol::LATEST }
+        Self {
+            blocks: None,
+            named: Arc::new(Mutex::new(vec![seats])),
+            first: Protocol::LATEST,
+            policy: Policy::default(),
+        }
     }
 
     /// Returns a schedule with these initial validators and `blocks` blocks between cut-off heights.
@@ -51,6 +58,17 @@ impl Schedule {
     #[must_use]
     pub fn beginning_with(self, first: Protocol) -> Self {
         Self { first, ..self }
+    }
+
+    /// Sets the policy of the genesis.
+    #[must_use]
+    pub fn with_policy(self, policy: Policy) -> Self {
+        Self { policy, ..self }
+    }
+
+    /// The policy of the genesis.
+    pub fn policy(&self) -> Policy {
+        self.policy
     }
 
     /// Returns an independent copy that has only the first set, for a new run.

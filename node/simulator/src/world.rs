@@ -363,6 +363,7 @@ impl World {
             Scheduled::Disruption => self.disrupt(),
             Scheduled::Payload => self.inject(),
             Scheduled::Order => self.order(),
+            Scheduled::HostileRequest => self.hostile_request(),
             Scheduled::Repentance { node } => {
                 if let Some(adversary) = &mut self.nodes[node].adversary {
                     adversary.become_honest();

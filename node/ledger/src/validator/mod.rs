@@ -4,6 +4,8 @@
 //! their changes. The inputs are owners' [`Operation`](bizra_transaction::Operation)s, the proposers and equivocation
 //! reports of blocks, and each epoch's cut-off. The outputs are [`ValidatorSetRecord`]s.
 
+#[cfg(test)]
+mod admission_tests;
 mod cut_off;
 mod entry;
 mod next_set;

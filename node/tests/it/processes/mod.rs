@@ -1,5 +1,6 @@
 //! Devnets of real processes with real disks.
 
+mod admission;
 mod copied;
 mod fence;
 mod join;
