@@ -20,7 +20,7 @@ fn start(admission: &str) -> (Devnet, Process) {
 /// Runs a command that signs with a key file of the devnet, and waits for its receipt.
 fn submit(devnet: &Devnet, key: &str, arguments: &[&str]) {
     let (key, node, timeout) = (devnet.path(key), devnet.url(0), HANG_TIMEOUT.as_secs().to_string());
-    run(&[arguments, &["--key", &key, "--node", &node, "--wait", "--timeout", &timeout]].concat()).unwrap();
+    run(&[arguments, &["--key", &key, "--node", &node, "--wait", &timeout]].concat()).unwrap();
 }
 
 /// Funds a new account with the price of one unit of power and activates a validator for it. Returns its address.
