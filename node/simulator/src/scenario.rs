@@ -119,6 +119,15 @@ impl Scenario {
         Self::draw(seed, 0)
     }
 
+    /// The first scenario from this seed on in which hostile accounts can join the validator set by stake.
+    pub fn with_dead_validators(seed: u64) -> Self {
+        let admits_them = |scenario: &Self| {
+            let Self { schedule, byzantine, adopts_approval, .. } = scenario;
+            schedule.blocks().is_some() && schedule.first() >= Protocol::V4 && byzantine.is_empty() && !adopts_approval
+        };
+        (seed..).map(Self::new).find(admits_them).unwrap_or_else(|| Self::new(seed))
+    }
+
     fn draw(seed: u64, steady_per_thousand: u64) -> Self {
         let random = &mut Random::new(seed ^ 0x5ce0_a210);
         // Some networks run for a long time with few faults, to expose bugs that need many views.

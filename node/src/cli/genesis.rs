@@ -44,9 +44,9 @@ pub struct GenesisCommand {
     /// Blocks per epoch: a multiple of 16 between 32 and 1048576.
     #[arg(long, value_name = "COUNT", default_value_t = Parameters::default().epoch_blocks)]
     pub epoch_blocks: u64,
-    /// Protocol version of the first epoch. Every validator must support it.
-    #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = protocol_versions())]
-    pub protocol_version: u32,
+    /// Protocol version of the first epoch. Defaults to the newest version that all key reports name.
+    #[arg(long, value_name = "VERSION", value_parser = protocol_versions())]
+    pub protocol_version: Option<u32>,
     /// The chain's policy.
     #[command(flatten)]
     pub policy: PolicyOptions,
@@ -94,14 +94,15 @@ struct Created {
 impl GenesisCommand {
     /// Runs the command and prints the genesis hash, which identifies the chain.
     pub fn run(self) -> Result<(), CliError> {
-        let mut validators: Vec<GenesisValidator> =
+        let (supported, mut validators): (Vec<u32>, Vec<GenesisValidator>) =
             self.validators.iter().map(|text| read_validator(text)).collect::<Result<_, _>>()?;
+        let newest = supported.into_iter().fold(Protocol::LATEST.version().0, u32::min);
         for text in &self.owners {
             set_owner(&mut validators, text)?;
         }
         let parameters = Parameters {
             epoch_blocks: self.epoch_blocks,
-            protocol_version: self.protocol_version,
+            protocol_version: self.protocol_version.unwrap_or(newest),
             ..Parameters::default()
         };
         let accounts = self.accounts.iter().map(|text| read_account(text)).collect::<Result<_, _>>()?;
@@ -195,14 +196,15 @@ pub(super) fn validator(name: &str, report: KeyReport, power: &str) -> GenesisVa
     }
 }
 
-fn read_validator(text: &str) -> Result<GenesisValidator, CliError> {
+/// Reads a validator of a new chain, and the newest protocol version that its node supports.
+fn read_validator(text: &str) -> Result<(u32, GenesisValidator), CliError> {
     let (report, validator) = read_key_report(text)?;
     if let Some(pinned) = &report.genesis_hash {
         return Err(CliError::Failed(format!(
             "--validator {text}: this node has already pinned genesis {pinned}; a new chain needs a new volume"
         )));
     }
-    Ok(validator)
+    Ok((report.protocol_version(), validator))
 }
 
 /// Reads `REPORT.json:POWER`. The file stem is the node's name.

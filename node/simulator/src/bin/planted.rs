@@ -69,6 +69,10 @@ fn violation_of(bug: Bug, seed: u64) -> Option<String> {
         return clients::run(seed..seed + 1).violations.pop().map(|(_, violation)| violation);
     }
     let violations = match seed % 16 {
+        // Few scenarios let dead validators join.
+        _ if matches!(bug, Bug::ProbationUncapped | Bug::ProbationEndless) => {
+            run_scenario(Scenario::with_dead_validators(seed * 100), Trace::Off).violations
+        }
         0 => run_scenario(Scenario::new(seed), Trace::Off).violations,
         // Cycle through the attack strategies.
         8 => return pace::compare(seed / 16).violations().into_iter().next(),
