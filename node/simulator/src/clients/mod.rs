@@ -36,7 +36,7 @@ const EXPIRY_BLOCKS_MAX: u64 = 12;
 /// The results of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Payments that the client was told are applied.
+    /// Payments that were reported to the client as applied.
     pub applied: u64,
     /// Payments that the client gave up, knowing that they are not applied.
     pub not_applied: u64,
