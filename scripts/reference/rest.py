@@ -78,6 +78,8 @@ def check_keywords(schema: Json, supported: set[str]) -> None:
 
 
 def type_name(schema: Json) -> str:
+    if schema.keys() == {"oneOf"}:
+        return " or ".join(type_name(choice) for choice in schema["oneOf"])
     check_keywords(schema, SCHEMA_KEYWORDS)
     if "$ref" in schema:
         name = schema["$ref"].removeprefix("#/components/schemas/")
@@ -100,6 +102,8 @@ def body(message: Json) -> str:
 
 
 def description(item: Json) -> str:
+    # An optional object is a choice between the described reference and null.
+    item = item.get("oneOf", [item])[0]
     return sentence(item.get("description", ""))
 
 
