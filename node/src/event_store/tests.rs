@@ -88,8 +88,11 @@ fn events_are_the_same_after_restarts_lost_turns_and_catching_up_in_other_steps(
     one.run_to(220);
     let events = all(&one);
     let seen: BTreeSet<_> = events.iter().map(|event| event.data.kind().name()).collect();
-    let every: BTreeSet<_> = EventKind::ALL.iter().map(|kind| kind.name()).collect();
-    assert_eq!(seen, every, "the chain makes every kind of event");
+    // The tests in `processes::admission` produce the kinds of protocol version 4.
+    let of_version_4 =
+        ["PolicyApproved", "PolicyUpdated", "PowerLimitApproved", "PowerLimitUpdated", "ProbationFailed"];
+    let every = EventKind::ALL.iter().map(|kind| kind.name()).filter(|name| !of_version_4.contains(name)).collect();
+    assert_eq!(seen, every, "the chain makes every other kind of event");
 
     let mut other = TestChain::new();
     for height in [9, 33, 64, 65, 100, 171, 220] {

@@ -45,6 +45,13 @@ fn set(devnet: &Devnet, epoch: &str) -> Option<(u64, usize)> {
     Some((set["epoch"].as_u64()?, set["members"].as_array()?.len()))
 }
 
+/// Returns all events of one type so far.
+fn events(devnet: &Devnet, kind: &str) -> Vec<serde_json::Value> {
+    let (_, stream) = devnet.get(0, &format!("/v1/events?from=1:0&follow=false&types={kind}")).unwrap();
+    let events = stream.lines().filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok());
+    events.filter(|event: &serde_json::Value| event["type"] == kind).collect()
+}
+
 #[test]
 fn dead_validators_that_join_by_stake_are_removed_and_never_halt_the_chain() {
     let (devnet, _load) = start("stake");
@@ -57,8 +64,8 @@ fn dead_validators_that_join_by_stake_are_removed_and_never_halt_the_chain() {
     let (last, _) = wait("the four original members", || set(&devnet, "latest").filter(|(_, members)| *members == 4));
     let largest = (0..last).filter_map(|epoch| set(&devnet, &epoch.to_string())).map(|(_, members)| members).max();
     assert_eq!(largest, Some(5));
-    let (_, events) = devnet.get(0, "/v1/events?from=1:0&follow=false&types=ProbationFailed").unwrap();
-    assert!(owners.iter().all(|owner| events.contains(owner)), "{events}");
+    let failed: Vec<_> = events(&devnet, "ProbationFailed").iter().map(|event| event["account"].clone()).collect();
+    assert_eq!(failed, owners);
 }
 
 #[test]
@@ -87,4 +94,11 @@ fn a_validator_joins_only_by_approval_and_owners_can_remove_it() {
         let policy = serde_json::json!({"admission": "Approval", "minimumFee": minimum});
         wait("the new minimum fee", || (devnet.json(0, "/v1/chain")?["policy"] == policy).then_some(()));
     }
+    let kinds = ["PowerLimitApproved", "PowerLimitUpdated", "PolicyApproved", "PolicyUpdated"];
+    assert_eq!(kinds.map(|kind| events(&devnet, kind).len()), [7, 2, 6, 2]);
+    assert_eq!(
+        events(&devnet, "PowerLimitUpdated")[0]["powerLimit"],
+        serde_json::json!({"owner": owner, "powerMax": "1"})
+    );
+    assert_eq!(events(&devnet, "PolicyUpdated")[0]["policy"]["minimumFee"], "5");
 }
