@@ -73,7 +73,8 @@ pub async fn reconcile(network: Arc<Network>, context: Arc<Context>) -> Result<A
     let outcome = act::act(&context, &network, &observed, &plan).await;
     if network.metadata.deletion_timestamp.is_some() {
         outcome?;
-        return Ok(Action::await_change());
+        // A write can lose a race against a node's status update, which does not trigger another reconcile.
+        return Ok(if plan.steps.is_empty() { Action::await_change() } else { Action::requeue(REQUEUE_IN_PROGRESS) });
     }
     let ready = report::report(&context, &network, &observed, &plan, outcome.as_ref()).await?;
     outcome?;

@@ -87,7 +87,8 @@ pub async fn reconcile(validator: Arc<Validator>, context: Arc<Context>) -> Resu
     }
     let outcome = act::act(&context, &validator, &observed, plan.step.as_ref()).await;
     if plan.step == Some(plan::Step::RemoveFinalizer) && outcome.is_ok() {
-        return Ok(Action::await_change());
+        // The write may have lost a race against a status update, which does not trigger another reconcile.
+        return Ok(Action::requeue(REQUEUE_IN_PROGRESS));
     }
     let reported = report::report(&context, &validator, &observed, &plan, outcome.as_ref()).await?;
     outcome?;
