@@ -125,7 +125,7 @@ impl Scenario {
             let Self { schedule, byzantine, adopts_approval, .. } = scenario;
             schedule.blocks().is_some() && schedule.first() >= Protocol::V4 && byzantine.is_empty() && !adopts_approval
         };
-        (seed..).map(Self::new).find(admits_them).unwrap_or_else(|| Self::new(seed))
+        (seed..u64::MAX).map(Self::new).find(admits_them).unwrap_or_else(|| Self::new(seed))
     }
 
     fn draw(seed: u64, steady_per_thousand: u64) -> Self {
