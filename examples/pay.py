@@ -8,7 +8,6 @@ import sys
 import time
 
 import httpx
-
 from bizra.api.default import submit, transaction
 from bizra.client import AuthenticatedClient
 from bizra.models import Problem, SubmitBody
