@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use bizra_driver::signing_record::{BLOCK_BYTES, Binding, BlockWrite, FILE_BLOCKS, RecordError, SigningRecord};
 
+use crate::identity::NEW_KEY;
+
 /// Why the record cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordFileError {
@@ -21,13 +23,10 @@ pub enum RecordFileError {
         source: std::io::Error,
     },
     /// It is gone.
-    #[error(
-        "the signing record {0} is missing: what this key signed is no longer known, and it must not sign any more; \
-         restore the volume, or rotate the key"
-    )]
+    #[error("the signing record {0} is missing, so this key must not sign any more; {remedy}", remedy = NEW_KEY)]
     Missing(PathBuf),
     /// The content refuses.
-    #[error("{0}; this key must not sign any more: rotate it, or restore the volume")]
+    #[error("{0}; this key must not sign any more; {remedy}", remedy = NEW_KEY)]
     Refused(#[from] RecordError),
 }
 

@@ -26,6 +26,10 @@ pub const EXACT_GENESIS: &str = "A chain is identified by the SHA-256 of the exa
     including whitespace: copy the original file from a node or with `kubectl get configmap NETWORK-genesis -o \
     jsonpath='{.data.genesis\\.json}' > genesis.json`";
 
+/// Remedy for a key or a signing record that is lost or damaged. A backup's signing record lacks the later votes.
+pub const NEW_KEY: &str = "give the node a new key with `bizra-node init-key --replace-refused` and rotate to it, as \
+    the operator does; do not restore `signer/` from a backup, because the key could double-sign";
+
 /// An error in the keys, the signer directory or the certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -50,7 +54,7 @@ pub enum IdentityError {
         mode: u32,
     },
     /// A file in the signer directory is corrupt.
-    #[error("{path} is damaged: {what}; restore the volume, or delete the node and its PVC to start with a new key")]
+    #[error("{path} is damaged: {what}; {}", NEW_KEY)]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -58,10 +62,7 @@ pub enum IdentityError {
         what: String,
     },
     /// Some required files of the signer directory are missing.
-    #[error(
-        "{path} contains {present} but not {missing}: part of it was lost, so this key must not sign; restore the volume, \
-         or delete the node and its PVC to start with a new key"
-    )]
+    #[error("{path} contains {present} but not {missing}: part of it was lost, so this key must not sign; {}", NEW_KEY)]
     Incomplete {
         /// The signer directory.
         path: PathBuf,
