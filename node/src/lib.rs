@@ -16,7 +16,7 @@
 //! | --- | --- |
 //! | Settings, keys and certificates | [`configuration`], [`identity`] |
 //! | Connection limits, metrics and health | [`connections`], [`monitoring`] |
-//! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`] |
+//! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`], [`history`] |
 //! | Checking a stopped node, and restarting a chain | [`replay`], [`recovery`] |
 //! | Verifying a chain without running a node | [`light`] |
 
@@ -35,6 +35,7 @@ mod generations;
 #[cfg(test)]
 mod golden;
 mod hexadecimal;
+pub mod history;
 pub mod identity;
 pub mod light;
 pub mod mempool;

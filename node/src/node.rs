@@ -25,6 +25,7 @@ use crate::configuration::{Configuration, ListenConfiguration, LoadedGenesis, Si
 use crate::connections::{ClientListener, ConnectionMetrics};
 use crate::consensus::{Consensus, ConsensusError, ConsensusMetrics, ConsensusSetup, Ended};
 use crate::event_store;
+use crate::history::{HistoryService, HistorySetup};
 use crate::identity::SignerFolder;
 use crate::mempool::{Outlets, Role, TransactionMetrics, TransactionPool, VoteDomains};
 use crate::monitoring::status::readiness;
@@ -62,6 +63,7 @@ pub struct Node {
     monitoring: MonitoringEndpoint,
     status: StatusHandle,
     pruner: Pruner,
+    archives: HistoryService,
     data_dir: PathBuf,
     /// The current signing mode in the configuration file.
     signing: watch::Receiver<SigningConfiguration>,
@@ -176,8 +178,15 @@ impl Node {
         network.open_relay(relay_endpoint(pool.clone(), stopping.clone()));
         let (finality, origin, spans) = (pool.clone(), pool.clone(), traces.clone());
         let (event_writer, event_log) = event_store::open(database.clone(), Arc::new(blocks.clone()))?;
-        let pruner =
-            Pruner::start(configuration.retention, database.clone(), blocks.clone()).map_err(ConsensusError::from)?;
+        let archives = HistoryService::start(HistorySetup {
+            configuration: configuration.clone(),
+            configuration_file: configuration_file.to_owned(),
+            database: database.clone(),
+            network: network.handle(),
+            status: status.clone(),
+        })?;
+        let pruner = Pruner::start(configuration.retention, database.clone(), blocks.clone(), archives.history())
+            .map_err(ConsensusError::from)?;
         let consensus = Consensus::start(ConsensusSetup {
             genesis: Arc::clone(&genesis),
             restarts: restarts.consensus(),
@@ -199,6 +208,7 @@ impl Node {
             sync: configuration.sync,
             archive: configuration.retention.archive,
             empty,
+            history: archives.history(),
             network: network.handle(),
             events,
             payloads,
@@ -222,7 +232,20 @@ impl Node {
         ];
         let relay = tokio::spawn(relay(relaying, stopped(stopping)));
         let data_dir = configuration.data_dir;
-        Ok(Self { shutdown, servers, relay, consensus, admin, network, monitoring, status, pruner, data_dir, signing })
+        Ok(Self {
+            shutdown,
+            servers,
+            relay,
+            consensus,
+            admin,
+            network,
+            monitoring,
+            status,
+            pruner,
+            archives,
+            data_dir,
+            signing,
+        })
     }
 
     /// Returns the node's status.
@@ -285,10 +308,10 @@ impl Node {
         }
         self.shutdown.send_replace(true);
         let consensus = self.consensus;
-        let pruner = self.pruner;
+        let (pruner, archives) = (self.pruner, self.archives);
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
-            drop(pruner);
+            drop((pruner, archives));
             consensus.stop()
         })
         .await;

@@ -13,6 +13,7 @@ use bizra_simplex::types::Height;
 use crate::block_store::BlockStore;
 use crate::configuration::RetentionConfiguration;
 use crate::event_store::prune_events;
+use crate::history::History;
 use crate::state::{LedgerReader, forget_history, prune_ledger};
 use crate::storage::{Database, StorageError};
 
@@ -45,6 +46,7 @@ impl Pruner {
         configuration: RetentionConfiguration,
         database: Database,
         blocks: BlockStore,
+        history: History,
     ) -> Result<Self, std::io::Error> {
         if configuration.archive {
             return Ok(Self { stop: None, thread: None });
@@ -52,7 +54,7 @@ impl Pruner {
         let (stop, stopped) = channel();
         let keep = configuration.blocks;
         let thread = std::thread::Builder::new().name("pruning".to_owned()).spawn(move || {
-            if let Err(error) = run(keep, &database, &blocks, &stopped) {
+            if let Err(error) = run(keep, &database, &blocks, &history, &stopped) {
                 tracing::error!(%error, "pruning stopped; the disk will fill");
             }
         })?;
@@ -70,16 +72,22 @@ impl Drop for Pruner {
     }
 }
 
-fn run(keep: u64, database: &Database, blocks: &BlockStore, stopped: &Receiver<()>) -> Result<(), StorageError> {
+fn run(
+    keep: u64,
+    database: &Database,
+    blocks: &BlockStore,
+    history: &History,
+    stopped: &Receiver<()>,
+) -> Result<(), StorageError> {
     let mut pause = Duration::ZERO;
     while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-        pause = if step(keep, database, blocks)? { STEP_PAUSE } else { INTERVAL };
+        pause = if step(keep, history.prunable_height(), database, blocks)? { STEP_PAUSE } else { INTERVAL };
     }
     Ok(())
 }
 
-/// Removes at most [`BLOCKS_PER_STEP`] blocks. Returns whether more blocks remain to be pruned.
-pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Result<bool, StorageError> {
+/// Removes at most [`BLOCKS_PER_STEP`] blocks, none above `prunable`. Returns whether more remain to be pruned.
+pub(crate) fn step(keep: u64, prunable: u64, database: &Database, blocks: &BlockStore) -> Result<bool, StorageError> {
     let reader = LedgerReader::new(database.clone());
     let totals = reader.totals()?;
     let executed = totals.height;
@@ -90,7 +98,7 @@ pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Resul
     let epoch_limit = epoch_limit.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
     // Restore the compaction filter's horizon after a restart, even if there is nothing new to prune.
     forget_history(database, pruned_below, epoch_limit)?;
-    let target = executed.saturating_sub(keep.max(BLOCKS_MIN)).min(epoch_limit);
+    let target = executed.saturating_sub(keep.max(BLOCKS_MIN)).min(epoch_limit).min(prunable);
     if target <= pruned_below {
         return Ok(false);
     }
@@ -189,9 +197,9 @@ mod tests {
             chain.push(block);
         }
 
-        assert!(step(1, &database, &blocks).unwrap(), "one step does not do it all");
+        assert!(step(1, u64::MAX, &database, &blocks).unwrap(), "one step does not do it all");
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), BLOCKS_PER_STEP);
-        while step(1, &database, &blocks).unwrap() {}
+        while step(1, u64::MAX, &database, &blocks).unwrap() {}
         // The last cut-off is at 640. Three epochs are kept, although the configuration asks for one block.
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), 160);
         for (height, block) in (0..).zip(&chain).skip(1) {

@@ -18,6 +18,8 @@ pub(crate) struct CatchUp {
     /// When a range was last requested.
     range_requested: Millis,
     ranges_paused: bool,
+    /// The peers to ask instead of the validators. Usually empty.
+    pub(crate) sources: Vec<NodeIndex>,
     /// The number of peer selections so far, which seeds the next one.
     attempts: u64,
     next_status: Millis,
@@ -30,6 +32,7 @@ impl CatchUp {
             range_due: None,
             range_requested: Millis(0),
             ranges_paused: false,
+            sources: Vec::new(),
             attempts: 0,
             next_status: now,
         }

@@ -18,7 +18,7 @@ use crate::codec::{Reader, Write};
 use crate::light::{Headers, Link};
 use crate::ports::{Member, PublicKey};
 use crate::signing_record::{BLOCK_BYTES, Binding, BlockWrite, FILE_BLOCKS, SigningRecord};
-use crate::wire::PeerMessage;
+use crate::wire::{PeerMessage, Retained};
 
 /// Compares `now` with a file in `src/golden`; Cargo runs tests in the package directory. If `BIZRA_WRITE_GOLDEN` is
 /// set, the file is written instead. Do that only for unreleased formats: a change to a released format needs a new
@@ -141,6 +141,7 @@ fn messages() -> Vec<(&'static str, PeerMessage)> {
         ("manifest", PeerMessage::Manifest(Height(0x0a00), vec![digest(0x66), digest(0x77)])),
         ("fetch_chunk", PeerMessage::FetchChunk(Height(0x0a00), 1)),
         ("chunk", PeerMessage::Chunk(Height(0x0a00), 1, Bytes::from_static(b"items"))),
+        ("retained", PeerMessage::Retained(Retained { oldest: Height(1), newest: Height(0x0a0b), is_archive: true })),
     ]
 }
 
@@ -167,7 +168,8 @@ fn is_golden(message: &PeerMessage) {
         | PeerMessage::FetchManifestPage(..)
         | PeerMessage::Manifest(..)
         | PeerMessage::FetchChunk(..)
-        | PeerMessage::Chunk(..) => {}
+        | PeerMessage::Chunk(..)
+        | PeerMessage::Retained(_) => {}
     }
 }
 

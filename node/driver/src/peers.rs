@@ -135,7 +135,8 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             | PeerMessage::FetchManifestPage(..)
             | PeerMessage::Manifest(..)
             | PeerMessage::FetchChunk(..)
-            | PeerMessage::Chunk(..) => {}
+            | PeerMessage::Chunk(..)
+            | PeerMessage::Retained(_) => {}
         }
         Ok(())
     }
@@ -238,6 +239,12 @@ impl<D: Disk, K: Keys> Driver<D, K> {
         self.catch_up.pause_ranges(paused);
     }
 
+    /// Names the peers to ask for missing blocks and bodies instead of the validators, some of which have pruned them.
+    /// An empty list restores the default.
+    pub fn set_sources(&mut self, sources: Vec<NodeIndex>) {
+        self.catch_up.sources = sources;
+    }
+
     /// Runs the periodic work that is due.
     pub(crate) fn timers(&mut self) {
         if self.signer.ask_now(self.now)
@@ -288,6 +295,9 @@ impl<D: Disk, K: Keys> Driver<D, K> {
             // peer.
             let own = self.keys.public_key();
             others = self.settings.nodes.iter().filter(|(key, _)| Some(**key) != own).map(|(_, node)| *node).collect();
+        }
+        if candidates == Candidates::Ahead && !self.catch_up.sources.is_empty() {
+            others.clone_from(&self.catch_up.sources);
         }
         if behind {
             // Validators with more than a third of the power report that they are ahead, so at least one of them is

@@ -28,8 +28,24 @@ pub const MANIFEST_PAGE_CHUNKS: usize = 1 << 15;
 /// The maximum size of a snapshot chunk. A Byzantine peer can waste, and a crash can lose, one chunk at a time.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1 << 20;
 
+/// [`PeerMessage::FetchBoundaries`] with this epoch, which never begins, asks which blocks the receiver keeps. A request
+/// of a new kind would count as an offense on older nodes. They respond to this one with their oldest height and no
+/// boundaries, and newer nodes respond with [`PeerMessage::Retained`].
+pub const RETAINED_QUERY: Epoch = Epoch(u64::MAX);
+
 /// The length of a response that reports no vote for a key: version, kind and key.
 const NO_VOTE_BYTES: usize = 34;
+
+/// The finalized blocks that a node keeps together with their bodies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// The first of them.
+    pub oldest: Height,
+    /// The last of them.
+    pub newest: Height,
+    /// True if the node has stored them durably and will never delete them.
+    pub is_archive: bool,
+}
 
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +96,8 @@ pub enum PeerMessage {
     FetchChunk(Height, u32),
     /// The response to [`PeerMessage::FetchChunk`]; empty if the sender has no such chunk.
     Chunk(Height, u32, Bytes),
+    /// The response to [`RETAINED_QUERY`].
+    Retained(Retained),
 }
 
 impl PeerMessage {
@@ -115,6 +133,7 @@ impl PeerMessage {
             | Self::FetchManifest(_)
             | Self::FetchManifestPage(..)
             | Self::FetchChunk(..)
+            | Self::Retained(_)
             | Self::Status(_) => 40,
         }
     }
@@ -148,7 +167,8 @@ impl PeerMessage {
             | Self::Evidence(..)
             | Self::Boundaries(..)
             | Self::Manifest(..)
-            | Self::Chunk(..) => 0,
+            | Self::Chunk(..)
+            | Self::Retained(_) => 0,
         }
     }
 
@@ -263,6 +283,12 @@ impl PeerMessage {
                 bytes.extend_from_slice(&(chunk.len() as u32).to_be_bytes());
                 bytes.extend_from_slice(chunk);
             }
+            Self::Retained(Retained { oldest, newest, is_archive }) => {
+                bytes.push(48);
+                bytes.extend_from_slice(&oldest.0.to_be_bytes());
+                bytes.extend_from_slice(&newest.0.to_be_bytes());
+                bytes.push(u8::from(*is_archive));
+            }
         }
         bytes.into()
     }
@@ -323,6 +349,10 @@ impl PeerMessage {
                 Self::Chunk(cutoff, index, reader.bytes(length)?)
             }
             38 => Self::FetchManifestPage(Height(reader.u64()?), reader.u32()?),
+            48 => match (Height(reader.u64()?), Height(reader.u64()?), reader.u8()?) {
+                (oldest, newest, flag @ (0 | 1)) => Self::Retained(Retained { oldest, newest, is_archive: flag == 1 }),
+                _ => return Err(DecodeError::Bounds("archive flag")),
+            },
             _ => return Err(DecodeError::Bounds("message kind")),
         };
         reader.end()?;
@@ -473,6 +503,9 @@ mod tests {
             any::<u64>().prop_map(|epoch| PeerMessage::FetchBoundaries(Epoch(epoch))),
             (any::<u64>(), any::<u64>(), prop::collection::vec(links(), 0..3))
                 .prop_map(|(oldest, epoch, links)| PeerMessage::Boundaries(Height(oldest), Epoch(epoch), links)),
+            any::<(u64, u64, bool)>().prop_map(|(oldest, newest, is_archive)| {
+                PeerMessage::Retained(Retained { oldest: Height(oldest), newest: Height(newest), is_archive })
+            }),
             any::<u64>().prop_map(|cutoff| PeerMessage::FetchManifest(Height(cutoff))),
             (any::<u64>(), any::<u32>())
                 .prop_map(|(cutoff, page)| PeerMessage::FetchManifestPage(Height(cutoff), page)),

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::port;
 
+/// Name of the optional file next to `node.toml` that lists the peers that the node trusts as archives, one per line.
+pub const ARCHIVES_FILE: &str = "archives";
+
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -55,6 +58,13 @@ pub struct Configuration {
     pub peers: Vec<PeerConfiguration>,
 }
 
+impl Configuration {
+    /// True if the node replays the chain from the genesis and never deletes a block.
+    pub fn is_archive(&self) -> bool {
+        self.retention.archive && !self.sync.snapshot
+    }
+}
+
 /// Field `signing`: whether the consensus key may be used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -70,7 +80,8 @@ pub enum SigningConfiguration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RetentionConfiguration {
-    /// Keep everything since the genesis.
+    /// Keep all blocks instead of a fixed number. To make the node an archive, which has every block since the genesis,
+    /// also set `sync.snapshot = false`.
     pub archive: bool,
     /// Without `archive`: keep this many blocks below the last executed one, but never fewer than three epochs.
     pub blocks: u64,
@@ -86,8 +97,8 @@ impl Default for RetentionConfiguration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SyncConfiguration {
-    /// Start from a peer's snapshot if it is far ahead, instead of executing every block. An archive node does so only
-    /// while its database is empty, and keeps everything from that point. If disabled, the node replays from the
+    /// Start from a peer's snapshot if it is far ahead, instead of executing every block. A node that keeps all blocks
+    /// does so only while its database is empty, and lacks the earlier blocks. If disabled, the node replays from the
     /// genesis.
     pub snapshot: bool,
     /// Minimum number of blocks by which a snapshot must be ahead to be used. A closer snapshot is still used if no

@@ -24,6 +24,7 @@ use super::record_file::{RecordFile, RecordFileError};
 use super::verifier::Verifier;
 use crate::block_store::BlockStore;
 use crate::configuration::{LoadedGenesis, SyncConfiguration};
+use crate::history::{History, Summary};
 use crate::identity::{ConsensusKey, IdentityError, SignerFolder};
 use crate::mempool::PackedBatch;
 use crate::monitoring::StatusHandle;
@@ -132,6 +133,8 @@ pub struct ConsensusSetup {
     pub archive: bool,
     /// True if this start created the database.
     pub empty: bool,
+    /// The blocks that this node and its peers keep.
+    pub history: History,
     /// The sending side of the network.
     pub network: NetworkHandle,
     /// Events from the `p2p` network.
@@ -259,6 +262,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         sync,
         archive,
         empty,
+        history,
         network,
         mut events,
         mut payloads,
@@ -333,7 +337,9 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             let progress = service.progress();
             driver.pause_ranges(progress.is_some());
             service.heights(driver.executed(), driver.network_height());
-            publish(&driver, supported, &network, &status, &metrics, progress);
+            let kept = history.summary();
+            driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
+            publish(&driver, supported, &network, &status, &metrics, progress, &kept);
             status_due = Instant::now() + STATUS_INTERVAL;
         } else {
             sleep = sleep.min(until_status);
@@ -350,7 +356,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
                 return Ok(Ended::SnapshotReady);
             }
             Some(input) = answered.recv() => inputs.push(input),
-            Some(event) = events.recv() => inputs.extend(input(event, &network, &service, &metrics)),
+            Some(event) = events.recv() => inputs.extend(input(event, &network, &service, &history, &metrics)),
             Some(batch) = payloads.recv() => inputs.push(Input::Payload(batch.payload)),
             () = tokio::time::sleep(sleep.min(WAKE_MAX)) => {}
         }
@@ -358,7 +364,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             if let Ok(input) = answered.try_recv() {
                 inputs.push(input);
             } else if let Ok(event) = events.try_recv() {
-                inputs.extend(input(event, &network, &service, &metrics));
+                inputs.extend(input(event, &network, &service, &history, &metrics));
             } else if let Ok(batch) = payloads.try_recv() {
                 inputs.push(Input::Payload(batch.payload));
             } else {
@@ -408,6 +414,7 @@ fn publish(
     status: &StatusHandle,
     metrics: &ConsensusMetrics,
     snapshot: Option<Progress>,
+    history: &Summary,
 ) {
     let core = driver.core();
     let anchor = core.anchor();
@@ -428,6 +435,9 @@ fn publish(
         status.finalized_height = anchor.height().0;
         status.finalized_hash = anchor.digest.to_string();
         status.network_height = network_height.0;
+        status.oldest_height = history.oldest_height;
+        status.archived_height = history.archived_height;
+        status.unavailable_height = history.unavailable_height.unwrap_or(0);
         status.last_voted_height = driver.last_voted().0;
         status.protocol_version = core.config().protocol.version().0;
         status.supported_protocol_version = supported.version().0;
@@ -466,6 +476,7 @@ fn input(
     event: NetworkEvent,
     network: &NetworkHandle,
     service: &SnapshotService,
+    history: &History,
     metrics: &ConsensusMetrics,
 ) -> Option<Input> {
     match event {
@@ -473,7 +484,10 @@ fn input(
             let from = inbound.from;
             match PeerMessage::decode(inbound.frame) {
                 Ok(request) if request.is_question() && !network.allows_request(from, request.lookups()) => None,
-                Ok(message) => service.take(from, message).map(|message| Input::Message(from.0, message)),
+                Ok(message) => {
+                    let message = service.take(from, history.take(from, message, network)?)?;
+                    Some(Input::Message(from.0, message))
+                }
                 Err(error) => {
                     metrics.malformed_frames.inc();
                     network.malformed(from, &error);

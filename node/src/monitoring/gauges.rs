@@ -10,12 +10,18 @@ use super::{Registry, StatusHandle};
 type Read = fn(&NodeStatus) -> u64;
 
 /// Name, help and value of each gauge without labels.
-const GAUGES: [(&str, &str, Read); 12] = [
+const GAUGES: [(&str, &str, Read); 14] = [
     ("bizra_finalized_height", "Height of the latest finalized block.", |status| status.finalized_height),
     (
         "bizra_network_height",
         "Highest finalized height that more than a third of the voting power has reported.",
         |status| status.network_height,
+    ),
+    ("bizra_oldest_height", "Oldest block that the node keeps.", |status| status.oldest_height),
+    (
+        "bizra_archived_height",
+        "Height up to which an archive holds this node's blocks; 0 if none is known.",
+        |status| status.archived_height,
     ),
     ("bizra_view", "Current view.", |status| status.view),
     ("bizra_epoch", "Current epoch.", |status| status.epoch),

@@ -97,6 +97,7 @@ impl StatusHandle {
 pub fn readiness(status: &NodeStatus) -> Result<(), String> {
     match status.sync_state() {
         SyncState::InSync => {}
+        _ if status.unavailable_height > 0 => return Err(unavailable_block(status.unavailable_height)),
         SyncState::CatchingUp if status.snapshot.is_some() => {
             let SnapshotProgress { height, chunks, chunks_total } = status.snapshot.unwrap_or_default();
             return Err(format!("fetching the snapshot at height {height}: {chunks} of {chunks_total} chunks"));
@@ -116,6 +117,14 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
         }
         SigningState::Refused => Err("this key was seen signing elsewhere and must be rotated".to_owned()),
     }
+}
+
+/// Explains why a node cannot get the next block that it needs.
+pub fn unavailable_block(height: u64) -> String {
+    format!(
+        "cannot catch up: no connected peer keeps block {height}; add a peer that keeps it, or give up this node's \
+         history: with `retention.archive = false` and `sync.snapshot = true`, it continues from a snapshot"
+    )
 }
 
 #[cfg(test)]

@@ -352,6 +352,11 @@ impl Database {
         Ok(())
     }
 
+    /// Makes all earlier commits durable, except for deferred effects.
+    pub fn sync(&self) -> Result<(), StorageError> {
+        self.db.flush_wal(true).map_err(failed)
+    }
+
     /// Starts an empty set of writes.
     pub fn writes(&self) -> Writes<'_> {
         Writes::new(self, Effects::Now)

@@ -32,7 +32,12 @@ impl Devnet {
 
     /// Like [`Self::make`], with full nodes, which are numbered after the validators.
     pub(crate) fn with_full_nodes(validators: u16, full_nodes: u16) -> Self {
-        let mut devnet = Self::make(validators, &["--full-nodes", &full_nodes.to_string()]);
+        Self::with_full_nodes_and(validators, full_nodes, &[])
+    }
+
+    /// Like [`Self::with_full_nodes`], with more arguments for `devnet`.
+    pub(crate) fn with_full_nodes_and(validators: u16, full_nodes: u16, arguments: &[&str]) -> Self {
+        let mut devnet = Self::make(validators, &[&["--full-nodes", &full_nodes.to_string()], arguments].concat());
         devnet.nodes.extend((0..full_nodes).map(|_| None));
         devnet
     }
@@ -154,6 +159,11 @@ impl Devnet {
     pub(crate) fn wait_executed(&self, node: usize, count: u64) -> u64 {
         let what = format!("the receipts of {}", self.name(node));
         wait_for_count(&what, count, || self.count(node, "bizra_ledger_receipts_total"))
+    }
+
+    /// Returns the body of a node's readiness probe.
+    pub(crate) fn readiness(&self, node: usize) -> Option<String> {
+        Some(http::get(self.port(node, MONITORING), "/readyz")?.1)
     }
 
     /// Waits until a node is ready. It accepts no transactions before that.

@@ -3,6 +3,7 @@
 mod admission;
 mod copied;
 mod fence;
+mod history;
 mod join;
 mod kill;
 mod light;
