@@ -573,6 +573,9 @@ spec:
                 x-kubernetes-validations:
                 - message: not a valid revision; use the value of status.revision
                   rule: self.matches('^[0-9a-f]{16}$')
+              archive:
+                description: Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive holds it. Not allowed on a Network, or together with `retention`.
+                type: boolean
               canary:
                 description: Full nodes that run a new image before any validator does. If unset, the validators are updated right away, one at a time.
                 properties:
@@ -1366,7 +1369,7 @@ spec:
                 description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
+                    description: 'Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. To keep the full history, also create a `NodePool` with `archive: true`.'
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -1552,6 +1555,8 @@ spec:
               rule: self.chainId == oldSelf.chainId
             - message: the genesis cannot change after the network is created; set spec.genesis back, and move funds with transactions
               rule: self.genesis == oldSelf.genesis
+            - message: validators cannot be archives, because they must remain repairable; set archive on a NodePool instead
+              rule: '!has(self.archive) || !self.archive'
           status:
             default:
               observedGeneration: -1

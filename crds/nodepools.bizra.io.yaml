@@ -543,6 +543,9 @@ spec:
                         type: array
                     type: object
                 type: object
+              archive:
+                description: Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive holds it. Not allowed on a Network, or together with `retention`.
+                type: boolean
               hostGraceSeconds:
                 default: 300
                 description: Time in seconds for which a host (Kubernetes node) must be unreachable, according to Kubernetes and with no response from the node, before the node is replaced. The replacement runs on another host with a new name and an empty volume. The old node is deleted and terminates when its host returns; its volume is kept. At most `maxUnavailable` replacements are starting at a time.
@@ -736,7 +739,7 @@ spec:
                 description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
+                    description: 'Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. To keep the full history, also create a `NodePool` with `archive: true`.'
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -832,6 +835,11 @@ spec:
             required:
             - networkRef
             type: object
+            x-kubernetes-validations:
+            - message: an archive keeps every block; remove spec.retention or spec.archive
+              rule: '!has(self.archive) || !self.archive || !has(self.retention)'
+            - message: validators would prune blocks that no archive holds; set spec.replicas to 1 or more, or remove spec.archive
+              rule: '!has(self.archive) || !self.archive || !has(self.replicas) || self.replicas >= 1'
           status:
             default:
               observedGeneration: -1

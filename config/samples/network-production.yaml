@@ -47,3 +47,24 @@ spec:
           matchLabels:
             example.com/role: wallet
   deletionPolicy: Retain
+---
+# The archives keep every block since the genesis. Validators prune a block only after an archive holds it, and an
+# archive that loses its volume replays the history from the other.
+apiVersion: bizra.io/v1alpha1
+kind: NodePool
+metadata:
+  name: ledger-archive
+spec:
+  networkRef:
+    name: ledger
+  archive: true
+  replicas: 2
+  storage:
+    size: 500Gi
+    autoGrow:
+      limit: 4Ti
+  resources:
+    requests:
+      cpu: "2"
+    limits:
+      memory: 8Gi

@@ -23,3 +23,5 @@ spec:
   networkRef:
     name: reports
   replicas: 1
+  # The projection starts at the first block.
+  archive: true

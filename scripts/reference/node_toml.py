@@ -81,8 +81,10 @@ def parse_items(lines: Iterator[str], ports: dict[str, str]) -> list[Item]:
             item.options.add("default")
         elif found := re.fullmatch(r"#\[serde\((.*)\)\]", line):
             item.options.update(found[1].split(", "))
-        elif re.fullmatch(r"fn .*\{", line):
+        elif re.fullmatch(r"(fn .*|impl \w+ )\{", line):
             block()
+            item = Item()
+        elif line.startswith("pub const "):
             item = Item()
         elif found := re.fullmatch(r"impl Default for (\w+) \{", line):
             if not items or items[-1].name != found[1]:

@@ -51,7 +51,7 @@ pub enum SourceError {
     Restarted,
     /// No node keeps the blocks that are needed.
     #[error(
-        "no node retains block {wanted} (the oldest available is {oldest}); use an archive node (`retention.archive = true`)"
+        "no node retains block {wanted} (the oldest available is {oldest}); while any node of the network still has it, add an archive: a NodePool with `archive: true`, or a new node with `sync.snapshot = false`"
     )]
     Pruned {
         /// The next block.
@@ -78,7 +78,7 @@ impl Source {
     pub async fn follow(&self, mut last: Position, blocks: &mpsc::Sender<WholeBlock>) -> Result<(), SourceError> {
         let mut pruned = Vec::new();
         for node in self.nodes.iter().cycle() {
-            match self.read(node, &mut last, blocks).await {
+            match self.read_from_any_address(node, &mut last, blocks).await {
                 Ended::ReceiverDropped => return Ok(()),
                 Ended::Fatal(error) => return Err(error),
                 Ended::Failed(why) => {
@@ -93,6 +93,24 @@ impl Source {
             tokio::time::sleep(RETRY_DELAY).await;
         }
         Ok(())
+    }
+
+    /// A host name may stand for several nodes, as that of a headless Service does, and only some may be archives.
+    async fn read_from_any_address(&self, node: &str, last: &mut Position, blocks: &mpsc::Sender<WholeBlock>) -> Ended {
+        let mut oldest = match self.read(node, last, blocks).await {
+            Ended::Pruned(oldest) => oldest,
+            ended => return ended,
+        };
+        let (host, height) = (node.trim_start_matches("http://").trim_end_matches('/'), last.height);
+        let addresses: Vec<_> = tokio::net::lookup_host(host).await.into_iter().flatten().collect();
+        for address in addresses {
+            match self.read(&format!("http://{address}"), last, blocks).await {
+                Ended::Pruned(other) => oldest = oldest.min(other),
+                Ended::Failed(_) if last.height == height => {}
+                ended => return ended,
+            }
+        }
+        Ended::Pruned(oldest)
     }
 
     async fn read(&self, node: &str, last: &mut Position, blocks: &mpsc::Sender<WholeBlock>) -> Ended {

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::output::OutputArgs;
 use super::termination::CliError;
-use crate::snapshot::{DatabaseFolders, ResetOutcome, ResetWhen};
+use crate::snapshot::{DatabaseFolders, KeepAside, ResetOutcome, ResetWhen};
 use crate::storage::{Database, StorageError};
 
 /// Move a stopped node's database aside, so that the next start rebuilds it from peers. The keys and the signing record
@@ -21,12 +21,16 @@ pub struct ResetDatabaseCommand {
     #[arg(long, conflicts_with = "order")]
     pub remove: bool,
     /// Idempotency key: the reset runs at most once for each value. Of the databases moved aside with this option, only
-    /// the latest is kept.
+    /// the latest is kept, unless you add --keep.
     #[arg(long, value_name = "ORDER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub order: Option<String>,
     /// Reset only if the node stopped because it found this database corrupt. Requires --order.
     #[arg(long, requires = "order")]
     pub if_corrupt: bool,
+    /// Move the database to `database.old-<n>`, which no later reset deletes. Use it if the database may hold the last
+    /// copy of a block. This is the default without --order.
+    #[arg(long, env = "BIZRA_RESET_KEEP", conflicts_with = "remove")]
+    pub keep: bool,
     /// Output options.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -45,7 +49,8 @@ impl ResetDatabaseCommand {
         }
         if let Some(order) = &self.order {
             let when = if self.if_corrupt { ResetWhen::FoundCorrupt } else { ResetWhen::Always };
-            let outcome = folders.reset_once(order, when).map_err(storage)?;
+            let keep = if self.keep { KeepAside::Permanently } else { KeepAside::UntilNextReset };
+            let outcome = folders.reset_once(order, when, keep).map_err(storage)?;
             let summary = match outcome {
                 ResetOutcome::Now => "the database is set aside; the next start rebuilds it from peers",
                 ResetOutcome::Before => "a reset with this --order has already run; the database is unchanged",

@@ -8,6 +8,7 @@
 //! | `database.joined` | A complete, verified snapshot that replaces `database` at the next start |
 //! | `database.replaced` | The previous database, being removed |
 //! | `database.set-aside` | The database from before the last requested reset |
+//! | `database.old-<n>` | A database from before a reset, which only a person deletes |
 //!
 //! A node that stops because its database is corrupt leaves a marker file inside that database. The marker moves with
 //! the database, so a reset that requires it never applies to the new, healthy one.
@@ -33,6 +34,15 @@ pub enum ResetWhen {
     Always,
     /// Only if the node stopped because it found the database corrupt.
     FoundCorrupt,
+}
+
+/// How long a database that a reset moves aside is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeepAside {
+    /// Until the next reset of this kind, so that repeated resets cannot fill the volume.
+    UntilNextReset,
+    /// Until a person deletes it. The reset deletes no earlier database either.
+    Permanently,
 }
 
 /// The outcome of a request to reset the database.
@@ -146,10 +156,9 @@ impl DatabaseFolders {
         self.database().join(CORRUPT_MARKER).exists()
     }
 
-    /// Moves the database aside, at most once for the ID `order`. Only the most recent such database is kept, so
-    /// repeated resets cannot fill the volume. The ID is recorded first: after a crash in between, nothing has changed,
-    /// and the requester can see that.
-    pub fn reset_once(&self, order: &str, when: ResetWhen) -> Result<ResetOutcome, StorageError> {
+    /// Moves the database aside, at most once for the ID `order`. The ID is recorded first: after a crash in between,
+    /// nothing has changed, and the requester can see that.
+    pub fn reset_once(&self, order: &str, when: ResetWhen, keep: KeepAside) -> Result<ResetOutcome, StorageError> {
         let noted = self.data_dir.join(RESET_ID_FILE);
         if fs::read_to_string(&noted).is_ok_and(|before| before == order) {
             return Ok(ResetOutcome::Before);
@@ -161,6 +170,9 @@ impl DatabaseFolders {
         self.rename(&new, &noted)?;
         if !self.database().exists() || (when == ResetWhen::FoundCorrupt && !self.is_marked_corrupt()) {
             return Ok(ResetOutcome::NotNeeded);
+        }
+        if keep == KeepAside::Permanently {
+            return self.reset(false).map(|_| ResetOutcome::Now);
         }
         self.remove_derived()?;
         let aside = self.data_dir.join("database.set-aside");
@@ -220,6 +232,7 @@ fn carry_over(from: &Path, to: &Path, genesis: &Block) {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use super::KeepAside::{Permanently, UntilNextReset};
     use super::*;
 
     fn folders() -> (tempfile::TempDir, DatabaseFolders) {
@@ -237,29 +250,51 @@ mod tests {
     #[test]
     fn a_reset_runs_once_per_id() {
         let (data, folders) = folders();
-        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always).unwrap(), ResetOutcome::Now);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always, UntilNextReset).unwrap(), ResetOutcome::Now);
         assert!(!folders.database().exists());
         make(&folders, "second");
-        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always).unwrap(), ResetOutcome::Before);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::Always, UntilNextReset).unwrap(), ResetOutcome::Before);
         assert!(folders.is_started());
-        assert_eq!(folders.reset_once("pod-2", ResetWhen::Always).unwrap(), ResetOutcome::Now);
+        assert_eq!(folders.reset_once("pod-2", ResetWhen::Always, UntilNextReset).unwrap(), ResetOutcome::Now);
         let kept = fs::read_to_string(data.path().join("database.set-aside/CURRENT")).unwrap();
         assert_eq!(kept, "second", "only the last one is kept");
     }
 
     #[test]
+    fn a_reset_that_keeps_the_history_deletes_no_database_and_no_later_reset_deletes_its_own() {
+        let (data, folders) = folders();
+        let content = |folder: &str| fs::read_to_string(data.path().join(folder).join("CURRENT")).unwrap();
+        folders.reset_once("pod-1", ResetWhen::Always, UntilNextReset).unwrap();
+        make(&folders, "second");
+        assert_eq!(folders.reset_once("pod-2", ResetWhen::Always, Permanently).unwrap(), ResetOutcome::Now);
+        assert_eq!([content("database.set-aside"), content("database.old-1")], ["first", "second"]);
+        make(&folders, "third");
+        folders.reset_once("pod-3", ResetWhen::Always, UntilNextReset).unwrap();
+        assert_eq!(content("database.old-1"), "second");
+    }
+
+    #[test]
     fn a_healthy_database_is_never_mistaken_for_the_corrupt_one() {
         let (_data, folders) = folders();
-        assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
+        assert_eq!(
+            folders.reset_once("pod-1", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(),
+            ResetOutcome::NotNeeded
+        );
         folders.mark_corrupt().unwrap();
-        assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::Before);
-        assert_eq!(folders.reset_once("pod-2", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::Now);
+        assert_eq!(folders.reset_once("pod-1", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(), ResetOutcome::Before);
+        assert_eq!(folders.reset_once("pod-2", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(), ResetOutcome::Now);
         make(&folders, "new");
-        assert_eq!(folders.reset_once("pod-3", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
+        assert_eq!(
+            folders.reset_once("pod-3", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(),
+            ResetOutcome::NotNeeded
+        );
         folders.mark_corrupt().unwrap();
         folders.unmark_corrupt().unwrap();
         folders.unmark_corrupt().unwrap();
-        assert_eq!(folders.reset_once("pod-4", ResetWhen::FoundCorrupt).unwrap(), ResetOutcome::NotNeeded);
+        assert_eq!(
+            folders.reset_once("pod-4", ResetWhen::FoundCorrupt, UntilNextReset).unwrap(),
+            ResetOutcome::NotNeeded
+        );
         assert!(folders.is_started());
     }
 }

@@ -18,7 +18,7 @@ mod maker;
 mod service;
 pub mod store;
 
-pub use folders::{DatabaseFolders, ResetOutcome, ResetWhen};
+pub use folders::{DatabaseFolders, KeepAside, ResetOutcome, ResetWhen};
 pub use join::Progress;
 pub use maker::{SnapshotCallback, SnapshotMaker, SnapshotMetrics};
 pub use service::{SnapshotService, SnapshotSetup};

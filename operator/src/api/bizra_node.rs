@@ -21,6 +21,7 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
 /// Additional columns of `--output wide`.
 pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     ("Network", "string", ".spec.networkRef.name"),
+    ("Oldest", "integer", ".status.oldestHeight"),
     ("Power", "string", ".status.power"),
     ("Free-Bytes", "integer", ".status.volume.freeBytes"),
     ("Key", "string", ".status.publicKey"),
@@ -41,6 +42,12 @@ pub(super) const WIDE_COLUMNS: &[(&str, &str, &str)] = &[
     doc = "One node of a validator network: a pod with its volume."
 )]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {
+        "rule": "!has(self.archive) || !self.archive || !has(self.retention)",
+        "message": "an archive keeps every block; remove spec.retention or spec.archive"
+    }
+]))]
 pub struct BizraNodeSpec {
     /// The Network this node belongs to, in the same namespace.
     #[schemars(extend("x-kubernetes-validations" = [{
@@ -87,6 +94,9 @@ pub struct BizraNodeStatus {
     /// Height of the latest block that this node has finalized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<i64>,
+    /// Height of the oldest block that this node keeps. It is 1 if the node has the full history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_height: Option<i64>,
     /// Number of blocks by which the node is behind the highest height that it knows of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,

@@ -53,6 +53,10 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     {
         "rule": "self.genesis == oldSelf.genesis",
         "message": "the genesis cannot change after the network is created; set spec.genesis back, and move funds with transactions"
+    },
+    {
+        "rule": "!has(self.archive) || !self.archive",
+        "message": "validators cannot be archives, because they must remain repairable; set archive on a NodePool instead"
     }
 ]))]
 pub struct NetworkSpec {

@@ -38,6 +38,16 @@ pub(super) const COLUMNS: &[(&str, &str, &str)] = &[
     doc = "A set of full nodes of a validator network."
 )]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [
+    {
+        "rule": "!has(self.archive) || !self.archive || !has(self.retention)",
+        "message": "an archive keeps every block; remove spec.retention or spec.archive"
+    },
+    {
+        "rule": "!has(self.archive) || !self.archive || !has(self.replicas) || self.replicas >= 1",
+        "message": "validators would prune blocks that no archive holds; set spec.replicas to 1 or more, or remove spec.archive"
+    }
+]))]
 pub struct NodePoolSpec {
     /// The Network these nodes follow, in the same namespace.
     #[schemars(extend("x-kubernetes-validations" = [{

@@ -34,6 +34,12 @@ pub struct NodeTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionSpec>,
 
+    /// Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of
+    /// starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive
+    /// holds it. Not allowed on a Network, or together with `retention`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub archive: bool,
+
     /// Compute resources. The memory request and limit are always equal. Defaults to 1Gi of memory and 250m of CPU.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [
@@ -232,8 +238,8 @@ impl Default for StorageSpec {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 pub struct RetentionSpec {
     /// Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances
-    /// and all other current state are never pruned. A network should have nodes that keep the full history, such as a
-    /// `NodePool` without `retention`.
+    /// and all other current state are never pruned. To keep the full history, also create a `NodePool` with
+    /// `archive: true`.
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
     pub blocks: i64,
 }

@@ -169,8 +169,14 @@ impl Wakes for BizraNode {
             let node = node.as_ref()?;
             node.metadata.deletion_timestamp.is_none().then(|| node.uid())
         };
-        if live_uid(&change.old) != live_uid(&change.new) {
-            // Validators list the full nodes as peers, and every voting node lists the other voting nodes.
+        let is_archive = |node: &Option<Arc<Self>>| {
+            live_uid(node).is_some() && node.as_ref().is_some_and(|node| node.spec.template.archive)
+        };
+        if is_archive(&change.old) != is_archive(&change.new) {
+            // Every node lists the archives.
+            queues.nodes_of(context, &node.metadata, &node.spec.network_ref.name);
+        } else if live_uid(&change.old) != live_uid(&change.new) {
+            // Validators and archives list the full nodes as peers, and every voting node lists the other voting nodes.
             let network = &node.spec.network_ref.name;
             let namespace = node.metadata.namespace.as_deref().unwrap_or_default();
             let validators = context.caches.validators.of_network(namespace, network);
@@ -178,7 +184,7 @@ impl Wakes for BizraNode {
                 let name = node.name_any();
                 validators.iter().any(|validator| replacement::nodes(validator).any(|node| node == name))
             };
-            let lists = |node: &Self| is_validator(node) || votes(node);
+            let lists = |node: &Self| is_validator(node) || node.spec.template.archive || votes(node);
             queues.nodes_where(context, &node.metadata, network, FOLLOWERS_DELAY, lists);
         }
         let relevant = |node: &Self| node.status.as_ref().map(without_counters);

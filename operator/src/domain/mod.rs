@@ -1,6 +1,8 @@
-//! Pure rules that the controllers share: voting and quorum, object ownership, lost hosts, key reports and conditions.
+//! Pure rules that the controllers share: voting and quorum, object ownership, lost hosts, block history, key
+//! reports and conditions.
 
 pub mod conditions;
+pub mod history;
 pub mod hosts;
 pub mod key_report;
 pub mod ownership;

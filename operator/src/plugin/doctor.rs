@@ -26,7 +26,7 @@ use crate::{
     api::{BizraNode, GROUP, Network, Reconciliation, ServiceBackends, Signing, condition, definitions},
     domain::{
         conditions::{find, is_true},
-        hosts,
+        history, hosts,
     },
     resources::{labels, pod},
     runtime::unknown_fields,
@@ -152,6 +152,7 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
         );
     }
     found.extend(policy_risk(&observed.network));
+    found.extend(unkept_history(observed));
     if let Some(revision) = &spec.allow_quorum_loss_for {
         found.push(format!(
             "spec.allowQuorumLossFor lets revision {revision} stop the chain; remove it once that is rolled out"
@@ -200,6 +201,25 @@ fn spec_findings(observed: &Observed) -> Vec<String> {
         ));
     }
     found
+}
+
+/// Checks that some node will keep the blocks that the others prune.
+fn unkept_history(observed: &Observed) -> Option<String> {
+    let keepers = history::keepers(observed.nodes.iter());
+    if let Some(fault) = history::fault_among(observed.nodes.iter()) {
+        return Some(fault.message);
+    }
+    if observed.network.spec.template.retention.is_none() || keepers.iter().any(|keeper| keeper.is_archive) {
+        return None;
+    }
+    let risk = match keepers.iter().find(|keeper| !keeper.is_validator) {
+        None => "no node keeps the pruned blocks, so the history will be lost".to_owned(),
+        Some(keeper) => format!(
+            "{} is not an archive, so the history will be lost if that node falls behind or has joined from a snapshot",
+            keeper.name
+        ),
+    };
+    Some(format!("spec.retention is set, but {risk}; use a NodePool with `archive: true`"))
 }
 
 fn outdated_crds(fields: &[String]) -> Vec<String> {

@@ -45,13 +45,31 @@ fn healthy() -> Observed {
     }
 }
 
+fn prune(observed: &mut Observed) {
+    observed.network.spec.template.retention = serde_json::from_value(json!({"blocks": 1000})).unwrap();
+    for node in &mut observed.nodes {
+        node.spec.template.retention.clone_from(&observed.network.spec.template.retention);
+    }
+}
+
+#[test]
+fn only_an_archive_counts_as_keeping_the_history() {
+    let mut observed = healthy();
+    prune(&mut observed);
+    observed.nodes.extend(fixtures::pool_observed(&fixtures::pool(&json!({})), 0..1).nodes);
+    assert!(examine(&observed).mistakes[0].contains("readers-0 is not an archive"));
+    observed.nodes[4].spec.template.archive = true;
+    assert_eq!(examine(&observed).mistakes, Vec::<String>::new());
+}
+
 #[test]
 fn each_misconfiguration_is_found_alone_and_a_healthy_network_has_none() {
     assert_eq!(examine(&healthy()), Findings { network: "default/demo".to_owned(), ..Findings::default() });
-    let cases: [(&str, Inject); 16] = [
+    let cases: [(&str, Inject); 17] = [
         ("any account that reserves a stake", |observed| {
             observed.network.status.as_mut().unwrap().admission = Some(Admission::Stake);
         }),
+        ("no node keeps the pruned blocks", prune),
         ("no operator", |observed| observed.operator = Operator::Absent("it is gone".to_owned())),
         ("drop Network.retention", |observed| observed.unknown_fields = Ok(vec!["Network.retention".to_owned()])),
         ("certificates are not renewed", |observed| observed.network.spec.reconciliation = Reconciliation::Paused),

@@ -8,7 +8,9 @@ use std::{
     task::{Context, Poll},
 };
 
-use bizra_proto::v1::{GetStatusRequest, NodeStatus, admin_client::AdminClient};
+use bizra_proto::v1::{
+    GetChainRequest, GetStatusRequest, NodeStatus, admin_client::AdminClient, ledger_client::LedgerClient,
+};
 use hyper_util::rt::TokioIo;
 use rustls::{
     ClientConfig, RootCertStore,
@@ -143,4 +145,10 @@ pub(super) async fn get_status(channel: Channel) -> Result<NodeStatus, ProbeErro
         .await
         .map_err(|status| ProbeError::Refused { code: status.code(), message: status.message().to_owned() })?;
     response.into_inner().status.ok_or(ProbeError::Empty)
+}
+
+/// Requests the oldest height from the ledger of an older node, whose status does not contain it.
+pub(super) async fn oldest_height(channel: Channel) -> Option<u64> {
+    let chain = LedgerClient::new(channel).get_chain(GetChainRequest {}).await.ok()?;
+    Some(chain.into_inner().oldest_height.max(1))
 }

@@ -79,7 +79,7 @@ pub(super) fn connection(probe: &ProbeRequest) -> Result<Connection, ProbeError>
     known.map_or_else(|| client::connect(&probe.key.1, &probe.target, trust, tls, now), Ok)
 }
 
-/// Requests the node's status, and then its proofs. Each of the two may take up to `timeout`.
+/// Requests the node's status, and then its proofs. Each request may take up to `timeout`.
 pub(super) async fn send(probe: &ProbeRequest, timeout: Duration) -> ProbeResult {
     let unknown = |why| ProbeResult { reported: ReportedStatus::Unknown(why), proof: probe.proof, connection: None };
     let connection = match connection(probe) {
@@ -87,7 +87,11 @@ pub(super) async fn send(probe: &ProbeRequest, timeout: Duration) -> ProbeResult
         Err(error) => return unknown(error.to_string()),
     };
     match tokio::time::timeout(timeout, client::get_status(connection.channel.clone())).await {
-        Ok(Ok(status)) => {
+        Ok(Ok(mut status)) => {
+            if status.oldest_height == 0 && status.finalized_height > 0 {
+                let oldest = tokio::time::timeout(timeout, client::oldest_height(connection.channel.clone())).await;
+                status.oldest_height = oldest.ok().flatten().unwrap_or(0);
+            }
             let proof = witness::examine(probe, &connection.channel, &status, timeout).await;
             ProbeResult { reported: ReportedStatus::Status(Box::new(status)), proof, connection: Some(connection) }
         }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use bizra_proto::configuration::{
-    Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
+    ARCHIVES_FILE, Configuration, ListenConfiguration, PeerConfiguration, RetentionConfiguration, SigningConfiguration,
     SyncConfiguration, TlsConfiguration,
 };
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
@@ -25,6 +25,11 @@ const FENCE: &str = "signing = \"fenced\"\n";
 /// True if this configuration file fences its node.
 pub fn is_fenced(file: &str) -> bool {
     file.contains(FENCE)
+}
+
+/// True if this configuration file has a retention setting.
+pub fn has_retention(file: &str) -> bool {
+    file.contains("\n[retention]\n")
 }
 
 /// Marks the start of the follower list at the end of the file. A running node reloads this list too.
@@ -55,7 +60,7 @@ struct Peers {
 pub struct Neighbors<'a> {
     /// The validators, from which every node receives the chain.
     pub validators: &'a [String],
-    /// The full nodes that follow this node, if it is a validator.
+    /// Its other peers: all full nodes for a validator or an archive, and otherwise the archives.
     pub followers: &'a [String],
 }
 
@@ -68,6 +73,8 @@ pub struct NodeSettings<'a> {
     pub allowed_origins: &'a [String],
     /// How much block history to keep; `None` keeps everything.
     pub retention: Option<&'a RetentionSpec>,
+    /// Whether it replays the chain from the genesis.
+    pub archive: bool,
 }
 
 /// Text of a node's configuration file.
@@ -113,7 +120,7 @@ pub fn node_file(
                 blocks: retention.blocks.unsigned_abs(),
             }
         }),
-        sync: SyncConfiguration::default(),
+        sync: SyncConfiguration { snapshot: !settings.archive, ..SyncConfiguration::default() },
         peers: peers(neighbors.validators),
     })?;
     let followers = peers(neighbors.followers);
@@ -124,8 +131,11 @@ pub fn node_file(
     Ok(text)
 }
 
-/// The `ConfigMap` with a node's configuration file.
-pub fn config(node: &BizraNode, name: &str, namespace: &str, file: String) -> ConfigMap {
+/// The `ConfigMap` with a node's configuration file, and with the peers that it trusts as archives. A running node
+/// reloads that list, and an older one ignores it.
+pub fn config(node: &BizraNode, name: &str, namespace: &str, file: String, archives: Option<&[String]>) -> ConfigMap {
+    let mut data = BTreeMap::from([(FILE.to_owned(), file)]);
+    data.extend(archives.map(|archives| (ARCHIVES_FILE.to_owned(), archives.join("\n"))));
     ConfigMap {
         metadata: ObjectMeta {
             name: Some(names::config(name)),
@@ -134,7 +144,7 @@ pub fn config(node: &BizraNode, name: &str, namespace: &str, file: String) -> Co
             owner_references: Some(vec![controlled_by(node)]),
             ..ObjectMeta::default()
         },
-        data: Some(BTreeMap::from([(FILE.to_owned(), file)])),
+        data: Some(data),
         ..ConfigMap::default()
     }
 }
@@ -160,7 +170,7 @@ mod tests {
     use super::*;
 
     fn file_of(followers: &[&str], signing: Signing) -> String {
-        file_with(followers, NodeSettings { signing, allowed_origins: &[], retention: None })
+        file_with(followers, NodeSettings { signing, allowed_origins: &[], retention: None, archive: false })
     }
 
     fn file_with(followers: &[&str], settings: NodeSettings<'_>) -> String {
@@ -193,9 +203,15 @@ address = "demo-v1.demo-nodes.default.svc:7100"
     #[test]
     fn retention_is_written_to_the_node_file() {
         let retention = RetentionSpec { blocks: 50_000 };
-        let settings = NodeSettings { signing: Signing::Allowed, allowed_origins: &[], retention: Some(&retention) };
+        let settings = NodeSettings {
+            signing: Signing::Allowed,
+            allowed_origins: &[],
+            retention: Some(&retention),
+            archive: false,
+        };
         let file = file_with(&["reader-0"], settings);
         assert!(file.contains("[retention]\narchive = false\nblocks = 50000\n"), "{file}");
+        assert!(has_retention(&file) && !has_retention(&file_of(&[], Signing::Allowed)));
         assert!(pod_part(&file).contains("blocks = 50000"), "a node reads it only at startup");
     }
 

@@ -90,6 +90,8 @@ pub struct PodRepair<'a> {
     pub replaces: &'a str,
     /// What to do with the database.
     pub database: DatabaseAction,
+    /// Whether a database that is moved aside may hold the last copy of a block, so that no repair may delete it.
+    pub keeps_history: bool,
     /// Whether to move unusable keys aside and generate new ones.
     pub replaces_keys: bool,
 }
@@ -276,11 +278,14 @@ fn add_reset(spec: &mut PodSpec, repair: &PodRepair<'_>) {
     let arguments = ["reset-database", "--data-dir", DATA_DIR, "--order", repair.replaces];
     let Some(init) = &mut spec.init_containers else { return };
     let Some(at) = init.iter().position(|container| container.name == KEY_CONTAINER) else { return };
-    let reset = Container {
+    let mut reset = Container {
         name: RESET_CONTAINER.to_owned(),
         args: Some(arguments.iter().chain(condition).map(|&argument| argument.to_owned()).collect()),
         ..init[at].clone()
     };
+    // An environment variable, because older nodes reject unknown flags.
+    let keep = repair.keeps_history.then(|| variable(("BIZRA_RESET_KEEP", "true".to_owned())));
+    reset.env.get_or_insert_default().extend(keep);
     init.insert(at + 1, reset);
 }
 

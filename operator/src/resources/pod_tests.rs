@@ -197,7 +197,8 @@ fn custom_metadata_never_overrides_ours() {
 #[test]
 fn key_replacement_changes_only_the_key_container_and_not_the_revision() {
     let plain = built(NodeTemplate::default());
-    let repair = PodRepair { replaces: "pod-1", database: DatabaseAction::Keep, replaces_keys: true };
+    let repair =
+        PodRepair { replaces: "pod-1", database: DatabaseAction::Keep, keeps_history: false, replaces_keys: true };
     let mut pod = built_to_repair(NodeTemplate::default(), Some(repair));
     let revision = |pod: &Value| pod["metadata"]["annotations"]["bizra.io/revision"].clone();
     assert_eq!(revision(&pod), revision(&plain));
@@ -215,7 +216,7 @@ fn a_database_reset_follows_the_key_container_and_keeps_the_revision() {
         (DatabaseAction::ResetIfCorrupt, Some("--if-corrupt")),
         (DatabaseAction::Reset, None),
     ] {
-        let repair = PodRepair { replaces: "pod-1", database, replaces_keys: false };
+        let repair = PodRepair { replaces: "pod-1", database, keeps_history: false, replaces_keys: false };
         let pod = built_to_repair(NodeTemplate::default(), Some(repair));
         assert_eq!(revision(&pod), revision(&plain));
         assert_eq!(pod["metadata"]["annotations"]["bizra.io/repair"], json!("pod-1"));

@@ -21,6 +21,7 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         // The PVC is expanded in place.
         storage: _,
         retention,
+        archive,
         resources,
         node_selector,
         tolerations,
@@ -35,6 +36,7 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         "pullPolicy": image.pull_policy,
         "imagePullSecrets": image_pull_secrets,
         "retention": retention,
+        "archive": archive.then_some(true),
         "resources": resources,
         "nodeSelector": node_selector,
         "tolerations": tolerations,

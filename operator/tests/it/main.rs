@@ -15,6 +15,7 @@ mod flux;
 mod gateway;
 mod gitops;
 mod healing;
+mod history;
 mod lease;
 mod logs;
 mod modes;

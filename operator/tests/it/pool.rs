@@ -20,7 +20,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
+pub(crate) async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
     let mut whole = json!({"networkRef": {"name": "demo"}});
     whole.as_object_mut().unwrap().extend(spec.as_object().unwrap().clone());
     let pool = json!({
@@ -31,7 +31,13 @@ async fn create_pool(scenario: &Scenario, name: &str, spec: Value) {
 }
 
 /// Waits until the pool has this condition for its current spec.
-async fn wait_for_pool(scenario: &Scenario, name: &str, type_: &str, status: &str, reason: &str) -> NodePool {
+pub(crate) async fn wait_for_pool(
+    scenario: &Scenario,
+    name: &str,
+    type_: &str,
+    status: &str,
+    reason: &str,
+) -> NodePool {
     eventually(&format!("{name}: {type_}={status} {reason}"), || async {
         let pool = scenario.api::<NodePool>().get(name).await.unwrap();
         let reported = pool.status.clone().unwrap_or_default();

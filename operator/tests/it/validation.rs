@@ -37,6 +37,7 @@ async fn an_invalid_network_is_rejected_with_a_remedy() {
             json!({"chainId": "a-1", "validators": 0}),
             "set spec.validators to 4 or more, or spec.activity to Hibernated",
         ),
+        (json!({"chainId": "a-1", "archive": true}), "set archive on a NodePool instead"),
         (json!({"chainId": "A_1"}), "a chain id may contain only a-z, 0-9 and '-'"),
         (json!({"chainId": "a-1", "storage": {"size": "10GB"}}), "such as 10Gi or 500Mi"),
         (

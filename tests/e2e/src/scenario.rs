@@ -247,12 +247,13 @@ pub fn from_root(path: &str) -> PathBuf {
     package.map_or_else(|| PathBuf::from(path), |package| package.join("../..").join(path))
 }
 
-/// A sample of `config/samples/` as JSON.
+/// The first object of a sample of `config/samples/`, as JSON.
 pub fn sample(name: &str) -> Result<serde_json::Value, ScenarioError> {
     let path = from_root(&format!("config/samples/{name}.yaml"));
     let unexpected = |error: &dyn std::fmt::Display| ScenarioError::Unexpected(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(&path).map_err(|error| unexpected(&error))?;
-    serde_yaml_ng::from_str(&text).map_err(|error| unexpected(&error))
+    let first = text.split("\n---\n").next().unwrap_or_default();
+    serde_yaml_ng::from_str(first).map_err(|error| unexpected(&error))
 }
 
 /// The smallest sample with settings that make tests cheap.

@@ -67,6 +67,8 @@ pub struct Kubelet {
     pub resets: Mutex<Vec<(String, Vec<String>)>>,
     /// Percent of the volume in use, by node name.
     pub usage: Mutex<BTreeMap<String, u64>>,
+    /// The oldest block, by node name; 1 for the other nodes.
+    pub oldest: Mutex<BTreeMap<String, u64>>,
     /// New pods with these names are unschedulable, because the host with their volume is gone.
     pub stranded: Mutex<BTreeSet<String>>,
     /// The largest volume that can be provisioned, in bytes.
@@ -136,6 +138,7 @@ impl Kubelet {
             faults: Mutex::default(),
             resets: Mutex::default(),
             usage: Mutex::default(),
+            oldest: Mutex::default(),
             capacity_bytes: Mutex::default(),
             stranded: Mutex::default(),
             fenced: Mutex::default(),
@@ -506,6 +509,7 @@ impl Admin for FakeNode {
             finalized_height: height,
             network_height: height,
             last_voted_height: height,
+            oldest_height: self.kubelet.oldest.lock().unwrap().get(name).copied().unwrap_or(1),
             ..self.reported.clone()
         };
         if let Some(percent) = self.kubelet.usage.lock().unwrap().get(name) {

@@ -42,6 +42,10 @@ spec:
       name: Network
       priority: 1
       type: string
+    - jsonPath: .status.oldestHeight
+      name: Oldest
+      priority: 1
+      type: integer
     - jsonPath: .status.power
       name: Power
       priority: 1
@@ -559,6 +563,9 @@ spec:
                         type: array
                     type: object
                 type: object
+              archive:
+                description: Makes a full node an archive, which keeps every block since the genesis. An archive replays the chain instead of starting from a snapshot, and the operator never resyncs it. Validators do not prune a block until an archive holds it. Not allowed on a Network, or together with `retention`.
+                type: boolean
               hostSpread:
                 default: Required
                 description: Whether two validators, or two full nodes, of a network may share a host (Kubernetes node). With `Required` they never do, and a pod stays `Pending` if no host is free. With `Preferred` they do only if no other host is available; losing one host may then halt the chain.
@@ -722,7 +729,7 @@ spec:
                 description: How much block history the node keeps. If unset, the node keeps all blocks, and its disk usage grows with the chain.
                 properties:
                   blocks:
-                    description: Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. A network should have nodes that keep the full history, such as a `NodePool` without `retention`.
+                    description: 'Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances and all other current state are never pruned. To keep the full history, also create a `NodePool` with `archive: true`.'
                     format: int64
                     maximum: 1000000000000.0
                     minimum: 1.0
@@ -825,6 +832,9 @@ spec:
             required:
             - networkRef
             type: object
+            x-kubernetes-validations:
+            - message: an archive keeps every block; remove spec.retention or spec.archive
+              rule: '!has(self.archive) || !self.archive || !has(self.retention)'
           status:
             default:
               observedGeneration: -1
@@ -888,6 +898,10 @@ spec:
               observedGeneration:
                 default: -1
                 description: Generation of the spec that this status describes.
+                format: int64
+                type: integer
+              oldestHeight:
+                description: Height of the oldest block that this node keeps. It is 1 if the node has the full history.
                 format: int64
                 type: integer
               peers:

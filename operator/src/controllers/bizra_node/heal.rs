@@ -20,11 +20,12 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use super::observe::Observed;
+use super::{history, observe::Observed};
 use crate::{
     api::{BizraNode, Repair, RepairAction, RepairCause, condition},
     domain::{
         conditions::{Reason, is_true},
+        history::RESYNC_REFUSED,
         hosts,
         quorum::container_runs,
     },
@@ -104,9 +105,29 @@ impl Healing {
 
 /// Diagnoses a node and decides whether to repair it.
 pub fn decide(node: &BizraNode, observed: &Observed) -> Healing {
-    let mut healing = evaluate(node, observed);
+    let mut healing = protect_history(node, observed, evaluate(node, observed));
     healing.fault = healing.fault.or_else(|| unreachable_host(observed));
     healing
+}
+
+/// Withdraws a pending resync that would give up history.
+fn protect_history(node: &BizraNode, observed: &Observed, healing: Healing) -> Healing {
+    let (Some(pod), Some(repair)) = (&observed.pod, &healing.repair) else { return healing };
+    let is_pending = |repair: &Repair| pod.metadata.uid.as_ref() == Some(&repair.pod_uid);
+    // Restarts do not help a node that needs a block which no peer keeps.
+    let is_left_behind = observed.reported.status().is_some_and(|polled| polled.unavailable_height > 0);
+    let needs_resync = is_left_behind || (repair.action == RepairAction::Resync && is_pending(repair));
+    let refusal = history::refusal_to_resync(node, observed).filter(|_| needs_resync);
+    let (Some(refusal), Some(Diagnosis::Corrupt(what) | Diagnosis::Stuck(what))) =
+        (refusal, diagnose(node, observed, pod))
+    else {
+        return healing;
+    };
+    Healing {
+        fault: Some(Reason::new(RESYNC_REFUSED, format!("{what}; {refusal}"))),
+        repair: Healing::unchanged(node).repair.filter(|recorded| !is_pending(recorded)),
+        next: Next::Exhausted,
+    }
 }
 
 /// Reports a node that does not respond and whose host Kubernetes considers unreachable. It is not repaired, because
@@ -354,6 +375,7 @@ fn stuck(observed: &Observed, pod: &Pod) -> Option<String> {
     }
     let seconds = stuck_after.as_secs();
     match &observed.reported {
+        ReportedStatus::Status(polled) if polled.unavailable_height > 0 => Some(history::unavailable(polled).message),
         ReportedStatus::Status(polled) => unsynced_state(polled).map(|state| {
             format!(
                 "the node reports that it is {state} at height {} and has made no progress for {seconds} s",

@@ -3,6 +3,7 @@
 pub(super) mod act;
 pub(super) mod first_volume;
 pub mod heal;
+mod history;
 pub mod observe;
 pub mod plan;
 pub mod report;
@@ -54,7 +55,8 @@ pub async fn reconcile(node: Arc<BizraNode>, context: Arc<Context>) -> Result<Ac
     }
     let ready = report::report(&context, &node, &observed, &plan, outcome.as_ref()).await?;
     // A repair needs one more step after the node is ready: clearing it from the status.
-    let settled = ready && plan.healing.repair.is_none();
+    // A fault concerning history ends with a change to another node, which does not trigger a reconcile of this one.
+    let settled = ready && plan.healing.repair.is_none() && history::fault(&node, &observed).is_none();
     let pace = if settled && may_poll_rarely(&node, &observed, &plan) { Pace::Rare } else { Pace::Usual };
     context.probes.set_pace(&key_of(&node), pace);
     outcome?;

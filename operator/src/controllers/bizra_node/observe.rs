@@ -18,6 +18,7 @@ use crate::{
         validator::replacement,
     },
     domain::{
+        history::{self, Keeper},
         ownership::{Ownership, ownership},
         quorum,
     },
@@ -45,6 +46,8 @@ pub struct Observed {
     pub followers: Vec<String>,
     /// The current and future validators among `followers`.
     pub voters: Vec<String>,
+    /// The network's other nodes that keep all their blocks.
+    pub keepers: Vec<Keeper>,
     /// The Validator that can rotate this node's key on the chain.
     pub key_rotator: Option<String>,
     /// The node that has replaced this one as a validator.
@@ -119,6 +122,8 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
     let key_rotator = key_rotator.map(kube::ResourceExt::name_any);
     let replaced_by = validators.iter().find_map(|validator| replacement::successor(validator, node));
 
+    let keepers = history::keepers(nodes.iter().map(Arc::as_ref).filter(|other| other.name_any() != name));
+
     let key = (namespace, name);
     let (mut idle, last_height) = (SignedDuration::ZERO, context.probes.last_height(&key));
     let reported = if let Some(target) = pod.as_ref().and_then(|pod| probe_target(pod, network.as_ref())) {
@@ -143,6 +148,7 @@ pub async fn observe(context: &Context, source: Source, node: &BizraNode) -> Res
         certificates,
         followers,
         voters,
+        keepers,
         key_rotator,
         replaced_by,
         pod,

@@ -2,13 +2,14 @@
 
 mod volume;
 
-use bizra_proto::PEERS_MAX;
+use bizra_proto::{PEERS_MAX, configuration::ARCHIVES_FILE};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::{
     heal::{self, Healing, Next},
+    history,
     observe::Observed,
 };
 use crate::{
@@ -361,15 +362,15 @@ impl Planner<'_> {
             );
             return Ok(None);
         }
-        // Every validator needs all other validators as peers.
-        let followers = if is_validator {
-            known
-        } else if self.observed.voters.contains(&self.name) {
-            &self.observed.voters[..self.observed.voters.len().min(known.len())]
-        } else {
-            &[]
-        };
-        let neighbors = Neighbors { validators: &validators, followers };
+        let archive = self.node.spec.template.archive;
+        let archives = self.observed.keepers.iter().filter(|keeper| keeper.is_archive && known.contains(&keeper.name));
+        let mut archives: Vec<String> = archives.map(|keeper| keeper.name.clone()).collect();
+        archives.sort_unstable();
+        // Every validator needs all other validators as peers, and every node is a peer of the archives.
+        let voters = if self.observed.voters.contains(&self.name) { self.observed.voters.as_slice() } else { &[] };
+        let is_peer = |name: &&String| is_validator || archive || voters.contains(name) || archives.contains(name);
+        let followers: Vec<String> = known.iter().filter(is_peer).cloned().collect();
+        let neighbors = Neighbors { validators: &validators, followers: &followers };
         let polled = self.observed.reported.status();
         let signing = match jailings::fence(self.node, Some(network), polled) {
             Some(_) => Signing::Fenced,
@@ -378,12 +379,15 @@ impl Planner<'_> {
         let settings = NodeSettings {
             signing,
             allowed_origins: &network.spec.service.allowed_origins,
-            retention: self.node.spec.template.retention.as_ref(),
+            retention: history::retention(self.node, self.observed),
+            archive,
         };
         let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
-        let desired = config_map::config(self.node, &self.name, &self.namespace, text);
+        // An apply does not remove a key that the `ConfigMap` was created with, so an existing list is emptied.
+        let archives = (!archives.is_empty() || self.listed_archives().is_some()).then_some(archives.as_slice());
+        let desired = config_map::config(self.node, &self.name, &self.namespace, text, archives);
         if self.observed.config.is_none() {
             // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.
             self.step(Write::Create(Manifest::of(&desired)?.stamped()), None);
@@ -391,6 +395,11 @@ impl Planner<'_> {
             self.step(write, None);
         }
         Ok(Some(pod_part))
+    }
+
+    /// The list of archives in the node's `ConfigMap`.
+    fn listed_archives(&self) -> Option<&str> {
+        self.observed.config.as_ref()?.data.as_ref()?.get(ARCHIVES_FILE).map(String::as_str)
     }
 
     /// Returns false and records a blocker if an object with this name exists and is not ours.
@@ -567,7 +576,10 @@ impl Planner<'_> {
             (RepairAction::Resync, _) => pod::DatabaseAction::Reset,
         };
         let replaces_keys = repair.action == RepairAction::NewKeys;
-        Some(pod::PodRepair { replaces: &repair.pod_uid, database, replaces_keys })
+        // The resync may have been decided before the node became an archive.
+        let database = if self.node.spec.template.archive { pod::DatabaseAction::Keep } else { database };
+        let keeps_history = history::keeps_old_database(self.node, self.observed);
+        Some(pod::PodRepair { replaces: &repair.pod_uid, database, keeps_history, replaces_keys })
     }
 
     /// The authorization to evict the pod for a spec change.
@@ -631,8 +643,8 @@ impl Planner<'_> {
         if is_waiting && fence.is_none() {
             return None;
         }
-        let parts: Vec<&str> =
-            genesis.into_iter().chain(certificates.map(String::as_str)).chain(fence).chain(followers).collect();
+        let parts = genesis.into_iter().chain(certificates.map(String::as_str)).chain(fence).chain(followers);
+        let parts: Vec<&str> = parts.chain(self.listed_archives()).collect();
         (!parts.is_empty()).then(|| short_hash(parts.join("\0").as_bytes()))
     }
 }

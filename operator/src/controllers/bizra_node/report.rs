@@ -12,6 +12,7 @@ use k8s_openapi::{
 use kube::{Resource as _, ResourceExt as _};
 
 use super::{
+    history,
     observe::Observed,
     plan::{Blocker, Plan, Suspension},
 };
@@ -90,7 +91,15 @@ pub async fn report(
 
 /// The part of a status whose changes are written immediately and trigger other reconciles.
 pub(in crate::controllers) fn without_counters(status: &BizraNodeStatus) -> BizraNodeStatus {
-    BizraNodeStatus { height: None, lag: None, last_voted_height: None, peers: None, volume: None, ..status.clone() }
+    BizraNodeStatus {
+        height: None,
+        oldest_height: None,
+        lag: None,
+        last_voted_height: None,
+        peers: None,
+        volume: None,
+        ..status.clone()
+    }
 }
 
 /// Computes the status.
@@ -148,7 +157,8 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
     }
     let withheld = jailings::withheld(node, observed.network.as_ref(), observed.reported.status());
     let jailed = cause.as_ref().filter(|cause| cause.code == "Jailed").or(withheld.as_ref());
-    if let Some(fault) = plan.healing.fault.as_ref().or(jailed) {
+    let of_history = history::fault(node, observed);
+    if let Some(fault) = plan.healing.fault.as_ref().or(jailed).or(of_history.as_ref()) {
         conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
     }
     if let Some((condition_status, reason)) = &fence {
@@ -182,6 +192,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         observed_generation: generation,
         conditions: conditions.finish(),
         height: polled.map(|polled| polled.finalized_height).or(observed.last_height).map(signed).or(old.height),
+        oldest_height: history::reported_oldest(observed).or(old.oldest_height),
         lag: polled.map(lag),
         last_voted_height: polled.map(|polled| signed(polled.last_voted_height)).or(old.last_voted_height),
         peers: polled.map(connected_peers),
@@ -223,6 +234,7 @@ fn set_synced(conditions: &mut Conditions<'_>, reported: &ReportedStatus) {
         ReportedStatus::Unknown(why) => (ConditionStatus::Unknown, Reason::new("Unreachable", why.clone())),
         ReportedStatus::Status(polled) => match polled.sync_state() {
             SyncState::InSync => (ConditionStatus::True, Reason::new("InSync", "at the head of the chain")),
+            _ if polled.unavailable_height > 0 => (ConditionStatus::False, history::unavailable(polled)),
             SyncState::CatchingUp => {
                 (ConditionStatus::False, Reason::new("CatchingUp", "fetching finalized blocks from peers"))
             }
@@ -349,6 +361,7 @@ fn reported_readiness(
         SigningState::Allowed | SigningState::NotAValidator | SigningState::Unspecified => {}
     }
     match polled.sync_state() {
+        _ if polled.unavailable_height > 0 => (ConditionStatus::False, history::unavailable(polled)),
         SyncState::Starting | SyncState::Unspecified => not_ready("Starting", "the node is starting"),
         SyncState::CatchingUp => not_ready("CatchingUp", "the node is fetching finalized blocks from its peers"),
         SyncState::InSync if polled.signing_state() == SigningState::Allowed && polled.total_power == 0 => not_ready(

@@ -26,7 +26,7 @@ use crate::{
         conditions::{
             ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
         },
-        quorum,
+        history, quorum,
     },
     resources::{labels, names, pod},
     runtime::{NewEvent, named, shorten},
@@ -161,6 +161,9 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     }
     if let Some(suspension) = jailings::suspension(network, &plan.jailings) {
         conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &suspension);
+    }
+    if let Some(fault) = history::fault_among(observed.nodes.iter().filter(|node| all(node))) {
+        conditions.set(condition::DEGRADED, ConditionStatus::True, &fault);
     }
     if network.spec.gateway.is_some() {
         let (condition_status, reason) = gateway(observed, &network.name_any());

@@ -12,7 +12,10 @@ use super::roster;
 use crate::{
     api::{BizraNode, Network, NodePool},
     controllers::{Context, ReconcileError, Source, reading},
-    domain::ownership::{Ownership, ownership},
+    domain::{
+        history::{self, Keeper},
+        ownership::{Ownership, ownership},
+    },
     probe::ReportedStatus,
     resources::{labels, names, pod},
 };
@@ -27,6 +30,8 @@ pub struct Observed {
     /// Every `BizraNode` that the pool controls or that has a desired name, and the Network's own nodes, whose image is
     /// the default.
     pub nodes: Vec<BizraNode>,
+    /// The nodes of the whole network that keep all their blocks.
+    pub keepers: Vec<Keeper>,
     /// Pods of the pool.
     pub pods: Vec<Pod>,
     /// Its disruption budget.
@@ -58,7 +63,8 @@ pub async fn observe(context: &Context, source: Source, pool: &NodePool) -> Resu
         })
         .collect();
     let budget = reading::one(context, source, &namespace, &names::pool_budget(&name), "the disruption budget").await?;
-    let mut observed = Observed { now: Timestamp::now(), network, nodes, pods, budget, statuses };
+    let keepers = history::keepers(nodes.iter());
+    let mut observed = Observed { now: Timestamp::now(), network, nodes, keepers, pods, budget, statuses };
     let wanted = roster::names(pool, &observed);
     let matters = |node: &BizraNode, network: Option<&Network>| {
         let is_of_network = || network.is_some_and(|network| ownership(&node.metadata, network) == Ownership::Ours);

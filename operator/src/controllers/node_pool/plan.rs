@@ -22,6 +22,7 @@ use crate::{
     controllers::ReconcileError,
     domain::{
         conditions::{Reason, find, is_true},
+        history::Keeper,
         ownership::{Ownership, ownership},
         quorum,
     },
@@ -356,12 +357,23 @@ impl<'a> Planner<'a> {
     }
 
     /// Deletes surplus nodes, highest ordinal first. A node that may vote is kept: the chain decides who validates, and
-    /// scaling down a pool must not remove voting power.
+    /// scaling down a pool must not remove voting power. A node with the last copy of a block is kept too, unless the
+    /// spec asks for no nodes at all.
     fn remove(&mut self, members: &[Member<'_>], wanted: &[String]) {
         let mut extra: Vec<&Member<'_>> = members.iter().filter(|member| !wanted.contains(&member.name)).collect();
         extra.sort_by_key(|member| Reverse(member.ordinal));
+        let mut remaining: Vec<&Keeper> = self.observed.keepers.iter().collect();
         for member in extra {
             let name = &member.name;
+            let keeper = remaining.iter().find(|keeper| keeper.name == *name).filter(|_| !wanted.is_empty());
+            if let Some(oldest) = keeper.filter(|keeper| keeper.has_last_copy(&remaining)).map(|keeper| keeper.oldest) {
+                let message = format!(
+                    "cannot remove {name}, because no other node keeps the history from block {oldest}; wait until an archive has replayed it, or confirm with `kubectl delete bizranode {name}`, which keeps the PVC"
+                );
+                self.stall("LastCopy", message);
+                continue;
+            }
+            remaining.retain(|keeper| keeper.name != *name);
             match roster::leaving(member.node, self.observed) {
                 Leaving::Free => {
                     let claim = names::claim(name);

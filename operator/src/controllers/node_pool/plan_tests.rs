@@ -356,3 +356,18 @@ fn a_drain_evicts_no_more_full_nodes_than_an_update() {
     let plan = plan(&pool_, &foreign, &default_image()).unwrap();
     assert_eq!((code_of(plan.stalled.as_ref()), plan.steps), ("NameTaken", Vec::new()));
 }
+
+#[test]
+fn scaling_down_keeps_the_last_copy_of_a_block() {
+    let mut observed = pool_observed(&pool(&json!({"replicas": 3})), 0..3);
+    let mut scale_to = |replicas: i32, oldest: [i64; 3]| {
+        let keeper = |(node, oldest)| Keeper { oldest, height: 900, ..Keeper::of(node) };
+        observed.keepers = observed.nodes.iter().zip(oldest).map(keeper).collect();
+        let plan = plan_of(&pool(&json!({"replicas": replicas})), &observed);
+        (plan.steps.len(), plan.stalled.map(|reason| reason.message))
+    };
+    assert_eq!(scale_to(1, [1, 1, 1]), (2, None));
+    let (removed, stalled) = scale_to(1, [500, 1, 1]);
+    assert!(removed == 1 && stalled.unwrap().starts_with("cannot remove readers-1,"), "one of two copies may go");
+    assert_eq!(scale_to(0, [500, 1, 1]), (3, None), "the spec asks for no copy");
+}

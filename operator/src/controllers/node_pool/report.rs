@@ -11,6 +11,7 @@ use crate::{
         conditions::{
             ConditionStatus, Conditions, Reason, ReconcileProgress, condition_events, find, is_true, refused,
         },
+        history,
         ownership::{Ownership, ownership},
     },
     resources::{labels, pod},
@@ -101,13 +102,18 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
     let hibernated = plan.hibernated.as_ref().filter(|reason| reason.code == "Hibernated" && plan.steps.is_empty());
     let (up_to_date, why) = up_to_date(plan, &tally);
     let refused = failure.filter(|error| error.is_refusal()).map(refused);
+    let of_history = history::fault_among(tally.nodes.iter().copied());
     conditions.set_progress(&ReconcileProgress {
         ready: is_ready,
         reason: &reason,
         is_done: plan.steps.is_empty(),
         behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: plan.stalled.as_ref().or(refused.as_ref()),
+        stalled: plan
+            .stalled
+            .as_ref()
+            .or(refused.as_ref())
+            .or(of_history.as_ref().filter(|fault| fault.code == history::RESYNC_REFUSED)),
         suspended_by: plan.paused.as_ref().or(hibernated),
     });
     if let Some(paused) = &plan.paused {
@@ -117,6 +123,9 @@ pub fn status(pool: &NodePool, observed: &Observed, plan: &Plan, failure: Option
         conditions.set(condition::HIBERNATED, ConditionStatus::from(observed.pods.is_empty()), hibernated);
     }
     conditions.set(condition::UP_TO_DATE, up_to_date, &why);
+    if let Some(fault) = &of_history {
+        conditions.set(condition::DEGRADED, ConditionStatus::True, fault);
+    }
 
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     NodePoolStatus {

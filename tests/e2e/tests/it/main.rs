@@ -10,6 +10,7 @@ mod ends;
 mod faults;
 mod gateway;
 mod healing;
+mod history;
 mod install_page;
 mod leadership;
 mod mass_loss;

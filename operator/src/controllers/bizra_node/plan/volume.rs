@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::{Authorization, Blocker, Planner, heal};
+use super::{Authorization, Blocker, Planner, heal, history};
 use crate::{
     api::{RepairAction, RepairCause},
     controllers::{ReconcileError, network::chain_mismatch},
@@ -80,10 +80,10 @@ impl Planner<'_> {
         Ok(existing.uid())
     }
 
-    /// Handles a volume that is lost, or that will be deleted once no pod uses it. A full node stores nothing unique,
-    /// so it gets a new volume. A validator's volume holds its key and signing record, so it is replaced only if a
-    /// Validator can rotate to the new key. Otherwise the owner must rotate the key, and the node keeps working while
-    /// its pod runs.
+    /// Handles a volume that is lost, or that will be deleted once no pod uses it. A full node gets a new volume,
+    /// unless the lost one holds history and may return. A validator's volume holds its key and signing record, so it
+    /// is replaced only if a Validator can rotate to the new key. Otherwise the owner must rotate the key, and the node
+    /// keeps working while its pod runs.
     fn replace_volume(&mut self, existing: &PersistentVolumeClaim) {
         let name = names::claim(&self.name);
         let is_terminating = existing.metadata.deletion_timestamp.is_some();
@@ -100,10 +100,14 @@ impl Planner<'_> {
                 );
             } else {
                 let message = format!(
-                    "PVC {name} has lost its volume, which holds the validator's key; restore the volume, or delete the PVC and rotate the key"
+                    "PVC {name} has lost its volume, which holds the validator's key; reattach that volume (not a copy of it), or delete the PVC and rotate the key"
                 );
                 self.stall("VolumeLost", message);
             }
+            return;
+        }
+        if let Some(refusal) = history::refusal_to_resync(self.node, self.observed).filter(|_| !is_terminating) {
+            self.stall("VolumeLost", format!("PVC {name} has lost its volume, which may return; {refusal}"));
             return;
         }
         let pod = self.observed.pod.as_ref().filter(|pod| pod.metadata.deletion_timestamp.is_none());

@@ -1,0 +1,108 @@
+//! Keeps a node's retention and repairs from deleting the last copy of a block. Performs no I/O.
+
+use bizra_proto::v1::NodeStatus;
+
+use super::observe::Observed;
+use crate::{
+    api::{BizraNode, RetentionSpec},
+    controllers::signed,
+    domain::{
+        conditions::Reason,
+        history::{ARCHIVE_INCOMPLETE, Keeper, RETENTION_HELD},
+    },
+    resources::{config_map, names},
+};
+
+/// The oldest height in the node's latest response.
+pub(super) fn reported_oldest(observed: &Observed) -> Option<i64> {
+    observed.reported.status().map(|polled| signed(polled.oldest_height)).filter(|oldest| *oldest > 0)
+}
+
+/// Describes a node that needs a block which no peer keeps.
+pub(super) fn unavailable(polled: &NodeStatus) -> Reason {
+    let message = format!("the node cannot catch up: no connected peer keeps block {}", polled.unavailable_height);
+    Reason::new("BlockUnavailable", message)
+}
+
+/// The node itself, with its latest response.
+fn own(node: &BizraNode, observed: &Observed) -> Keeper {
+    let recorded = Keeper::of(node);
+    Keeper { oldest: reported_oldest(observed).unwrap_or(recorded.oldest), ..recorded }
+}
+
+/// The retention to configure. A node that keeps all blocks starts to prune only once its blocks are safe.
+pub(super) fn retention<'a>(node: &'a BizraNode, observed: &Observed) -> Option<&'a RetentionSpec> {
+    node.spec.template.retention.as_ref().filter(|_| held_retention(node, observed).is_none())
+}
+
+/// Why `retention` is not applied yet: another spec says to keep the history, but none of its nodes has it. If no spec
+/// says so, the user has asked for the deletion.
+fn held_retention(node: &BizraNode, observed: &Observed) -> Option<Reason> {
+    node.spec.template.retention.as_ref()?;
+    let file = observed.config.as_ref()?.data.as_ref()?.get(config_map::FILE)?;
+    let own = own(node, observed);
+    let mut others = observed.keepers.iter().filter(|other| !other.shares_spec_with(&own));
+    let other = others.clone().min_by_key(|other| (!other.is_archive, &other.name))?;
+    if config_map::has_retention(file) || own.height == 0 || others.any(|other| other.serves_from(own.oldest)) {
+        return None;
+    }
+    let (oldest, name) = (own.oldest, &other.name);
+    let next = if other.is_archive && other.oldest <= oldest {
+        format!("it is applied once archive {name} is in sync")
+    } else {
+        format!(
+            "add a NodePool with `archive: true`, or give up these blocks by also setting retention in the spec that {name} follows"
+        )
+    };
+    let message =
+        format!("retention is not applied, because no other node keeps the history from block {oldest}; {next}");
+    Some(Reason::new(RETENTION_HELD, message))
+}
+
+/// Why the operator does not replace this node's database, and what a person can do instead. A validator is repaired
+/// even if it has the last copy, because the quorum needs it: see [`keeps_old_database`].
+pub(super) fn refusal_to_resync(node: &BizraNode, observed: &Observed) -> Option<String> {
+    let own = own(node, observed);
+    let source =
+        |oldest| observed.keepers.iter().filter(|other| other.serves_from(oldest)).map(|other| &other.name).min();
+    let delete = format!("run `kubectl delete pvc {}`", names::claim(&own.name));
+    if !own.is_archive {
+        let keeps = observed.is_full_node(node) && retention(node, observed).is_none() && own.height > 0;
+        return (keeps && source(own.oldest).is_none()).then(|| {
+            let oldest = own.oldest;
+            format!("it is not resynced while no other node keeps the history from block {oldest}; to give that up, {delete}")
+        });
+    }
+    let next = match source(1) {
+        _ if !observed.is_full_node(node) => "remove `archive` from its spec to let the operator repair it".to_owned(),
+        Some(source) => format!("to replay the history from {source}, {delete}"),
+        None => format!(
+            "no node that is in sync keeps the full history, and validators do not prune; to give it up, remove `archive` from the spec and {delete}"
+        ),
+    };
+    Some(format!("an archive is never resynced automatically; {next}"))
+}
+
+/// True if a resync must keep the node's previous databases, because they may hold the last copy of a block.
+pub(super) fn keeps_old_database(node: &BizraNode, observed: &Observed) -> bool {
+    retention(node, observed).is_none() && !observed.keepers.iter().any(|other| other.serves_from(1))
+}
+
+/// A setting concerning history that is not in effect, for the `Degraded` condition.
+pub(super) fn fault(node: &BizraNode, observed: &Observed) -> Option<Reason> {
+    let Keeper { name, is_archive, oldest, .. } = own(node, observed);
+    if !is_archive || oldest <= 1 {
+        return held_retention(node, observed);
+    }
+    // If the first blocks are gone everywhere, the archive keeps as much as there is.
+    let source = observed.keepers.iter().filter(|other| other.serves_from(1)).map(|other| &other.name).min()?;
+    let message = format!(
+        "the archive lacks the blocks below {oldest}; to replay them from {source}, run `kubectl delete pvc {}`",
+        names::claim(&name)
+    );
+    Some(Reason::new(ARCHIVE_INCOMPLETE, message))
+}
+
+#[cfg(test)]
+#[path = "history_tests.rs"]
+mod tests;
