@@ -42,12 +42,13 @@ impl HostileAudit {
         };
         let violation = |member: &Member| {
             let account = account_of(member.owner).filter(|account| FUNDED_HOSTILE.contains(account))?;
-            let had = earlier(0, member).unwrap_or_default();
             if ledger.policy().admission == Admission::Approval {
-                return (member.power > had).then(|| format!("E7: unapproved account {account} gained power"));
+                // A member from before approval began may release stake and reserve it again.
+                let most = (0..sets.len()).map_while(|back| earlier(back, member)).max().unwrap_or_default();
+                return (member.power > most).then(|| format!("E7: unapproved account {account} gained power"));
             }
             let is_active = ledger.validator(account)?.status == ValidatorStatus::Active;
-            let had_a_full_epoch = had > 0 && earlier(1, member).is_some();
+            let had_a_full_epoch = earlier(0, member).is_some() && earlier(1, member).is_some();
             (is_active && had_a_full_epoch && member.conduct.turns.missed > 0)
                 .then(|| format!("E8: the validator of account {account} stays active without ever leading"))
         };

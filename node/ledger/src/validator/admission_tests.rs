@@ -194,6 +194,19 @@ fn members_keep_their_power_when_approval_begins_and_candidates_do_not_join() {
 }
 
 #[test]
+fn a_member_that_leaves_on_probation_needs_an_approval_to_return() {
+    let mut chain = Chain::new(4, Admission::Stake);
+    chain.join(5, 1);
+    chain.run_epoch(&[5]);
+    chain.vote(1..=4, Ballot::UpdatePolicy(Policy { admission: Admission::Approval, minimum_fee: 0 })).unwrap();
+    chain.run_epoch(&[5]);
+    assert_eq!(chain.run_epoch(&[5]).failed_probation, [address(5)]);
+    chain.execute(5, &Operation::ActivateValidator(proof(5))).unwrap();
+    chain.cut_off();
+    assert_eq!((chain.newcomers(), chain.limit(5)), (vec![], 0));
+}
+
+#[test]
 fn an_approval_ends_with_the_registration_and_with_a_restart() {
     let mut chain = Chain::new(5, Admission::Approval);
     chain.approve(1..=4, 9, 1);

@@ -130,8 +130,10 @@ impl Registry {
             let jailed = self.is_jailed(&leaves.owner);
             self.change_standing(leaves.owner, entries, |standing| {
                 let failed = standing.probation == Probation::Failed;
+                // The limit of a member on probation dates from admission by stake, so nobody has vouched for it.
+                let keeps_limit = !jailed && standing.probation == Probation::None;
                 *standing = Standing {
-                    power_limit: if jailed { 0 } else { standing.power_limit },
+                    power_limit: if keeps_limit { standing.power_limit } else { 0 },
                     probation: if failed { Probation::Failed } else { Probation::None },
                     ..Standing::default()
                 };
