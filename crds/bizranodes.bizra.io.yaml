@@ -683,6 +683,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
+              protocolVersionLimit:
+                description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
+                format: int32
+                minimum: 1.0
+                type: integer
               reconciliation:
                 default: Active
                 description: Whether the operator reconciles this node. If `Paused`, the operator makes no changes to the node but still updates its status.
@@ -879,6 +884,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              databaseFormat:
+                description: Format version of the node's database.
+                format: int64
+                type: integer
               genesisHash:
                 description: Hash of the genesis that the node has pinned, in lowercase hex.
                 maxLength: 64
@@ -887,6 +896,32 @@ spec:
                 description: Height of the latest block that this node has finalized.
                 format: int64
                 type: integer
+              images:
+                description: The latest images that have started on the node's volume, most recent first.
+                items:
+                  description: An image that has started on a node's volume.
+                  properties:
+                    databaseFormat:
+                      description: Newest database format that the image reads, if it has reported one.
+                      format: int64
+                      type: integer
+                    image:
+                      description: The image reference.
+                      maxLength: 512
+                      type: string
+                    protocolVersion:
+                      description: Highest protocol version that the image supports, if it has reported one.
+                      format: int64
+                      type: integer
+                    tooOld:
+                      default: false
+                      description: True if the node cannot return to this image. If the spec asks for it, the node keeps a newer one.
+                      type: boolean
+                  required:
+                  - image
+                  type: object
+                maxItems: 6
+                type: array
               lag:
                 description: Number of blocks by which the node is behind the highest height that it knows of.
                 format: int64
@@ -912,6 +947,10 @@ spec:
                 description: Voting power as a decimal string; "0" for a full node.
                 maxLength: 20
                 type: string
+              protocolVersion:
+                description: The chain's active protocol version, as the node last reported it.
+                format: int64
+                type: integer
               publicKey:
                 description: Consensus public key, in lowercase hex.
                 maxLength: 64

@@ -683,6 +683,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
+              protocolVersionLimit:
+                description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
+                format: int32
+                minimum: 1.0
+                type: integer
               reconciliation:
                 default: Active
                 description: Whether the operator reconciles this pool. If `Paused`, the operator does not create, update or delete the pool's nodes. It still updates the status and reconciles each existing node.

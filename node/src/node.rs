@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bizra_driver::Fence;
+use bizra_driver::{Fence, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::port::on_this_host;
 use bizra_proto::v1::NodeStatus;
@@ -37,7 +37,7 @@ use crate::retention::Pruner;
 use crate::shutdown::stopped;
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
-use crate::storage::{Database, StorageError};
+use crate::storage::{Database, StorageError, format};
 
 /// Maximum peer frames queued for the driver before backpressure applies. This is twice what one peer may have
 /// unconsumed in all its lanes, so that a flooding peer cannot crowd out the others.
@@ -73,14 +73,14 @@ impl Node {
     /// Validates and opens everything, and returns once the node participates in the network. On an error, nothing is
     /// left running. `configuration_file` is the source of `configuration`, and is watched for new peers.
     pub async fn start(configuration: Configuration, configuration_file: &Path) -> Result<Self, Termination> {
-        Self::start_supporting(configuration, configuration_file, Protocol::LATEST).await
+        Self::start_with(configuration, configuration_file, Versions::LATEST).await
     }
 
-    /// Like [`Self::start`], but supports protocol versions only up to `supported`, like a node that was not upgraded.
-    pub async fn start_supporting(
+    /// Like [`Self::start`], with the given protocol versions.
+    pub async fn start_with(
         configuration: Configuration,
         configuration_file: &Path,
-        supported: Protocol,
+        versions: Versions,
     ) -> Result<Self, Termination> {
         let history = configuration.history.as_deref().map(read_model).transpose()?;
         let genesis = Arc::new(LoadedGenesis::load(&configuration.genesis_file)?);
@@ -97,6 +97,8 @@ impl Node {
             chain_id: genesis.genesis.chain_id.clone(),
             genesis_hash: genesis.hash.to_string(),
             public_key: hex::encode(public_key),
+            database_format: format::WRITTEN,
+            supported_database_format: format::SUPPORTED,
             ..NodeStatus::default()
         });
 
@@ -193,7 +195,7 @@ impl Node {
             signer,
             key: consensus_key,
             volume_id: configuration.volume_id,
-            supported,
+            versions,
             fence,
             database,
             blocks: blocks.clone(),
@@ -259,11 +261,12 @@ impl Node {
     pub async fn run(
         configuration: Configuration,
         configuration_file: &Path,
+        versions: Versions,
         stop: impl Future<Output = ()>,
     ) -> Result<(), Termination> {
         let data_dir = configuration.data_dir.clone();
         let folders = DatabaseFolders::new(&data_dir);
-        let result = Self::run_with_restarts(configuration, configuration_file, stop).await;
+        let result = Self::run_with_restarts(configuration, configuration_file, versions, stop).await;
         let result = result.map_err(|termination| detect_full_volume(termination, &data_dir));
         if result.as_ref().is_err_and(|termination| termination.reason == ExitReason::DatabaseCorrupt)
             && let Err(error) = folders.mark_corrupt()
@@ -276,11 +279,12 @@ impl Node {
     async fn run_with_restarts(
         mut configuration: Configuration,
         configuration_file: &Path,
+        versions: Versions,
         stop: impl Future<Output = ()>,
     ) -> Result<(), Termination> {
         let mut stop = std::pin::pin!(stop);
         loop {
-            let node = Self::start(configuration.clone(), configuration_file).await?;
+            let node = Self::start_with(configuration.clone(), configuration_file, versions).await?;
             let mut signing = node.signing.clone();
             let mut stop_requested = false;
             let until = async {

@@ -55,6 +55,9 @@ if [[ $cluster == embedded ]]; then
     # The scenarios signal the cluster's processes and change its volumes and links.
     tools=(postgres kafka) as_root=(--as-root)
 fi
+if [[ $mode == all && ${*:-${modules[*]}} == *rollback* ]]; then
+    scripts/step.sh build-released-image tests/e2e/released-image.sh 072e8a8
+fi
 [[ $mode != alerts ]] || tools+=(alertmanager prometheus-kubernetes)
 
 if [[ $mode == repeat ]]; then

@@ -39,6 +39,7 @@ local stopped = {
   WrongGenesis = true,
   AddressUnavailable = true,
   DatabaseCorrupt = true,
+  DatabaseTooNew = true,
   SigningRecordRefused = true,
   StorageFailed = true,
   UpgradeRequired = true,

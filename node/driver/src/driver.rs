@@ -30,6 +30,7 @@ use crate::roster::Roster;
 use crate::signer::Signer;
 use crate::signing_record::{BlockWrite, RecordError, SigningRecord};
 use crate::turn::Turn;
+use crate::versions::Versions;
 use crate::wire::PeerMessage;
 
 /// A node's number among this node's peers. It is independent of the node's validator index in any epoch.
@@ -45,9 +46,8 @@ pub struct Settings {
     /// The number of blocks between cut-off heights, divisible by [`bizra_simplex::block::CHECKPOINT_INTERVAL`]. It is
     /// `None` if the validator set never changes.
     pub epoch_blocks: Option<u64>,
-    /// The highest protocol version that this node supports and signals (P1). A value below [`Protocol::LATEST`] makes
-    /// it behave like a node that was not upgraded.
-    pub supported: Protocol,
+    /// The protocol versions that this node supports and signals.
+    pub versions: Versions,
     /// The nodes known to hold these keys at startup. [`Input::Holder`] reports later changes.
     pub nodes: BTreeMap<PublicKey, NodeIndex>,
     /// The restarts of the chain (E6).

@@ -72,7 +72,7 @@ pub(crate) fn rosters<D: Disk, K: Keys>(
 pub(crate) fn protocol<D: Disk>(epoch: Epoch, disk: &D, settings: &Settings) -> Result<Protocol, Halt> {
     let unknown = || DiskError::Corrupt(format!("the version of epoch {epoch} is missing"));
     let needed = disk.version(epoch)?.ok_or_else(unknown)?;
-    let supported = settings.supported;
+    let supported = settings.versions.supported;
     let halt = Halt::UpgradeRequired { epoch, needed, supported: supported.version() };
     let known = Protocol::known(needed).filter(|known| *known <= supported);
     known.or_else(|| planted(Bug::VersionIgnored).then_some(supported)).ok_or(halt)
@@ -99,7 +99,7 @@ pub(crate) fn core(
         me: roster.me.filter(|_| record.is_some()),
         timing: settings.timing,
         protocol,
-        signals: settings.supported.version(),
+        signals: settings.versions.signal(protocol),
     };
     let safety = record.map(|record| record.safety(epoch)).unwrap_or_default();
     State::recover(config, anchor, certificate, records, safety)
@@ -131,7 +131,7 @@ impl<D: Disk, K: Keys> Driver<D, K> {
     /// All nodes thus reach the same verdict, whichever version they support and in whichever epoch they get the batch.
     pub(crate) fn protocol_of(&self, batch: &Batch) -> Protocol {
         if planted(Bug::BatchVersionIgnored) {
-            return self.settings.supported;
+            return self.settings.versions.supported;
         }
         // Versions never decrease (P2), so a node that runs the current epoch knows those of earlier ones.
         let protocol = self.rosters.get(&batch.epoch).and_then(|roster| Protocol::known(roster.version));

@@ -59,7 +59,7 @@
 //! * **E6** (`restart`) A restart ends its epoch at the block that the owners chose, once that block is executed and
 //!   the node has checked the restart against its state ([`Disk::validators`]). Later votes use a new domain.
 //! * **E5** ([`light`]) A client that does not execute blocks follows the headers from boundary to boundary.
-//! * **P3** The node does not enter an epoch whose version is above [`Settings::supported`]
+//! * **P3** The node does not enter an epoch whose version is above [`Versions::supported`]
 //!   ([`Halt::UpgradeRequired`]). This is checked at the boundary and at startup. All earlier data is durable.
 //!
 //! ## Keys and the signing record
@@ -115,6 +115,7 @@ mod signer;
 pub mod signing_record;
 mod startup;
 mod turn;
+mod versions;
 pub mod wire;
 
 pub use batch::Batch;
@@ -125,3 +126,4 @@ pub use quotas::{UNORDERED_BATCHES_PER_ORIGIN_MAX, UNORDERED_BYTES_PER_ORIGIN_MA
 pub use restart::{RESTART_EPOCHS, Restart, Restarts};
 pub use roster::validators_hash;
 pub use startup::stamp;
+pub use versions::Versions;

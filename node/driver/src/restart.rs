@@ -124,7 +124,7 @@ mod tests {
             genesis_hash,
             timing,
             epoch_blocks: None,
-            supported,
+            versions: crate::Versions::up_to(supported),
             nodes: BTreeMap::new(),
             restarts,
             fence: Fence::Open,

@@ -65,9 +65,37 @@ pub struct Termination {
     pub message: String,
 }
 
+/// The exit of a node whose database has a newer format than it can read. Its termination message has the same two
+/// fields as a [`Termination`]. It is not an [`ExitReason`], because programs match that enum exhaustively.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DatabaseTooNew {
+    /// The format of the database.
+    pub found: u32,
+    /// The newest format that the binary can read.
+    pub supported: u32,
+}
+
+impl DatabaseTooNew {
+    /// The process exit code.
+    pub const CODE: u8 = 19;
+    /// The `reason` of the termination message and of the condition.
+    pub const REASON: &str = "DatabaseTooNew";
+}
+
+impl std::fmt::Display for DatabaseTooNew {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { found, supported } = self;
+        write!(
+            formatter,
+            "the database has format {found}, and this version reads formats up to {supported}; the data is intact: \
+             run the version that last used it, or a later one"
+        )
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::ExitReason;
+    use super::{DatabaseTooNew, ExitReason};
 
     #[test]
     fn every_exit_code_maps_back_to_its_reason() {
@@ -75,5 +103,6 @@ mod tests {
             assert_eq!(ExitReason::from_code(i32::from(reason.code())), Some(reason));
         }
         assert_eq!(ExitReason::from_code(1), None);
+        assert_eq!(ExitReason::from_code(DatabaseTooNew::CODE.into()), None);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bizra_driver::signing_record::{Binding, Moment, RecordError, SigningRecord};
-use bizra_driver::{Driver, Fence, Halt, Input, Output, Restarts, Settings};
+use bizra_driver::{Driver, Fence, Halt, Input, Output, Restarts, Settings, Versions};
 use bizra_simplex::types::{Digest, Epoch, Millis};
 use bizra_simplex::{Block, Protocol, Timing, Vote};
 
@@ -75,7 +75,7 @@ impl Node {
             genesis_hash,
             timing: Timing::default(),
             epoch_blocks: schedule.blocks(),
-            supported: Protocol::LATEST,
+            versions: Versions::LATEST,
             nodes: (0..nodes).map(|node| (key_of(node), node as u16)).collect(),
             restarts: Restarts::default(),
             fence: Fence::Open,
@@ -166,12 +166,12 @@ impl Node {
 
     /// Sets the highest version that the node supports from its next start.
     pub(crate) fn install(&mut self, supported: Protocol) {
-        self.settings.supported = supported;
+        self.settings.versions = Versions::up_to(supported);
     }
 
     /// Returns the highest version that the node supports.
     pub(crate) fn supported(&self) -> Protocol {
-        self.settings.supported
+        self.settings.versions.supported
     }
 
     /// Starts a process from what the disk holds.

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bizra_driver::signing_record::{Binding, BlockWrite, SigningRecord};
-use bizra_driver::{Change, Driver, Fence, Halt, Input, Output, Restarts, Settings};
+use bizra_driver::{Change, Driver, Fence, Halt, Input, Output, Restarts, Settings, Versions};
 use bizra_simplex::types::{Digest, Epoch, Millis};
-use bizra_simplex::{Block, Protocol, Timing};
+use bizra_simplex::{Block, Timing};
 
 use crate::disk::SimulatedDisk;
 use crate::keys::{KeyBook, NodeKeys};
@@ -49,12 +49,11 @@ impl Rig {
     pub(crate) fn of(schedule: Schedule, timing: Timing) -> Result<Self, Halt> {
         let validators = schedule.of(Epoch(0)).len();
         let nodes = (0..validators).map(|node| (key_of(node), node as u16)).collect();
-        let supported = Protocol::LATEST;
         let settings = Settings {
             genesis_hash: GENESIS_HASH,
             timing,
             epoch_blocks: schedule.blocks(),
-            supported,
+            versions: Versions::LATEST,
             nodes,
             restarts: Restarts::default(),
             fence: Fence::Open,

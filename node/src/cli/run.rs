@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use bizra_driver::Versions;
+use bizra_simplex::Version;
 use clap::Args;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -9,6 +11,8 @@ use super::signals::StopSignals;
 use super::termination::CliError;
 use crate::configuration::Configuration;
 use crate::node::Node;
+use crate::snapshot::DatabaseFolders;
+use crate::storage::format;
 
 /// Run a node until it receives SIGTERM or Ctrl-C.
 #[derive(Args, Clone, Debug)]
@@ -24,6 +28,10 @@ pub struct RunCommand {
     /// transactions whose `traceparent` header requests sampling.
     #[arg(long, value_name = "URL", env = "BIZRA_TRACES")]
     pub traces: Option<String>,
+    /// Do not vote to activate a protocol version above this one, so that an upgrade can still be rolled back. The node
+    /// follows the chain if other validators activate such a version.
+    #[arg(long, value_name = "VERSION", env = "BIZRA_PROTOCOL_VERSION_LIMIT")]
+    pub protocol_version_limit: Option<u32>,
     /// Stop when standard input is closed, for example because the parent process exited.
     #[arg(long)]
     pub stop_on_stdin_close: bool,
@@ -40,11 +48,17 @@ impl RunCommand {
         }
         raise_file_limit();
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
-        let Self { config, history, traces, stop_on_stdin_close } = self;
+        let Self { config, history, traces, protocol_version_limit, stop_on_stdin_close } = self;
         let configuration = crate::configuration::load(&config).map_err(CliError::stopped)?;
         let configuration = Configuration { history, traces, ..configuration };
+        for directory in DatabaseFolders::new(&configuration.data_dir).opened_at_start() {
+            if let Some(refusal) = format::too_new(&directory).map_err(CliError::stopped)? {
+                return Err(CliError::TooNew(refusal));
+            }
+        }
+        let versions = Versions { limit: protocol_version_limit.map(Version), ..Versions::LATEST };
         let stop = async move { signals.wait_for(stop_on_stdin_close).await };
-        Node::run(configuration, &config, stop).await.map_err(CliError::Stopped)
+        Node::run(configuration, &config, versions, stop).await.map_err(CliError::Stopped)
     }
 }
 

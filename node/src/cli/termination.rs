@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use bizra_proto::exit::Termination;
+use bizra_proto::exit::{DatabaseTooNew, Termination};
 
 /// Environment variable that names the termination message file, for use outside Kubernetes.
 pub const FILE_VARIABLE: &str = "BIZRA_TERMINATION_LOG";
@@ -25,6 +25,9 @@ pub enum CliError {
     /// The node stops for a reason the operator knows; see [`bizra_proto::exit`].
     #[error("{}: {}", .0.reason, .0.message)]
     Stopped(Termination),
+    /// The database belongs to a later version.
+    #[error("{0}")]
+    TooNew(DatabaseTooNew),
     /// Any other error, as a message for the user.
     #[error("{0}")]
     Failed(String),
@@ -57,16 +60,26 @@ pub fn finish(result: Result<(), CliError>) -> ExitCode {
             ExitCode::FAILURE
         }
         Err(CliError::Stopped(termination)) => stop(&termination),
+        Err(CliError::TooNew(refusal)) => exit(DatabaseTooNew::REASON, &refusal.to_string(), DatabaseTooNew::CODE),
     }
 }
 
 /// Writes a [`Termination`] where the operator finds it and returns its exit code.
 pub fn stop(termination: &Termination) -> ExitCode {
-    tracing::error!(reason = %termination.reason, "stopped: {}", termination.message);
-    if let Err(error) = write(termination) {
+    exit(&termination.reason.to_string(), &termination.message, termination.reason.code())
+}
+
+fn exit(reason: &str, message: &str, code: u8) -> ExitCode {
+    #[derive(serde::Serialize)]
+    struct Document<'a> {
+        reason: &'a str,
+        message: &'a str,
+    }
+    tracing::error!(%reason, "stopped: {message}");
+    if let Err(error) = write(&Document { reason, message }) {
         tracing::warn!(%error, "cannot write the termination message");
     }
-    ExitCode::from(termination.reason.code())
+    ExitCode::from(code)
 }
 
 /// Writes a document as termination message: to the file in `BIZRA_TERMINATION_LOG`, else to `/dev/termination-log` if

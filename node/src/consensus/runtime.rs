@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bizra_driver::signing_record::{Binding, SigningRecord};
 use bizra_driver::wire::PeerMessage;
-use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, PublicKey, Restarts, Settings, Signing};
+use bizra_driver::{DiskError, Driver, Fence, Halt, Input, Output, PublicKey, Restarts, Settings, Signing, Versions};
 use bizra_proto::exit::{ExitReason, Termination};
 use bizra_proto::v1::{PeerStatus, SigningState, SnapshotProgress, SyncState};
 use bizra_simplex::types::{Digest, Epoch, Millis};
@@ -111,8 +111,8 @@ pub struct ConsensusSetup {
     pub key: Arc<ConsensusKey>,
     /// Identity of the volume; see S1.
     pub volume_id: String,
-    /// The highest protocol version that this node supports (P1).
-    pub supported: Protocol,
+    /// The protocol versions that this node supports and signals (P1).
+    pub versions: Versions,
     /// Whether this node may sign at all.
     pub fence: Fence,
     /// The node's database.
@@ -251,7 +251,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         signer,
         key,
         volume_id,
-        supported,
+        versions,
         fence,
         database,
         blocks,
@@ -274,7 +274,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         genesis_hash: genesis.hash,
         timing: Timing::default(),
         epoch_blocks: Some(genesis.genesis.parameters.epoch_blocks),
-        supported,
+        versions,
         // No peer has proven a key yet. Until it does, a peer does not count as a validator, regardless of its name.
         nodes: BTreeMap::new(),
         restarts,
@@ -339,7 +339,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
             service.heights(driver.executed(), driver.network_height());
             let kept = history.summary();
             driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
-            publish(&driver, supported, &network, &status, &metrics, progress, &kept);
+            publish(&driver, versions.supported, &network, &status, &metrics, progress, &kept);
             status_due = Instant::now() + STATUS_INTERVAL;
         } else {
             sleep = sleep.min(until_status);

@@ -91,6 +91,11 @@ impl DatabaseFolders {
         self.data_dir.join("database.replaced")
     }
 
+    /// The databases that a starting node opens, if they exist.
+    pub fn opened_at_start(&self) -> [PathBuf; 3] {
+        [self.database(), self.joined(), self.joining()]
+    }
+
     /// True if a database exists or a joined one will be installed at the next start.
     pub fn is_started(&self) -> bool {
         self.database().join("CURRENT").exists() || self.joined().exists()

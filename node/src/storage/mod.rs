@@ -17,6 +17,7 @@
 mod deferred;
 mod families;
 mod files;
+pub mod format;
 mod logs;
 mod merge;
 mod recent;
@@ -113,7 +114,9 @@ fn tables_open_max() -> i32 {
 impl Database {
     /// Opens or creates the database in `directory`.
     pub fn open(directory: &Path) -> Result<Self, StorageError> {
+        format::check(directory)?;
         let mut options = logs::options(directory)?;
+        format::record(directory, format::WRITTEN)?;
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         options.set_max_background_jobs(2);
@@ -148,6 +151,7 @@ impl Database {
 
     /// Opens an existing database without changing anything in it.
     pub fn open_read_only(directory: &Path) -> Result<Self, StorageError> {
+        format::check(directory)?;
         let options = logs::options(directory)?;
         // Databases of older versions lack some families.
         let names = DB::list_cf(&options, directory).map_err(failed)?;

@@ -142,6 +142,37 @@ pub struct BizraNodeStatus {
     /// counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
+    /// The chain's active protocol version, as the node last reported it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol_version: Option<i64>,
+    /// Format version of the node's database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_format: Option<i64>,
+    /// The latest images that have started on the node's volume, most recent first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = USED_IMAGES_MAX))]
+    pub images: Vec<UsedImage>,
+}
+
+/// The number of images that a node's status lists.
+pub const USED_IMAGES_MAX: usize = 6;
+
+/// An image that has started on a node's volume.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct UsedImage {
+    /// The image reference.
+    #[schemars(length(max = 512))]
+    pub image: String,
+    /// Highest protocol version that the image supports, if it has reported one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol_version: Option<i64>,
+    /// Newest database format that the image reads, if it has reported one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_format: Option<i64>,
+    /// True if the node cannot return to this image. If the spec asks for it, the node keeps a newer one.
+    #[serde(default)]
+    pub too_old: bool,
 }
 
 /// Volume usage, as reported by the node.

@@ -12,7 +12,8 @@ mod schema;
 mod validator;
 
 pub use bizra_node::{
-    BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, VolumeStatus,
+    BizraNode, BizraNodeSpec, BizraNodeStatus, NetworkReference, Repair, RepairAction, RepairCause, USED_IMAGES_MAX,
+    UsedImage, VolumeStatus,
 };
 pub use gateway::{AuthenticationSpec, GatewaySpec, GatewayTlsSpec, RateLimitSpec};
 pub use modes::{Activity, Reconciliation, Signing};

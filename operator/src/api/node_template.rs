@@ -20,6 +20,13 @@ pub struct NodeTemplate {
     #[serde(default)]
     pub image: ImageSpec,
 
+    /// Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you
+    /// change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the
+    /// chain's version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub protocol_version_limit: Option<i32>,
+
     /// Secrets with registry credentials, in the same namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]

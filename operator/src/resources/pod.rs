@@ -230,7 +230,9 @@ fn pod_spec(owner: &BizraNode, name: &str, inputs: &Inputs<'_>) -> PodSpec {
     // These are environment variables because older nodes reject unknown fields in the configuration file.
     let history = inputs.history.iter().map(|address| variable(("BIZRA_HISTORY", address.clone())));
     let traces = inputs.traces.iter().map(|&address| variable(("BIZRA_TRACES", address.to_owned())));
-    main.env.get_or_insert_default().extend(history.chain(traces));
+    let limit =
+        template.protocol_version_limit.map(|limit| variable(("BIZRA_PROTOCOL_VERSION_LIMIT", limit.to_string())));
+    main.env.get_or_insert_default().extend(history.chain(traces).chain(limit));
 
     PodSpec {
         hostname: Some(name.to_owned()),

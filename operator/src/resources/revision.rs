@@ -17,6 +17,7 @@ use crate::{
 pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error> {
     let NodeTemplate {
         image,
+        protocol_version_limit,
         image_pull_secrets,
         // The PVC is expanded in place.
         storage: _,
@@ -31,7 +32,7 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         priority_class_name,
         pod: PodMetadataSpec { labels, annotations },
     } = template;
-    hash(json!({
+    let mut fields = json!({
         "image": node::image_reference(image),
         "pullPolicy": image.pull_policy,
         "imagePullSecrets": image_pull_secrets,
@@ -46,7 +47,12 @@ pub fn of_template(template: &NodeTemplate) -> Result<String, serde_json::Error>
         "priorityClassName": priority_class_name,
         "labels": labels,
         "annotations": annotations,
-    }))
+    });
+    // Later fields count only if they are set, so that existing revisions do not change.
+    if let Some(limit) = protocol_version_limit {
+        fields["protocolVersionLimit"] = json!(limit);
+    }
+    hash(fields)
 }
 
 /// The revision of one node's pod: its spec, the template's labels and annotations, and the configuration it reads at

@@ -2,7 +2,7 @@
 //! result.
 
 use bizra_operator::api::{BizraNode, Network, NodePool};
-use bizra_proto::exit::ExitReason;
+use bizra_proto::exit::{DatabaseTooNew, ExitReason};
 use mlua::{Lua, Table, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -81,8 +81,9 @@ fn a_network_without_quorum_is_degraded_except_during_creation() {
 
 #[test]
 fn a_node_that_exited_is_degraded() {
-    for reason in ExitReason::ALL {
-        let stopped = object(2, None, &[("Ready", "False", &reason.to_string())]);
+    let reasons = ExitReason::ALL.map(|reason| reason.to_string());
+    for reason in reasons.iter().map(String::as_str).chain([DatabaseTooNew::REASON]) {
+        let stopped = object(2, None, &[("Ready", "False", reason)]);
         assert_eq!(status_of("bizranode", &stopped), "Degraded", "{reason}");
     }
     assert_eq!(status_of("bizranode", &object(2, None, &[("Ready", "False", "CatchingUp")])), "Progressing");

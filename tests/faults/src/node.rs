@@ -23,12 +23,14 @@ const FREEZE: Duration = Duration::from_millis(20);
 pub(crate) struct Node {
     binary: PathBuf,
     pub(crate) files: NodeFiles,
+    /// The highest protocol version that the node votes to activate. Released binaries ignore it.
+    pub(crate) version_limit: Option<u64>,
     child: Option<Child>,
 }
 
 impl Node {
     pub(crate) fn new(binary: PathBuf, files: NodeFiles) -> Self {
-        Self { binary, files, child: None }
+        Self { binary, files, version_limit: None, child: None }
     }
 
     pub(crate) fn start(&mut self, leftovers: &mut Leftovers) -> Result<(), FaultError> {
@@ -41,6 +43,7 @@ impl Node {
             .args(["run", "--stop-on-stdin-close", "--config"])
             .arg(&self.files.configuration_file)
             .env("BIZRA_TERMINATION_LOG", &self.files.termination_file)
+            .envs(self.version_limit.map(|limit| ("BIZRA_PROTOCOL_VERSION_LIMIT", limit.to_string())))
             .stdin(Stdio::piped())
             .stdout(log.try_clone().map_err(failed)?)
             .stderr(log)

@@ -1,9 +1,11 @@
 //! A rolling upgrade from a released version. The old binary starts four validators, and the new binary replaces them
 //! one at a time, in the same directories and under load.
 //!
-//! If the new binary supports a later protocol version, the last validator keeps the old binary until the others have
-//! activated that version. It must then exit with `UpgradeRequired`, and resume once it is upgraded. At the end, every
-//! transfer must be applied, all validators must report the same blocks and receipts, and their databases must verify.
+//! If both binaries have the same database format, all validators are first upgraded with a protocol version limit and
+//! rolled back. If the new binary supports a later protocol version, the last validator then keeps the old binary until
+//! the others have activated that version. It must exit with `UpgradeRequired`, and resume once it is upgraded. A
+//! rollback must now be refused without harm to the database. At the end, every transfer must be applied, all
+//! validators must report the same blocks and receipts, and their databases must verify.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -47,6 +49,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ACTIVE: &str = "bizra_consensus_protocol_version";
 const SUPPORTED: &str = "bizra_consensus_supported_protocol_version";
 
+/// The releases that support this protocol version can open the database of the new binary.
+const ROLLBACK_VERSION_MIN: u64 = 3;
+
 /// Timeout of each wait.
 const WAIT_TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -78,6 +83,7 @@ pub(crate) struct UpgradeArgs {
 
 /// The validators and the state of the run.
 struct Upgrade {
+    old: PathBuf,
     nodes: Vec<Node>,
     campaign: Campaign,
 }
@@ -94,7 +100,7 @@ impl UpgradeArgs {
         let campaign = Campaign::new(options, 0, leftovers, interrupted);
         let files = self.make_devnet(&old, &work)?;
         let nodes = files.into_iter().map(|files| Node::new(old.clone(), files)).collect();
-        let document = Upgrade { nodes, campaign }.run()?;
+        let document = Upgrade { old, nodes, campaign }.run()?;
         write_json(&self.out, &document)?;
         let good = document["findingsCount"] == 0;
         if good {
@@ -151,8 +157,13 @@ impl Upgrade {
         let last = VALIDATORS - 1;
         let old_version = version(&self.nodes[last], SUPPORTED);
         println!("four old validators know version {old_version} of the protocol; {rate} transfers a second");
+        let new = self.campaign.options.node.clone();
+        let rolls_back = old_version >= ROLLBACK_VERSION_MIN;
+        if rolls_back {
+            self.upgrade_and_roll_back(old_version)?;
+        }
         for node in 0..last {
-            self.replace(node)?;
+            self.replace(node, &new, None)?;
         }
         let new_version = version(&self.nodes[0], SUPPORTED);
         if new_version > old_version {
@@ -160,11 +171,15 @@ impl Upgrade {
         } else {
             println!("the new binary knows version {new_version}, too: there is no new one to activate");
         }
-        self.replace(last)?;
+        self.replace(last, &new, None)?;
         self.wait(&format!("version {new_version} is active"), |nodes| {
             nodes.iter().all(|node| version(node, ACTIVE) == new_version)
         })?;
         self.wait_epochs(1)?;
+        if new_version > old_version {
+            self.refuse_rollback(0)?;
+            self.replace(0, &new, None)?;
+        }
 
         if !traffic.finish(WAIT_TIMEOUT) {
             self.campaign.found(format!("accounts still wait for a receipt after {} s", WAIT_TIMEOUT.as_secs()));
@@ -191,6 +206,7 @@ impl Upgrade {
         Ok(json!({
             "oldVersion": old_version,
             "newVersion": new_version,
+            "rolledBack": rolls_back,
             "rate": rate,
             "seconds": started.elapsed().as_secs(),
             "blocks": height,
@@ -225,18 +241,53 @@ impl Upgrade {
         self.wait(&format!("the height exceeds {end}"), |nodes| height(nodes) > end)
     }
 
-    /// Stops a validator, if it runs, and starts it with the new binary.
-    fn replace(&mut self, index: usize) -> Result<(), FaultError> {
-        let since = Instant::now();
+    /// Upgrades all validators without activating a version above `limit`, and returns them to the old binary.
+    fn upgrade_and_roll_back(&mut self, limit: u64) -> Result<(), FaultError> {
+        for binary in [self.campaign.options.node.clone(), self.old.clone()] {
+            for node in 0..VALIDATORS {
+                self.replace(node, &binary, Some(limit))?;
+            }
+            self.wait_epochs(2)?;
+        }
+        println!("all validators were upgraded and rolled back at protocol version {limit}");
+        Ok(())
+    }
+
+    /// Checks that the old binary exits with a reason from which the operator concludes that it is too old. Any other
+    /// reason could cause a repair.
+    fn refuse_rollback(&mut self, index: usize) -> Result<(), FaultError> {
+        self.restart(index, &self.old.clone(), None)?;
+        self.wait(&format!("the old binary of v{index} exits"), |nodes| !nodes[index].is_running())?;
+        match self.nodes[index].termination() {
+            Some(said)
+                if said.reason == ExitReason::UpgradeRequired || said.message.contains("families not opened") =>
+            {
+                println!("the rollback of v{index} is refused: {}: {}", said.reason, said.message);
+            }
+            said => self.campaign.found(format!("the old binary of v{index} exited with {said:?}")),
+        }
+        Ok(())
+    }
+
+    /// Stops a validator, if it runs, and starts it with this binary and protocol version limit.
+    fn restart(&mut self, index: usize, binary: &Path, limit: Option<u64>) -> Result<(), FaultError> {
         let node = &mut self.nodes[index];
         if node.is_running() && !node.stop() {
             self.campaign.found(format!("{} did not stop cleanly", node.name()));
         }
-        *node = Node::new(self.campaign.options.node.clone(), node.files.clone());
-        node.start(&mut self.campaign.leftovers)?;
-        self.wait(&format!("v{index} is ready with the new binary"), |nodes| is_ready(&nodes[index]))?;
+        *node = Node::new(binary.to_owned(), node.files.clone());
+        node.version_limit = limit;
+        node.start(&mut self.campaign.leftovers)
+    }
+
+    /// Restarts a validator and waits until it takes part again.
+    fn replace(&mut self, index: usize, binary: &Path, limit: Option<u64>) -> Result<(), FaultError> {
+        let since = Instant::now();
+        self.restart(index, binary, limit)?;
+        let which = if binary == self.old { "old" } else { "new" };
+        self.wait(&format!("v{index} is ready with the {which} binary"), |nodes| is_ready(&nodes[index]))?;
         let downtime = since.elapsed();
-        println!("v{index} is upgraded and ready after {:.1} s", downtime.as_secs_f64());
+        println!("v{index} is ready with the {which} binary after {:.1} s", downtime.as_secs_f64());
         if downtime > DOWNTIME_MAX {
             self.campaign.found(format!("v{index} was ready only after {:.1} s", downtime.as_secs_f64()));
         }

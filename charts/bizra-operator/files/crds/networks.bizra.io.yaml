@@ -1314,6 +1314,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              protocolVersionLimit:
+                description: Highest protocol version that the nodes vote to activate. Set it to the chain's current version before you change the image, to keep a rollback possible, and remove it to complete the upgrade. It never lowers the chain's version.
+                format: int32
+                minimum: 1.0
+                type: integer
               reconciliation:
                 default: Active
                 description: Whether the operator reconciles this network. If `Paused`, the operator makes no changes to the network or the nodes that it controls, but still updates their status.

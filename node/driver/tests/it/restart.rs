@@ -248,7 +248,7 @@ impl World {
                 genesis_hash: GENESIS,
                 timing: TIMING,
                 epoch_blocks: None,
-                supported: Protocol::V1,
+                versions: bizra_driver::Versions::up_to(Protocol::V1),
                 nodes: nodes.clone(),
                 restarts: restarts.clone(),
                 fence: Fence::Open,

@@ -151,7 +151,7 @@ fn start_with<K: Keys>(
         genesis_hash: GENESIS,
         timing: Timing::default(),
         epoch_blocks: None,
-        supported,
+        versions: bizra_driver::Versions::up_to(supported),
         nodes,
         restarts: Restarts::default(),
         fence,

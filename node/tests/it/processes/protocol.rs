@@ -1,6 +1,6 @@
 //! Tests a protocol upgrade and an equivocating validator in a running network, with real nodes and disks.
 
-use bizra_driver::PublicKey;
+use bizra_driver::{PublicKey, Versions};
 use bizra_node::block_store::BlockStore;
 use bizra_node::consensus::Ended;
 use bizra_node::identity::SignerFolder;
@@ -34,7 +34,7 @@ struct InProcess {
 impl InProcess {
     async fn start(devnet: &Devnet, supported: Protocol) -> Self {
         let file = devnet.configuration_file(3);
-        let node = Node::start_supporting(devnet.configuration(3), file.as_ref(), supported).await.unwrap();
+        let node = Node::start_with(devnet.configuration(3), file.as_ref(), Versions::up_to(supported)).await.unwrap();
         let status = node.status().clone();
         let (stop, stopped) = oneshot::channel::<()>();
         let ended = tokio::spawn(node.run_until(async {

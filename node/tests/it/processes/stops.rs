@@ -67,6 +67,19 @@ fn the_error_for_a_port_in_use_names_the_port() {
 }
 
 #[test]
+fn a_database_of_a_later_format_has_its_own_exit_reason_and_stays_usable() {
+    let devnet = Devnet::make(1, &[]);
+    let (marker, log) = (devnet.path("v0/database/FORMAT-99"), devnet.path("termination.json"));
+    std::fs::write(&marker, "").unwrap();
+    let output = devnet.node(0).env("BIZRA_TERMINATION_LOG", &log).output().unwrap();
+    let said: serde_json::Value = serde_json::from_slice(&std::fs::read(log).unwrap()).unwrap();
+    assert_eq!((output.status.code(), said["reason"].as_str()), (Some(19), Some("DatabaseTooNew")), "{said}");
+    assert!(said["message"].as_str().unwrap().contains("format 99"), "{said}");
+    std::fs::remove_file(marker).unwrap();
+    bizra_node::storage::check_files(devnet.path("v0/database").as_ref()).unwrap();
+}
+
+#[test]
 fn a_corrupt_database_is_distinguished_from_a_failing_disk() {
     let devnet = Devnet::make(1, &[]);
     let database = devnet.path("v0/database");

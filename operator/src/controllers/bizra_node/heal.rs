@@ -320,7 +320,7 @@ pub fn is_stopped_by_full_volume(pod: &Pod) -> bool {
 }
 
 /// The container's most recent termination, whether current or previous.
-fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+pub(super) fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let now = container.state.as_ref().and_then(|state| state.terminated.as_ref());
     now.or_else(|| container.last_state.as_ref()?.terminated.as_ref())
 }

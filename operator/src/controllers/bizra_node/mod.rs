@@ -4,6 +4,7 @@ pub(super) mod act;
 pub(super) mod first_volume;
 pub mod heal;
 mod history;
+pub mod images;
 pub mod observe;
 pub mod plan;
 pub mod report;

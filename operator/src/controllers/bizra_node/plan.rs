@@ -10,6 +10,7 @@ use serde_json::json;
 use super::{
     heal::{self, Healing, Next},
     history,
+    images,
     observe::Observed,
 };
 use crate::{
@@ -96,6 +97,8 @@ pub struct Plan {
     pub eviction: Option<(Write, Authorization)>,
     /// The repair that the eviction executes. `None` if the eviction is for a spec change.
     pub repairs: Option<Repair>,
+    /// Why the pod keeps a newer image than the spec asks for.
+    pub refused_image: Option<Reason>,
     /// The diagnosis and repair decision.
     pub healing: Healing,
     /// Hash of the network's genesis, if there is one.
@@ -134,6 +137,7 @@ pub fn plan(node: &BizraNode, observed: &Observed, default_image: &ImageSpec) ->
             key: KeyReading::Absent,
             up_to_date: None,
             revision: None,
+            refused_image: None,
             eviction: None,
             repairs: None,
             healing: Healing::unchanged(node),
@@ -439,7 +443,11 @@ impl Planner<'_> {
             .and_then(|pod| pod::annotation(&pod.metadata, labels::DEFAULT_IMAGE).or_else(|| pod::image(pod)));
         let settled = settled.map(node_builder::parse_image);
         let default_image = settled.as_ref().unwrap_or(default_image);
-        let image = node_builder::complete_image(&self.node.spec.template.image, default_image);
+        let mut image = node_builder::complete_image(&self.node.spec.template.image, default_image);
+        if let Some((kept, refusal)) = images::substitute(self.node, &images::used(self.node, self.observed), &image) {
+            image = kept;
+            self.plan.refused_image = Some(refusal);
+        }
         let repair = self.repair_for_new_pod();
         let desired = pod::pod(
             self.node,

@@ -63,6 +63,24 @@ fn after_a_crash_between_configuration_and_pod_only_the_pod_is_planned() {
     assert_eq!(targets(&plan_of(&observed)), ["create Pod default/demo-v0"]);
 }
 
+#[test]
+fn a_spec_with_an_image_that_is_too_old_replaces_no_pod_and_a_lost_pod_keeps_the_newer_image() {
+    let mut observed = settled();
+    let running = pod::image(observed.pod.as_ref().unwrap()).unwrap().to_owned();
+    let mut reverted = changed_node();
+    let old = node_builder::complete_image(&reverted.spec.template.image, &default_image());
+    let images =
+        serde_json::json!([{"image": running}, {"image": node_builder::image_reference(&old), "tooOld": true}]);
+    let status = serde_json::json!({"volumeId": "volume-0", "images": images});
+    reverted.status = Some(serde_json::from_value(status).unwrap());
+    let kept = plan(&reverted, &observed, &default_image()).unwrap();
+    assert_eq!((kept.up_to_date, kept.eviction), (Some(true), None));
+    assert_eq!(kept.refused_image.unwrap().code, "ImageTooOld");
+    observed.pod = None;
+    let recreated: Pod = written(&plan(&reverted, &observed, &default_image()).unwrap().steps[0].write);
+    assert_eq!(pod::image(&recreated), Some(running.as_str()));
+}
+
 fn changed_node() -> BizraNode {
     let mut changed = node(0);
     changed.spec.template.image.tag = Some("next".to_owned());

@@ -2,7 +2,7 @@
 //! if it changed.
 
 use bizra_proto::{
-    exit::{ExitReason, Termination},
+    exit::{DatabaseTooNew, ExitReason, Termination},
     v1::{NodeStatus, SigningState, SyncState},
 };
 use k8s_openapi::{
@@ -13,6 +13,7 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{
     history,
+    images,
     observe::Observed,
     plan::{Blocker, Plan, Suspension},
 };
@@ -145,7 +146,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         is_done: plan.steps.is_empty(),
         behind: (up_to_date == ConditionStatus::False).then_some(&why),
         failure: failure.filter(|_| refused.is_none()).map(ToString::to_string),
-        stalled: stalled.or(refused.as_ref()),
+        stalled: stalled.or(refused.as_ref()).or(plan.refused_image.as_ref()),
         suspended_by,
     });
     if let Some(Suspension::Paused(paused)) = &plan.suspension {
@@ -187,6 +188,7 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         KeyReading::Reported(report) => Some(report),
         _ => None,
     };
+    let started = polled.filter(|polled| polled.supported_protocol_version > 0);
     let text = |value: &str| (!value.is_empty()).then(|| value.to_owned());
     BizraNodeStatus {
         observed_generation: generation,
@@ -208,6 +210,9 @@ pub fn status(node: &BizraNode, observed: &Observed, plan: &Plan, failure: Optio
         volume_id: observed.claim.as_ref().and_then(kube::ResourceExt::uid),
         volume: polled.and_then(volume).or(old.volume),
         repair: plan.healing.repair.clone(),
+        protocol_version: started.map(|polled| polled.protocol_version.into()).or(old.protocol_version),
+        database_format: started.map(|polled| images::database_formats(polled).0.into()).or(old.database_format),
+        images: images::used(node, observed),
     }
 }
 
@@ -458,6 +463,10 @@ pub fn termination_reason(container: &str, terminated: &ContainerStateTerminated
     let message = terminated.message.as_deref().unwrap_or_default();
     if let Ok(termination) = serde_json::from_str::<Termination>(message) {
         return Reason::new(&termination.reason.to_string(), termination.message);
+    }
+    if terminated.exit_code == i32::from(DatabaseTooNew::CODE) {
+        let document = serde_json::from_str::<serde_json::Value>(message).unwrap_or_default();
+        return Reason::new(DatabaseTooNew::REASON, document["message"].as_str().unwrap_or(message));
     }
     match ExitReason::from_code(terminated.exit_code) {
         Some(reason) => Reason::new(&reason.to_string(), message),

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use super::{observe::Observed, roll::Progress};
 use crate::{
     api::{BizraNode, ImageSpec, Network, condition},
-    controllers::bizra_node::report::termination_reason,
+    controllers::bizra_node::{images, report::termination_reason},
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
@@ -57,6 +57,9 @@ pub fn objection(network: &Network, observed: &Observed, image: &ImageSpec) -> O
     let mut steady_since = None;
     let mut waiting = None;
     for node in observed.nodes.iter().filter(|node| is_canary(network, node)) {
+        if let Some(refusal) = images::refusal(node, image) {
+            return Some(Progress::Stalled(refusal));
+        }
         let name = node.name_any();
         let deadline = SignedDuration::from_secs(i64::from(network.spec.update_deadline_seconds));
         match evaluate(node, named(&observed.pods, &name), &reference, observed.now - deadline) {

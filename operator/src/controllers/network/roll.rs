@@ -20,7 +20,7 @@ use crate::{
         Activity, BizraNode, FailedRevision, ImageSpec, Network, NetworkStatus, NodeTemplate, Permit, PermitPurpose,
         Repair, RepairAction, condition,
     },
-    controllers::bizra_node::{heal::is_used, plan::purpose_of},
+    controllers::bizra_node::{heal::is_used, images, plan::purpose_of},
     domain::{
         conditions::{Reason, find},
         ownership::{Ownership, ownership},
@@ -234,6 +234,14 @@ pub fn decide(
     }
     if let Some(failed) = &roll.failed {
         roll.progress = Progress::Stalled(failure_reason(failed));
+    }
+    // After a failure, the refused image is that of the automatic rollback.
+    let refusal = |member: &Member<'_>| {
+        let image = if roll.failed.is_some() { &member.node.spec.template.image } else { &roll.wanted.image };
+        images::refusal(member.node, image)
+    };
+    if let Some(refusal) = members.iter().filter(|member| member.is_ours).find_map(refusal) {
+        roll.progress = Progress::Stalled(refusal);
     }
     Ok(roll)
 }

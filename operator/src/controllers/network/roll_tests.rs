@@ -197,6 +197,20 @@ fn a_revision_that_never_synced_is_rolled_back_and_reaches_no_second_node() {
 }
 
 #[test]
+fn a_revert_to_an_image_that_is_too_old_is_reported_until_the_spec_is_corrected() {
+    let mut world = World::new();
+    let image = |tag: &str| image_reference(&ImageSpec { tag: Some(tag.to_owned()), ..default_image() });
+    let images = json!([{"image": image("dev")}, {"image": image("old"), "tooOld": true}]);
+    world.observed.nodes[2].status.as_mut().unwrap().images = serde_json::from_value(images).unwrap();
+    world.image("old");
+    let Progress::Stalled(reason) = world.decide().progress else { panic!("not stalled") };
+    assert_eq!(reason.code, "ImageTooOld");
+    assert!(reason.message.contains(&format!("keeps image {}", image("dev"))), "{reason:?}");
+    world.image("dev");
+    assert_eq!(world.decide().progress, Progress::Current);
+}
+
+#[test]
 fn a_revision_that_works_elsewhere_is_stopped_but_not_rolled_back() {
     let mut world = World::new();
     world.image("next");

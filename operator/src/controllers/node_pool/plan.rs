@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     api::{Activity, BizraNode, ImageSpec, Network, NodePool, NodeTemplate, Reconciliation, condition},
-    controllers::ReconcileError,
+    controllers::{ReconcileError, bizra_node::images},
     domain::{
         conditions::{Reason, find, is_true},
         history::Keeper,
@@ -178,6 +178,9 @@ impl<'a> Planner<'a> {
         let target = revision::of_template(&wanted)?;
         self.plan.revision = Some(target.clone());
         let members = self.members()?;
+        if let Some(refusal) = members.iter().find_map(|member| images::refusal(member.node, &wanted.image)) {
+            self.stall(&refusal.code, refusal.message);
+        }
         let to_update = self.nodes_to_update(network, &members, &target);
         let names = roster::names(self.pool, self.observed);
         for name in &names {

@@ -17,7 +17,7 @@ use serde_json::json;
 type Outcome = Result<(), ScenarioError>;
 
 /// Name and tag of the image that the operator was installed with.
-fn image() -> (String, String) {
+pub(crate) fn image() -> (String, String) {
     let image = std::env::var("BIZRA_IMAGE").unwrap_or_else(|_| "localhost/bizra:dev".to_owned());
     let (name, tag) = image.rsplit_once(':').expect("BIZRA_IMAGE has a tag");
     (name.to_owned(), tag.to_owned())
@@ -31,7 +31,7 @@ async fn tag(scenario: &Scenario, from: &str, tag: &str) -> Outcome {
 }
 
 /// Returns the UID, image and restart count of every pod.
-async fn pods(scenario: &Scenario) -> Result<BTreeMap<String, (String, String, i32)>, ScenarioError> {
+pub(crate) async fn pods(scenario: &Scenario) -> Result<BTreeMap<String, (String, String, i32)>, ScenarioError> {
     let mut pods = BTreeMap::new();
     for pod in scenario.api::<Pod>().list(&ListParams::default()).await? {
         let uid = pod.uid().unwrap_or_default();
@@ -44,7 +44,7 @@ async fn pods(scenario: &Scenario) -> Result<BTreeMap<String, (String, String, i
 }
 
 /// Waits until the rollout is complete and the network is Ready.
-async fn wait_rolled(testbed: &Testbed, seconds: u64) -> Outcome {
+pub(crate) async fn wait_rolled(testbed: &Testbed, seconds: u64) -> Outcome {
     testbed
         .scenario
         .wait("the rollout is complete", seconds, || async {
@@ -62,7 +62,7 @@ async fn wait_rolled(testbed: &Testbed, seconds: u64) -> Outcome {
         .await
 }
 
-async fn change_image(testbed: &mut Testbed, to: &str) -> Outcome {
+pub(crate) async fn change_image(testbed: &mut Testbed, to: &str) -> Outcome {
     let (repository, _) = image();
     let before = pods(&testbed.scenario).await?;
     testbed.begin();

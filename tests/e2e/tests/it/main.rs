@@ -20,6 +20,7 @@ mod read_models;
 mod readme;
 mod replacement;
 mod resilience;
+mod rollback;
 mod security;
 mod status;
 mod validators;
