@@ -45,7 +45,9 @@ impl HostileAudit {
             if ledger.policy().admission == Admission::Approval {
                 // A member from before approval began may release stake and reserve it again.
                 let most = (0..sets.len()).map_while(|back| earlier(back, member)).max().unwrap_or_default();
-                return (member.power > most).then(|| format!("E7: unapproved account {account} gained power"));
+                if member.power > most {
+                    return Some(format!("E7: unapproved account {account} gained power"));
+                }
             }
             let is_active = ledger.validator(account)?.status == ValidatorStatus::Active;
             let had_a_full_epoch = earlier(0, member).is_some() && earlier(1, member).is_some();

@@ -200,8 +200,10 @@ impl Registry {
         self.validators = next;
         self.reset_admission(&set, entries)?;
         for owner in self.standings.keys().copied().collect::<Vec<_>>() {
-            // The granted power was computed at the current price.
-            self.change_standing(owner, entries, |standing| standing.kept = KeptPrice::default())?;
+            // The granted power was computed at the current price, and the owners have vouched for every member.
+            self.change_standing(owner, entries, |standing| {
+                (standing.kept, standing.probation) = (KeptPrice::default(), Probation::None);
+            })?;
         }
         entries.set(EntryKey::numbered(Domain::ValidatorSet, set.epoch), Some(set.encode()))?;
         self.sets.insert(set.epoch, Arc::new(set));

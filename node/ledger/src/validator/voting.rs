@@ -13,7 +13,7 @@ use super::entry::{Domain, Entries, EntryKey};
 use super::record::{ValidatorSetRecord, corrupt};
 use super::registry::{OperationError, Registry};
 use super::stake::read_stake;
-use super::standing::{KeptPrice, Probation};
+use super::standing::KeptPrice;
 use crate::failure::Failure;
 use crate::stored::{Fields, StorageError};
 
@@ -168,8 +168,8 @@ impl Registry {
         if before.admission == policy.admission { Ok(()) } else { self.reset_admission(set, entries) }
     }
 
-    /// Ends every probation, approval and pending approval. Under admission by approval, the power of each member of
-    /// `set` becomes its limit.
+    /// Ends every approval and pending approval. Under admission by approval, the power of each member of `set` becomes
+    /// its limit. Probations continue, so that joining just before approval begins does not secure a seat.
     pub(super) fn reset_admission(
         &mut self,
         set: &ValidatorSetRecord,
@@ -179,9 +179,7 @@ impl Registry {
         let members = set.members.iter().map(|member| member.owner);
         for owner in self.standings.keys().copied().chain(members).collect::<Vec<_>>() {
             let limit = set.of_owner(&owner).filter(|_| by_approval).map_or(0, |member| member.power);
-            self.change_standing(owner, entries, |standing| {
-                (standing.power_limit, standing.probation) = (limit, Probation::None);
-            })?;
+            self.change_standing(owner, entries, |standing| standing.power_limit = limit)?;
         }
         self.change_ballots(entries, |_, ballots| ballots.approvals.clear())
     }
