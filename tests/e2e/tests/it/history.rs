@@ -73,6 +73,5 @@ async fn a_late_archive_gets_the_history_before_validators_prune_and_is_never_re
     wait_oldest(&testbed.scenario, "archive-1", |oldest| oldest == 1).await?;
     assert_eq!(testbed.scenario.block_hash("archive-1", 1).await?, first);
     // `finish` would compare blocks that the validators have pruned.
-    testbed.traffic.stop();
     testbed.scenario.remove().await
 }
