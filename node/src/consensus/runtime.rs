@@ -335,7 +335,7 @@ async fn turns(setup: ConsensusSetup, Signals { recovered, mut stopped }: Signal
         let until_status = status_due.saturating_duration_since(Instant::now());
         if until_status.is_zero() {
             let progress = service.progress();
-            driver.pause_ranges(progress.is_some());
+            driver.pause_ranges(progress.is_some_and(Progress::is_downloading));
             service.heights(driver.executed(), driver.network_height());
             let kept = history.summary();
             driver.set_sources(kept.sources.iter().map(|peer| peer.0).collect());
@@ -446,13 +446,17 @@ fn publish(
         status.total_power = core.config().validators.total().0;
         status.power = core.config().me.and_then(|me| core.config().validators.power(me)).map_or(0, |power| power.0);
         status.set_sync_state(match () {
-            () if snapshot.is_some() => SyncState::CatchingUp,
+            () if snapshot.is_some_and(Progress::is_downloading) => SyncState::CatchingUp,
             () if !driver.knows_network() => SyncState::Starting,
             () if behind > IN_SYNC_BLOCKS => SyncState::CatchingUp,
             () => SyncState::InSync,
         });
-        status.snapshot =
-            snapshot.map(|Progress { height, chunks, chunks_total }| SnapshotProgress { height, chunks, chunks_total });
+        status.snapshot = snapshot.map(|Progress { epoch, height, chunks, chunks_total }| SnapshotProgress {
+            height,
+            chunks,
+            chunks_total,
+            epoch,
+        });
         status.set_signing_state(match driver.signing() {
             Signing::NotAValidator => SigningState::NotAValidator,
             Signing::Locked => SigningState::Locked,

@@ -99,7 +99,10 @@ pub fn readiness(status: &NodeStatus) -> Result<(), String> {
         SyncState::InSync => {}
         _ if status.unavailable_height > 0 => return Err(unavailable_block(status.unavailable_height)),
         SyncState::CatchingUp if status.snapshot.is_some() => {
-            let SnapshotProgress { height, chunks, chunks_total } = status.snapshot.unwrap_or_default();
+            let SnapshotProgress { height, chunks, chunks_total, epoch } = status.snapshot.unwrap_or_default();
+            if height == 0 {
+                return Err(format!("verifying epoch boundaries to find a snapshot: at epoch {epoch}"));
+            }
             return Err(format!("fetching the snapshot at height {height}: {chunks} of {chunks_total} chunks"));
         }
         SyncState::CatchingUp => {

@@ -78,6 +78,11 @@ impl DatabaseFolders {
         self.data_dir.join("database.joining")
     }
 
+    /// The temporary file for the epoch links that a joining node has verified.
+    pub(super) fn links(&self) -> PathBuf {
+        self.data_dir.join("links.joining")
+    }
+
     /// The snapshots served to peers.
     pub fn snapshots(&self) -> PathBuf {
         self.data_dir.join("snapshots")

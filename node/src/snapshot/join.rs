@@ -17,9 +17,10 @@ use bytes::Bytes;
 
 use super::chunk::{chunk_hash, decode_chunk, snapshot_root};
 use super::folders::DatabaseFolders;
+use super::links::VerifiedLinks;
 use crate::block_store::BlockStore;
 use crate::p2p::PeerId;
-use crate::state::{put_item, recent_block, seal_snapshot};
+use crate::state::{put_items, recent_block, seal_snapshot};
 use crate::storage::{Database, Family, StorageError};
 
 /// Response timeouts in milliseconds. A chunk gets longer because it may wait for the sender's rate limit.
@@ -34,11 +35,11 @@ const CHUNKS_PER_PEER_MAX: usize = 2;
 const INVALID_PAUSE_MILLIS: u64 = 60_000;
 const EMPTY_PAUSE_MILLIS: u64 = 2_000;
 
-/// Milliseconds without progress after which a download is abandoned, because peers have moved on to a newer snapshot.
+/// Milliseconds without progress after which the node checks whether its peers have moved on to a newer snapshot.
 const STALL_TIMEOUT_MILLIS: u64 = 30_000;
 
-/// A longer pause between two ticks means that this node itself was busy, for example with the verification of a large
-/// snapshot. Only this many milliseconds of it count as a stall.
+/// A longer pause between two ticks means that this node itself was busy, for example with a write that waited for the
+/// disk. Only this many milliseconds of it count as a stall.
 const TICK_MILLIS_MAX: u64 = 1_000;
 
 /// The most pages of a manifest that are accepted. They cover 2 TiB of state and take 64 MiB of memory. Pages can be
@@ -57,6 +58,11 @@ const AGREEING_PEERS_MIN: usize = 2;
 
 const TARGET_KEY: &[u8] = b"join";
 const CHUNK_KEY: u8 = b'j';
+/// Part of the target. A partial download without it has no running lattice hash, and cannot be resumed.
+const TARGET_VERSION: u8 = 2;
+
+/// Epoch links per write to the new database.
+const LINKS_PER_WRITE: usize = 1_024;
 
 fn chunk_key(index: u32) -> Vec<u8> {
     [&[CHUNK_KEY][..], &index.to_be_bytes()].concat()
@@ -92,15 +98,24 @@ pub(super) struct SyncStatus {
     pub(super) connected: Vec<PeerId>,
 }
 
-/// Progress of a snapshot download.
+/// Progress of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Its cut-off height.
+    /// The epoch up to which the boundaries are verified.
+    pub epoch: u64,
+    /// The cut-off height of the snapshot, or 0 until one is chosen.
     pub height: u64,
     /// Chunks stored.
     pub chunks: u64,
     /// Total number of chunks, or 0 until the manifest is known.
     pub chunks_total: u64,
+}
+
+impl Progress {
+    /// True once a snapshot is chosen to replace the database.
+    pub fn is_downloading(self) -> bool {
+        self.height > 0
+    }
 }
 
 /// A snapshot download in progress.
@@ -153,11 +168,13 @@ pub(super) struct Joiner {
     policy: Policy,
     phase: Phase,
     /// Links from the genesis on.
-    walked: Vec<Link>,
+    walked: VerifiedLinks,
     /// The last epochs that they lead to.
     epochs: VecDeque<TrustedEpoch>,
     /// The newest snapshot that they prove.
     proven: Option<Proven>,
+    /// A download that made no progress. It is kept until the peers' responses show whether it can still be completed.
+    stalled: Option<Box<Fetching>>,
     /// Peers that must not be queried before the given time.
     paused: BTreeMap<PeerId, Millis>,
     turn: usize,
@@ -178,12 +195,13 @@ impl Joiner {
         let first = TrustedEpoch::genesis(chain.rules, chain.genesis.time_milliseconds, chain.members.clone())?;
         let mut joiner = Self {
             chain,
+            walked: VerifiedLinks::new(folders.links()),
             folders,
             policy,
             phase: Phase::Idle(Millis(0)),
-            walked: Vec::new(),
             epochs: VecDeque::from([first]),
             proven: None,
+            stalled: None,
             paused: BTreeMap::new(),
             turn: 0,
             checked: false,
@@ -217,10 +235,10 @@ impl Joiner {
     }
 
     /// Records the snapshot that the last link proves. The first epoch after a restart proves none.
-    fn note_proven(&mut self) {
+    fn note_proven(&mut self, last: &Link) {
         let [epoch, after, _] = self.epochs.make_contiguous() else { return };
-        let Some(last) = self.walked.last().filter(|last| last.block.epoch == after.epoch()) else { return };
-        let Some(boundary) = last.block.boundary.filter(|_| epoch.epoch().next() == after.epoch()) else { return };
+        let is_consecutive = last.block.epoch == after.epoch() && epoch.epoch().next() == after.epoch();
+        let Some(boundary) = last.block.boundary.filter(|_| is_consecutive) else { return };
         let cutoff = Height(self.chain.epoch_blocks.saturating_mul(last.block.epoch.0));
         let (epoch, below) = (epoch.clone(), after.below().clone());
         self.proven = Some(Proven { cutoff, root: boundary.snapshot, epoch, boundary: below });
@@ -236,10 +254,17 @@ impl Joiner {
     }
 
     pub(super) fn progress(&self) -> Option<Progress> {
-        let Phase::Fetching(fetching) = &self.phase else { return None };
+        let epoch = self.next_epoch().0;
+        let fetching = match (&self.phase, &self.stalled) {
+            (Phase::Fetching(fetching), _) | (_, Some(fetching)) => fetching,
+            (Phase::Walking { agreeing, .. }, None) if agreeing.is_empty() && epoch > 0 => {
+                return Some(Progress { epoch, height: 0, chunks: 0, chunks_total: 0 });
+            }
+            _ => return None,
+        };
         let chunks_total = fetching.manifest.len() as u64;
         let chunks = chunks_total - fetching.missing.len() as u64;
-        Some(Progress { height: fetching.cutoff.0, chunks, chunks_total })
+        Some(Progress { epoch, height: fetching.cutoff.0, chunks, chunks_total })
     }
 
     /// Takes the messages queued since the last call.
@@ -296,13 +321,12 @@ impl Joiner {
                 let ticked = std::mem::replace(&mut fetching.ticked, now);
                 fetching.stalled_millis += now.0.saturating_sub(ticked.0).min(TICK_MILLIS_MAX);
                 if fetching.stalled_millis > STALL_TIMEOUT_MILLIS {
-                    tracing::warn!(
-                        height = fetching.cutoff.0,
-                        "no peer holds the snapshot any more; looking for a newer one"
-                    );
-                    self.phase = Phase::Idle(now);
-                    self.checked = false;
-                    return self.folders.remove_joining();
+                    tracing::warn!(height = fetching.cutoff.0, "no peer serves the snapshot; checking for a newer one");
+                    let walking = Phase::Walking { asked: None, agreeing: BTreeMap::new() };
+                    if let Phase::Fetching(fetching) = std::mem::replace(&mut self.phase, walking) {
+                        self.stalled = Some(fetching);
+                    }
+                    return Ok(());
                 }
                 self.ask(now, &status.connected);
             }
@@ -336,8 +360,16 @@ impl Joiner {
         let ahead = cutoff.0.saturating_sub(status.executed.0);
         // Range sync cannot help if all peers have pruned the next block.
         let forgotten = agreed.values().all(|oldest| *oldest > status.executed.next());
-        if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
+        // A complete download lacks only the block at its cut-off, which peers keep longer than the snapshot.
+        let stalled = self.stalled.take().filter(|stalled| {
+            stalled.cutoff == cutoff || stalled.sealed && agreed.values().all(|oldest| *oldest <= stalled.cutoff)
+        });
+        if let Some(stalled) = stalled {
+            self.phase = Phase::Fetching(Box::new(Fetching { stalled_millis: 0, ticked: now, ..*stalled }));
             return Ok(());
+        }
+        if ahead == 0 || (ahead < self.policy.behind_blocks && !forgotten) {
+            return self.folders.remove_joining();
         }
         let (database, resumed) = self.open_joining(cutoff, root)?;
         tracing::info!(
@@ -364,7 +396,7 @@ impl Joiner {
 
     /// Opens the partial download of this snapshot, or starts a new one. The flag is true if the download is resumed.
     fn open_joining(&self, cutoff: Height, root: Digest) -> Result<(Database, bool), StorageError> {
-        let target = [&cutoff.0.to_be_bytes()[..], &root.0].concat();
+        let target = [&cutoff.0.to_be_bytes()[..], &root.0, &[TARGET_VERSION]].concat();
         let path = self.folders.joining();
         if path.join("CURRENT").exists() {
             match Database::open(&path) {
@@ -440,7 +472,7 @@ impl Joiner {
         status: &SyncStatus,
     ) -> Result<(), StorageError> {
         match message {
-            PeerMessage::Boundaries(oldest, epoch, links) => self.boundaries(now, from, oldest, epoch, links),
+            PeerMessage::Boundaries(oldest, epoch, links) => self.boundaries(now, from, oldest, epoch, links)?,
             PeerMessage::Manifest(cutoff, hashes) => self.manifest(now, from, cutoff, &hashes)?,
             PeerMessage::Chunk(cutoff, index, chunk) => self.chunk(now, from, cutoff, index, &chunk)?,
             PeerMessage::Range(blocks, certificate) => self.range(now, from, &blocks, &certificate)?,
@@ -449,34 +481,45 @@ impl Joiner {
         self.tick(now, status)
     }
 
-    fn boundaries(&mut self, now: Millis, from: PeerId, oldest: Height, epoch: Epoch, links: Vec<Link>) {
+    fn boundaries(
+        &mut self,
+        now: Millis,
+        from: PeerId,
+        oldest: Height,
+        epoch: Epoch,
+        links: Vec<Link>,
+    ) -> Result<(), StorageError> {
         let next = self.next_epoch();
-        let Phase::Walking { asked, agreeing } = &mut self.phase else { return };
+        let Phase::Walking { asked, agreeing } = &mut self.phase else { return Ok(()) };
         if asked.take_if(|(peer, _)| *peer == from).is_none() || epoch != next {
-            return;
+            return Ok(());
         }
         if links.is_empty() {
             agreeing.insert(from, oldest);
-            return;
+            return Ok(());
         }
         agreeing.clear();
         for link in links {
-            let Some(trusted) = self.epochs.back() else { return };
+            let Some(trusted) = self.epochs.back() else { break };
             if self.chain.restarts.beginning(trusted.epoch()).is_some() && link.block.epoch < trusted.epoch() {
                 // The link leads to an epoch that was chosen before a restart and never began.
-                return;
+                break;
             }
             match trusted.advance(&link, verify_signatures) {
                 Ok(next) => self.remember(next),
-                Err(error) => return self.penalize(from, now, &error),
+                Err(error) => {
+                    self.penalize(from, now, &error);
+                    break;
+                }
             }
-            self.walked.push(link);
-            self.note_proven();
+            self.walked.push(&link)?;
+            self.note_proven(&link);
             if let Err(error) = self.pass_restarts() {
                 tracing::error!(%error, "a pinned restart does not match the preceding chain");
-                return;
+                break;
             }
         }
+        Ok(())
     }
 
     fn manifest(&mut self, now: Millis, from: PeerId, cutoff: Height, page: &[Digest]) -> Result<(), StorageError> {
@@ -548,9 +591,7 @@ impl Joiner {
             StorageError::Failed(format!("the snapshot cannot be used: {error}; use a newer binary"))
         })?;
         let mut writes = fetching.database.writes();
-        for item in &items {
-            put_item(&mut writes, item)?;
-        }
+        put_items(&fetching.database, &mut writes, &items)?;
         writes.put(Family::Ledger, &chunk_key(index), &[])?;
         writes.commit_unsynced()?;
         fetching.missing.remove(&index);
@@ -619,10 +660,14 @@ impl Joiner {
         let Fetching { database, cutoff, manifest, .. } = *fetching;
         {
             let store = BlockStore::open(database.clone(), self.chain.genesis.clone())?;
-            let mut writes = database.writes();
-            for link in &self.walked {
-                store.put_link(&mut writes, link)?;
-            }
+            let (mut writes, mut links) = (database.writes(), 0_usize);
+            self.walked.read(|link| {
+                links += 1;
+                if links.is_multiple_of(LINKS_PER_WRITE) {
+                    std::mem::replace(&mut writes, database.writes()).commit_unsynced()?;
+                }
+                store.put_link(&mut writes, &link)
+            })?;
             store.finalize(&mut writes, blocks, finalization)?;
             for index in 0..manifest.len() as u32 {
                 writes.delete(Family::Ledger, &chunk_key(index))?;

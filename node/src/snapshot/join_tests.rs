@@ -83,10 +83,11 @@ fn open_ledger(database: &Database) -> Ledger {
 
 impl Holder {
     fn new() -> Self {
-        Self::with_first_snapshot(Chunker::default())
+        Self::with(Chunker::default(), 80)
     }
 
-    fn with_first_snapshot(chunker: Chunker) -> Self {
+    /// A chain up to the height `last`, whose first snapshot is split by `chunker`.
+    fn with(chunker: Chunker, last: u64) -> Self {
         let mut chunker = Some(chunker);
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(&folder.path().join("database")).unwrap();
@@ -95,7 +96,7 @@ impl Holder {
         let mut ledger = open_ledger(&database);
         let store = SnapshotStore::open(&folder.path().join("snapshots")).unwrap();
         let (mut parent, mut epoch) = (genesis_block, Epoch(0));
-        for height in 1..=80 {
+        for height in 1..=last {
             let newest = (height - 1) / CHECKPOINT_INTERVAL * CHECKPOINT_INTERVAL;
             let checkpoint = ledger.checkpoint(newest).unwrap().unwrap();
             let ends = newest == EPOCH_BLOCKS * epoch.next().0;
@@ -236,7 +237,7 @@ fn an_empty_node_walks_fetches_and_begins_at_the_newest_proven_snapshot() {
 /// sends a false one.
 #[test]
 fn a_snapshot_with_more_chunks_than_a_page_lists_is_created_kept_and_served() {
-    let holder = Holder::with_first_snapshot(Chunker::with_limit(1));
+    let holder = Holder::with(Chunker::with_limit(1), 80);
     let reopened = SnapshotStore::open(&holder.folder.path().join("snapshots")).unwrap();
     let chunks_total = reopened.manifest(32).unwrap().hashes.len() as u64;
     assert!(chunks_total > 2 * MANIFEST_PAGE_CHUNKS as u64);
@@ -259,6 +260,70 @@ fn a_snapshot_with_more_chunks_than_a_page_lists_is_created_kept_and_served() {
     let progress = joiner.progress().unwrap();
     assert!(progress.chunks > 0 && progress.chunks_total == chunks_total, "{progress:?}");
     assert_eq!(joiner.paused.keys().collect::<Vec<_>>(), [&liar.unwrap()]);
+}
+
+/// Joins through an outage that begins after `chunks` chunks and lasts twice the stall timeout. Another epoch ends
+/// during it, and afterward the peers' oldest block is `oldest`. Returns the cut-off of each chunk that was served.
+fn join_through_outage(holder: &Holder, chunks: usize, oldest: u64) -> Vec<u64> {
+    let folder = tempfile::tempdir().unwrap();
+    let mut joiner = joiner(folder.path(), true);
+    let (mut served, mut outage_end) = (Vec::new(), None);
+    for now in (0..10 * STALL_TIMEOUT_MILLIS).step_by(500) {
+        joiner.tick(Millis(now), &status()).unwrap();
+        for (peer, request) in joiner.take_sends() {
+            if served.len() >= chunks && now < *outage_end.get_or_insert(now + 2 * STALL_TIMEOUT_MILLIS) {
+                assert!(joiner.progress().unwrap().is_downloading());
+                continue;
+            }
+            let mut answer = holder.answer(&request);
+            match &mut answer {
+                PeerMessage::Boundaries(_, _, links) if outage_end.is_none() => {
+                    links.retain(|link| link.block.epoch < Epoch(2));
+                }
+                PeerMessage::Boundaries(height, ..) => *height = Height(oldest),
+                PeerMessage::Chunk(cutoff, ..) => served.push(cutoff.0),
+                _ => {}
+            }
+            joiner.receive(Millis(now), peer, answer, &status()).unwrap();
+        }
+    }
+    assert!(joiner.is_done());
+    served
+}
+
+#[test]
+fn a_stalled_download_is_replaced_only_if_it_cannot_be_completed() {
+    let holder = Holder::with(Chunker::default(), 100);
+    let chunks = holder.store.manifest(32).unwrap().hashes.len();
+    assert_eq!(join_through_outage(&holder, chunks, 32), vec![32; chunks], "complete, and its block is available");
+    assert_eq!(join_through_outage(&holder, chunks, 33), [vec![32; chunks], vec![64; chunks]].concat());
+}
+
+#[test]
+fn a_partial_download_continues_after_an_outage_if_there_is_no_newer_snapshot() {
+    let holder = Holder::new();
+    assert_eq!(join_through_outage(&holder, 2, 0), vec![32; holder.store.manifest(32).unwrap().hashes.len()]);
+}
+
+#[test]
+fn every_verified_boundary_and_every_chunk_is_reported_as_progress() {
+    let holder = Holder::new();
+    let folder = tempfile::tempdir().unwrap();
+    let mut joiner = joiner(folder.path(), true);
+    let mut reported = BTreeSet::new();
+    for now in (0..100).map(Millis) {
+        joiner.tick(now, &status()).unwrap();
+        for (peer, request) in joiner.take_sends() {
+            let mut answer = holder.answer(&request);
+            if let PeerMessage::Boundaries(_, _, links) = &mut answer {
+                links.truncate(1);
+            }
+            joiner.receive(now, peer, answer, &status()).unwrap();
+            reported.extend(joiner.progress().map(|progress| (progress.epoch, progress.chunks)));
+        }
+    }
+    let chunks = (0..=holder.store.manifest(32).unwrap().hashes.len() as u64).map(|chunks| (2, chunks));
+    assert_eq!(reported, chunks.chain([(1, 0)]).collect());
 }
 
 #[test]
@@ -306,15 +371,6 @@ fn an_archive_that_follows_the_chain_keeps_its_history_however_far_it_falls_behi
 fn a_crash_loses_only_the_chunks_in_flight() {
     let holder = Holder::new();
     let folder = tempfile::tempdir().unwrap();
-    let mut first = joiner(folder.path(), true);
-    let mut given = 0;
-    run(&mut first, |_, request| {
-        let is_chunk = matches!(request, PeerMessage::FetchChunk(..));
-        given += u32::from(is_chunk);
-        (!is_chunk || given <= 2).then(|| holder.answer(request))
-    });
-    // A download abandoned for lack of progress removes its partial data.
-    drop(first);
     let mut first = joiner(folder.path(), true);
     let mut stored = 0;
     for round in 0..40_u64 {

@@ -14,6 +14,7 @@
 pub mod chunk;
 mod folders;
 mod join;
+mod links;
 mod maker;
 mod service;
 pub mod store;

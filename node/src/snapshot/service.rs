@@ -122,7 +122,7 @@ impl SnapshotService {
         (shared.executed, shared.network) = (executed, network);
     }
 
-    /// Progress of the current snapshot download, if any.
+    /// Progress of the current join, if any.
     pub fn progress(&self) -> Option<Progress> {
         lock(&self.shared).progress
     }

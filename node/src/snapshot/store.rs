@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,6 +21,9 @@ use crate::storage::{Database, StorageError};
 /// Number of snapshots retained, in addition to any that a future boundary will name. No boundary names the newest one
 /// yet. A node that started an epoch ago may still be downloading the oldest one.
 pub const SNAPSHOTS_KEPT: usize = 3;
+
+/// Chunks written between two syncs. One sync of a large snapshot would delay the syncs that votes wait for.
+const CHUNKS_PER_SYNC: usize = 4;
 
 const TEMPORARY_PREFIX: &str = "making-";
 const CHUNKS: &str = "chunks";
@@ -218,8 +221,7 @@ impl SnapshotStore {
         }
         fs::create_dir(&making).map_err(failed("create", &making))?;
         let path = making.join(CHUNKS);
-        let file = File::create(&path).map_err(failed("create", &path))?;
-        let mut file = BufWriter::with_capacity(CHUNK_BYTES_MAX, file);
+        let mut file = File::create(&path).map_err(failed("create", &path))?;
         let mut manifest = Manifest { hashes: Vec::new(), offsets: vec![0] };
         let mut write = |chunk: Vec<u8>| {
             let end = manifest.offsets.last().copied().unwrap_or_default() + chunk.len() as u64;
@@ -228,11 +230,14 @@ impl SnapshotStore {
             if stopped.load(Ordering::Relaxed) {
                 return Err(SnapshotError::Stopped);
             }
-            file.write_all(&chunk).map_err(failed("write", &path))
+            file.write_all(&chunk).map_err(failed("write", &path))?;
+            if manifest.hashes.len().is_multiple_of(CHUNKS_PER_SYNC) {
+                file.sync_data().map_err(failed("sync", &path))?;
+            }
+            Ok(())
         };
         read_snapshot(database, cutoff, |item: SnapshotItem| chunker.push(&item).map_or(Ok(()), &mut write))?;
         chunker.finish().map_or(Ok(()), &mut write)?;
-        let file = file.into_inner().map_err(|error| failed("write", &path)(error.into_error()))?;
         file.sync_all().map_err(failed("sync", &path))?;
         let path = making.join(MANIFEST);
         let mut file = File::create(&path).map_err(failed("create", &path))?;

@@ -38,4 +38,4 @@ pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};
 pub use record::TransactionRecord;
 pub use restart::{LedgerRestart, RestartError};
 pub use sealing::{CommitmentError, verify_commitment};
-pub use snapshot::{Section, SnapshotItem, cutoffs_since, put_item, read_snapshot, recent_block, seal_snapshot};
+pub use snapshot::{Section, SnapshotItem, cutoffs_since, put_items, read_snapshot, recent_block, seal_snapshot};

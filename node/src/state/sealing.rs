@@ -165,7 +165,7 @@ pub enum CommitmentError {
 }
 
 /// Computes the lattice hash over all stored entries that are not in `except`.
-pub(super) fn sum_entries(database: &Database, except: &BTreeMap<EntryKey, Value>) -> Result<LtHash, StorageError> {
+fn sum_entries(database: &Database, except: &BTreeMap<EntryKey, Value>) -> Result<LtHash, StorageError> {
     let mut lattice = LtHash::default();
     for item in database.scan(Family::Accounts, &[])? {
         let (address, value) = item?;

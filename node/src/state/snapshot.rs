@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use bizra_ledger::{Account, Domain, EntryKey, RECEIPT_BLOCKS, RECENT_BLOCKS};
+use bizra_ledger::{Account, Domain, EntryKey, LATTICE_BYTES, LtHash, RECEIPT_BLOCKS, RECENT_BLOCKS};
 use bizra_simplex::Checkpoint;
 use bizra_simplex::block::CHECKPOINT_INTERVAL;
 use bizra_simplex::types::Digest;
@@ -24,7 +24,7 @@ use super::pruning::OLDEST_KEY;
 use super::record::{
     LATTICE_KEY, STATE_KEY, SUPERSEDED, State, TransactionRecord, corrupt, superseded_key, totals_key,
 };
-use super::sealing::{commitment, encode_lattice, recent_blocks, sum_entries};
+use super::sealing::{commitment, encode_lattice, recent_blocks};
 use crate::storage::{Database, Family, Fields, StorageError, View, Writes, history_key, merge};
 
 /// The kind of a snapshot item. The number identifies and orders it in chunks.
@@ -231,9 +231,22 @@ pub fn cutoffs_since(database: &Database, oldest: u64) -> Result<Vec<u64>, Stora
     Ok(found)
 }
 
-/// Adds an item to a database that is being built from a snapshot. An undecodable value is rejected even though a
-/// quorum vouches for it, so that everything stored can be read.
-pub fn put_item(writes: &mut Writes<'_>, item: &SnapshotItem) -> Result<(), StorageError> {
+/// Adds items to a database that is being built from a snapshot, and adds their entries to its lattice hash in the same
+/// write. Items may arrive in any order, but each only once. Commit `writes` before the next call.
+pub fn put_items(database: &Database, writes: &mut Writes<'_>, items: &[SnapshotItem]) -> Result<(), StorageError> {
+    let mut lattice = imported_lattice(database)?;
+    items.iter().try_for_each(|item| put_item(writes, &mut lattice, item))?;
+    writes.put(Family::Ledger, LATTICE_KEY, &lattice.encode())
+}
+
+/// The lattice hash of the entries imported so far. Sealing only appends the totals to it.
+fn imported_lattice(database: &Database) -> Result<LtHash, StorageError> {
+    let stored = database.get(Family::Ledger, LATTICE_KEY)?;
+    stored.map_or(Ok(LtHash::default()), |bytes| LtHash::decode(bytes.get(..LATTICE_BYTES).unwrap_or_default()))
+}
+
+/// An undecodable value is rejected even though a quorum vouches for it, so that everything stored can be read.
+fn put_item(writes: &mut Writes<'_>, lattice: &mut LtHash, item: &SnapshotItem) -> Result<(), StorageError> {
     let SnapshotItem { section, key, value } = item;
     let height = || Fields(key).u64().ok_or_else(|| corrupt("the height of a snapshot's item"));
     match section {
@@ -251,6 +264,7 @@ pub fn put_item(writes: &mut Writes<'_>, item: &SnapshotItem) -> Result<(), Stor
         }
         Section::Entry => {
             let key = EntryKey(key.as_slice().try_into().map_err(|_| corrupt("the key of a snapshot's entry"))?);
+            lattice.add(&key, value);
             match key.account() {
                 Some(address) => {
                     Account::decode(value)?;
@@ -267,8 +281,8 @@ pub fn put_item(writes: &mut Writes<'_>, item: &SnapshotItem) -> Result<(), Stor
     }
 }
 
-/// Turns the items of a complete snapshot into a ledger that starts at the cut-off, after recomputing the commitment
-/// from all entries. Returns the checkpoint at the cut-off.
+/// Turns the items of a complete snapshot into a ledger that starts at the cut-off, after checking that its entries
+/// add up to the commitment. The duration does not depend on the size of the state. Returns the cut-off's checkpoint.
 pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, StorageError> {
     let stored = |key: &[u8], what: &str| {
         let value = database.get(Family::Ledger, key)?;
@@ -276,7 +290,7 @@ pub fn seal_snapshot(database: &Database, cutoff: u64) -> Result<Checkpoint, Sto
     };
     let checkpoint = decode_checkpoint(cutoff, &stored(&checkpoint_key(cutoff), "checkpoint")?)?;
     let totals = State::decode(&stored(&totals_key(cutoff), "totals")?)?;
-    let lattice = sum_entries(database, &BTreeMap::new())?;
+    let lattice = imported_lattice(database)?;
     let found = commitment(&lattice, &totals, &recent_blocks(database, cutoff)?);
     if found != checkpoint.state || totals.executed != cutoff {
         let named = checkpoint.state;

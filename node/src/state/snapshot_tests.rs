@@ -1,7 +1,7 @@
 //! Snapshots of a real ledger, and ledgers that begin at one.
 
 use super::*;
-use crate::state::{Section, SnapshotItem, put_item, read_snapshot, seal_snapshot};
+use crate::state::{Section, SnapshotItem, put_items, read_snapshot, seal_snapshot};
 use crate::storage::StorageError;
 
 fn snapshot(database: &Database, cutoff: u64) -> Vec<SnapshotItem> {
@@ -77,14 +77,7 @@ fn a_receipt_that_was_replaced_after_the_cutoff_is_in_the_snapshot_as_it_was() {
 #[test]
 fn a_ledger_from_a_snapshot_matches_one_that_executed_every_block() {
     let chain = long_chain();
-    let folder = tempfile::tempdir().unwrap();
-    let database = Database::open(folder.path()).unwrap();
-    let mut writes = database.writes();
-    let items = snapshot(&chain.database, 64);
-    for item in &items {
-        put_item(&mut writes, item).unwrap();
-    }
-    writes.commit_unsynced().unwrap();
+    let (_folder, database) = import(&snapshot(&chain.database, 64));
     let checkpoint = seal_snapshot(&database, 64).unwrap();
     assert_eq!(Some(checkpoint), chain.reader().checkpoint(64).unwrap());
 
@@ -115,16 +108,25 @@ fn a_ledger_from_a_snapshot_matches_one_that_executed_every_block() {
     assert_eq!(reader.account(&address(7), Some(70)).unwrap(), chain.reader().account(&address(7), Some(70)).unwrap());
 }
 
-fn join(items: &[SnapshotItem], cutoff: u64) -> (tempfile::TempDir, Database) {
+/// Imports the items in several writes, last ones first.
+fn import(items: &[SnapshotItem]) -> (tempfile::TempDir, Database) {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path()).unwrap();
-    let mut writes = database.writes();
-    for item in items {
-        put_item(&mut writes, item).unwrap();
+    for chunk in items.rchunks(7) {
+        let mut writes = database.writes();
+        put_items(&database, &mut writes, chunk).unwrap();
+        writes.commit_unsynced().unwrap();
     }
-    writes.commit_unsynced().unwrap();
-    seal_snapshot(&database, cutoff).unwrap();
     (folder, database)
+}
+
+#[test]
+fn sealing_a_snapshot_reads_no_account_and_can_be_repeated() {
+    let (_folder, database) = import(&snapshot(&long_chain().database, 64));
+    let mut writes = database.writes();
+    writes.put(Family::Accounts, &[0; 32], b"cannot be decoded").unwrap();
+    writes.commit_unsynced().unwrap();
+    assert_eq!(seal_snapshot(&database, 64).unwrap(), seal_snapshot(&database, 64).unwrap());
 }
 
 /// D1, P2: a transaction that failed under version 2 did not consume its nonce and is public. Version 3 must not
@@ -152,7 +154,8 @@ fn failures_of_older_versions_stay_blocked_and_are_the_only_receipts_in_snapshot
     writes.commit_unsynced().unwrap();
     world.ledger = open_ledger(&world.database);
     assert!(snapshot(&world.database, 64) == items);
-    let (_folder, joined) = join(&items, 64);
+    let (_folder, joined) = import(&items);
+    seal_snapshot(&joined, 64).unwrap();
     for (block, batches) in &world.executed[64..] {
         let mut writes = joined.writes();
         open_ledger(&joined).execute(block, batches, &mut writes).unwrap();
@@ -172,12 +175,6 @@ fn a_snapshot_with_a_modified_value_is_not_sealed() {
     let mut items = snapshot(&chain.database, 64);
     let entry = items.iter_mut().find(|item| item.section == Section::Entry).unwrap();
     entry.value[7] ^= 1;
-    let folder = tempfile::tempdir().unwrap();
-    let database = Database::open(folder.path()).unwrap();
-    let mut writes = database.writes();
-    for item in &items {
-        put_item(&mut writes, item).unwrap();
-    }
-    writes.commit_unsynced().unwrap();
+    let (_folder, database) = import(&items);
     assert!(seal_snapshot(&database, 64).is_err());
 }

@@ -149,11 +149,20 @@ impl Entry {
     }
 }
 
-/// A node's progress: its height, and the chunks of a snapshot that it is downloading.
+/// A node's progress: its height and, while it joins, the epochs that it has verified and the chunks that it has
+/// downloaded. A newer snapshot is proven by a later epoch, so its first chunks count as progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Progress {
     height: u64,
+    epoch: u64,
     chunks: u64,
+}
+
+impl Progress {
+    fn of(status: &NodeStatus) -> Self {
+        let snapshot = status.snapshot.unwrap_or_default();
+        Self { height: status.finalized_height, epoch: snapshot.epoch, chunks: snapshot.chunks }
+    }
 }
 
 /// The CAs of a network, and the TLS configuration that all connections to its nodes share.
@@ -426,8 +435,7 @@ impl Probes {
         let Some(entry) = entries.get_mut(key).filter(|entry| entry.target == *target) else { return false };
         let changed = significance(&entry.reported) != significance(&reported);
         if let ReportedStatus::Status(polled) = &reported {
-            let chunks = polled.snapshot.as_ref().map_or(0, |snapshot| snapshot.chunks);
-            let now = Progress { height: polled.finalized_height, chunks };
+            let now = Progress::of(polled);
             if now > entry.furthest {
                 entry.furthest = now;
                 entry.progressed_at = Instant::now();

@@ -171,6 +171,16 @@ fn a_silent_node_makes_no_progress_and_keeps_its_last_height() {
 }
 
 #[test]
+fn a_joining_node_progresses_with_each_epoch_and_chunk_also_after_changing_its_snapshot() {
+    let progress = |(epoch, height, chunks)| {
+        let snapshot = Some(bizra_proto::v1::SnapshotProgress { epoch, height, chunks, chunks_total: 500 });
+        Progress::of(&NodeStatus { snapshot, ..NodeStatus::default() })
+    };
+    let join = [(64, 0, 0), (128, 0, 0), (128, 4_096, 1), (128, 4_096, 400), (129, 8_192, 0), (129, 8_192, 1)];
+    assert!(join.map(progress).is_sorted_by(|earlier, later| earlier < later));
+}
+
+#[test]
 fn a_stale_response_is_unknown() {
     let probes = Probes::new(Duration::ZERO);
     let key = ("default".to_owned(), "demo-v0".to_owned());
