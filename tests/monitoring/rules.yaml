@@ -147,11 +147,13 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="BizraCertificateExpiring"}', value: 1}]
 
-  - name: snapshots, peers, versions and projections
+  - name: snapshots, accounts, peers, versions and projections
     interval: 30s
     input_series:
       - {series: 'bizra_operator_leader', values: 1x200}
       - {series: 'bizra_snapshot_failures_total{namespace="a",network="n",pod="n-v0"}', values: 0x10 1x190}
+      - {series: 'bizra_ledger_accounts{namespace="a",network="n",pod="n-v0"}', values: 8000001x200}
+      - {series: 'bizra_ledger_accounts{namespace="a",network="m",pod="m-v0"}', values: 8000000x200}
       - {series: 'bizra_network_peers{namespace="a",network="n",pod="n-v0"}', values: 3x200}
       - {series: 'bizra_network_connected_peers{namespace="a",network="n",pod="n-v0"}', values: 1x200}
       - {series: 'bizra_network_peers{namespace="a",network="n",pod="n-v1"}', values: 3x200}
@@ -164,6 +166,7 @@ tests:
         eval_time: 62m
         exp_samples:
           - {labels: '{alertname="BizraSnapshotFailing"}', value: 1}
+          - {labels: '{alertname="BizraAccountLimitNear"}', value: 1}
           - {labels: '{alertname="BizraPeersLost"}', value: 1}
           - {labels: '{alertname="BizraUpgradeRequired"}', value: 1}
           - {labels: '{alertname="BizraProjectionBehind"}', value: 1}

@@ -64,6 +64,7 @@ impl Touched {
 pub struct BlockAccounts {
     slots: HashMap<Address, Slot>,
     touched: Vec<Touched>,
+    created: u64,
 }
 
 impl BlockAccounts {
@@ -114,8 +115,15 @@ impl BlockAccounts {
     /// Replaces the account in a slot.
     pub fn set(&mut self, Slot(index): Slot, account: Account) {
         if let Some(touched) = self.touched.get_mut(index as usize) {
+            self.created += u64::from(touched.account == Account::default() && account != Account::default());
             touched.account = account;
         }
+    }
+
+    /// Returns the number of accounts that the block has created. An account never becomes unused again, because its
+    /// balance can leave it only together with a nonce.
+    pub fn created(&self) -> u64 {
+        self.created
     }
 
     /// Returns all touched accounts, in order of first mention.

@@ -10,6 +10,7 @@ use bizra_simplex::{Block, Protocol, Rules, Version};
 use bizra_transaction::{AnyAction, AnyTransaction, TraceId, Transaction, TransactionId, Verify};
 use bytes::Bytes;
 
+use crate::account_limit;
 use crate::accounts::BlockAccounts;
 use crate::effect::{self, Effect, Moment};
 use crate::execution::{ExecutionContext, Skip, Step, StepAction, Verdict, apply};
@@ -30,6 +31,9 @@ pub trait State {
 
     /// Reads the accounts that a block mentions.
     fn load(&mut self, accounts: &mut BlockAccounts) -> Result<(), StorageError>;
+
+    /// Counts all accounts as of the previous block. It is called for at most one block of a chain.
+    fn count_accounts(&mut self) -> Result<u64, StorageError>;
 
     /// Returns, for each transaction, whether an earlier receipt prevents its execution at this height. Under rules
     /// that charge for failures, only a receipt written under older rules can do so.
@@ -98,6 +102,8 @@ fn invalid(what: &dyn std::fmt::Display) -> StorageError {
 pub struct Executed {
     /// The accounts it touched.
     pub accounts: BlockAccounts,
+    /// The number of accounts in the ledger after the block, under rules that limit it.
+    pub account_count: Option<u64>,
     /// True if failed transactions used their nonce and paid their fee.
     pub charges_failures: bool,
     /// Number of views skipped between the parent's view and the block's.
@@ -139,6 +145,7 @@ pub fn execute<S: State>(
     let ids: Vec<TransactionId> = transactions.iter().map(|transaction| TransactionId::of(transaction.bytes)).collect();
     let known = state.are_known(&ids, height, rules)?;
     state.load(&mut accounts)?;
+    let accounts_before = rules.limits_accounts.then(|| account_limit::read_count(state)).transpose()?;
 
     let recent = surroundings.recent;
     let recent_block = |wanted: u64| {
@@ -149,6 +156,7 @@ pub fn execute<S: State>(
         fees: &mut sums.fees,
         money: &mut sums.money,
         registry,
+        accounts_before,
         turn: OperationContext {
             rules,
             entries: state.entries(),
@@ -200,6 +208,10 @@ pub fn execute<S: State>(
         let trace = transactions.get(place).map(|transaction| transaction.trace).unwrap_or_default();
         receipts.push((Receipt { id, height, index, failure, trace }, place));
     }
+    let account_count = accounts_before.map(|before| before.saturating_add(accounts.created()));
+    if let Some(count) = account_count.filter(|_| accounts.created() > 0) {
+        account_limit::write_count(state.entries(), count)?;
+    }
     if height == sums.next_cutoff {
         let before = (*registry.parameters(), registry.policy());
         let cutoff = registry.cut_off(height, (block.epoch, rules), state.entries())?;
@@ -208,7 +220,7 @@ pub fn execute<S: State>(
         sums.next_cutoff = height.saturating_add(registry.parameters().epoch_blocks);
     }
     let charges_failures = rules.charges_failures;
-    Ok(Executed { accounts, charges_failures, skipped_views, receipts, skipped, effects, reports })
+    Ok(Executed { accounts, account_count, charges_failures, skipped_views, receipts, skipped, effects, reports })
 }
 
 /// Decodes the transactions into execution steps, and registers the accounts that they touch.

@@ -14,8 +14,9 @@
 //!
 //! An included transaction fails if the sender cannot pay the amount, if it transfers the sender's last base unit to
 //! another account without a fee, or if it breaks a rule of its validator operation. Every account in the state has
-//! therefore cost one unit, held or paid, that cannot be reused to create another account. A nonce is consumed once, so
-//! the same bytes execute once, without any lookup of old receipts.
+//! therefore cost one unit, held or paid, that cannot be reused to create another account. From version 4, a transfer
+//! also fails if it would create an account beyond the limit. A nonce is consumed once, so the same bytes execute once,
+//! without any lookup of old receipts.
 //!
 //! Under versions 1 and 2, every transaction gets a receipt, which the first broken rule determines:
 //! 1. A transaction with a receipt in the last [`RECEIPT_BLOCKS`] blocks is skipped, and that receipt remains valid.
@@ -28,6 +29,7 @@
 //!
 //! Under those versions, a failed transaction changes nothing, not even the nonce.
 
+use crate::account_limit;
 use crate::accounts::{Account, BlockAccounts, Slot};
 use crate::failure::Failure;
 use crate::stored::StorageError;
@@ -118,6 +120,8 @@ pub struct ExecutionContext<'a, E> {
     pub money: &'a mut StakeTotals,
     /// Validators, sets, parameters.
     pub registry: &'a mut Registry,
+    /// The number of accounts before the block, under rules that limit it.
+    pub accounts_before: Option<u64>,
     /// The rest of the context of an operation.
     pub turn: OperationContext<'a, E>,
 }
@@ -226,7 +230,7 @@ fn perform_action<E: Entries>(
     accounts: &mut BlockAccounts,
     context: &mut ExecutionContext<'_, E>,
 ) -> Result<Option<Failure>, StorageError> {
-    let ExecutionContext { money, registry, turn, .. } = context;
+    let ExecutionContext { money, registry, accounts_before, turn, .. } = context;
     let result = match &step.action {
         StepAction::Transfer { recipient, amount } => {
             let Some(remaining) = sender.balance.checked_sub(*amount) else {
@@ -235,6 +239,15 @@ fn perform_action<E: Entries>(
             let empties = remaining == 0 && *amount > 0 && *recipient != step.sender;
             if empties && step.fee == 0 && turn.rules.charges_emptying {
                 return Ok(Some(Failure::FeeRequired));
+            }
+            if let Some(before) = accounts_before
+                && *amount > 0
+                && accounts.get(*recipient) == Account::default()
+            {
+                let parties = [step.sender, *recipient].map(|slot| accounts.address(slot));
+                if !account_limit::has_room(before.saturating_add(accounts.created()), parties, registry) {
+                    return Ok(Some(Failure::AccountLimitReached));
+                }
             }
             sender.balance = remaining;
             accounts.set(step.sender, sender);
@@ -291,6 +304,7 @@ mod tests {
         protocol: Protocol,
         policy: Policy,
         staked: Option<u8>,
+        accounts_before: Option<u64>,
     }
 
     fn world(protocol: Protocol, balances: &[u64]) -> World {
@@ -299,7 +313,7 @@ mod tests {
         for (&slot, &balance) in slots.iter().zip(balances) {
             accounts.set(slot, Account { balance, nonce: 0 });
         }
-        World { accounts, slots, fees: 0, protocol, policy: Policy::default(), staked: None }
+        World { accounts, slots, fees: 0, protocol, policy: Policy::default(), staked: None, accounts_before: None }
     }
 
     impl World {
@@ -324,8 +338,13 @@ mod tests {
                 notes: &mut SideEffects::default(),
             };
             let mut money = StakeTotals::default();
-            let mut context =
-                ExecutionContext { fees: &mut self.fees, money: &mut money, registry: &mut registry, turn };
+            let mut context = ExecutionContext {
+                fees: &mut self.fees,
+                money: &mut money,
+                registry: &mut registry,
+                accounts_before: self.accounts_before,
+                turn,
+            };
             apply(&step, at, &mut self.accounts, &mut context).unwrap()
         }
 
@@ -412,6 +431,17 @@ mod tests {
             assert_eq!(world.run(0, 1, 0, 0, 5), Verdict::Applied);
             assert_eq!(world.run(1, 0, 0, 0, 4), expected);
         }
+    }
+
+    #[test]
+    fn a_ledger_above_the_limit_fails_only_transfers_that_create_an_account() {
+        let mut world = world(Protocol::V4, &[10, 1, 0, 0]);
+        (world.accounts_before, world.staked) = (Some(u64::MAX), Some(3));
+        assert_eq!(world.run(0, 2, 0, 1, 5), Verdict::Failed(Failure::AccountLimitReached));
+        assert_eq!((world.account(0), world.account(2), world.total()), ((9, 1), (0, 0), 11));
+        assert_eq!(world.run(0, 1, 1, 0, 5), Verdict::Applied);
+        assert_eq!(world.run(0, 2, 2, 0, 0), Verdict::Applied);
+        assert_eq!(world.run(3, 3, 0, 0, 0), Verdict::Applied, "an owner without an account can still send");
     }
 
     #[test]

@@ -63,11 +63,13 @@ pub enum Failure {
     FeeRequired = 28,
     /// The chain admits validators by stake, so an approval has no meaning.
     AdmissionByStake = 29,
+    /// The recipient has no account, and the ledger has reached its limit of accounts.
+    AccountLimitReached = 30,
 }
 
 impl Failure {
     /// Every failure, in order of its number.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::BadNonce,
         Self::Expired,
         Self::InsufficientBalance,
@@ -97,6 +99,7 @@ impl Failure {
         Self::UnbondingTooShort,
         Self::FeeRequired,
         Self::AdmissionByStake,
+        Self::AccountLimitReached,
     ];
 
     /// Looks up a failure by its code.
@@ -136,6 +139,7 @@ impl Failure {
             Self::UnbondingTooShort => "UnbondingTooShort",
             Self::FeeRequired => "FeeRequired",
             Self::AdmissionByStake => "AdmissionByStake",
+            Self::AccountLimitReached => "AccountLimitReached",
         }
     }
 }

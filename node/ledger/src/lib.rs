@@ -4,6 +4,7 @@
 //! The crate does no I/O. It accesses storage through [`State`] and verifies signatures through [`BlockEnvironment`]. The
 //! node executes blocks on `RocksDB`, and the simulator on a disk model.
 
+mod account_limit;
 mod accounts;
 mod block;
 mod commitment;
@@ -20,6 +21,7 @@ mod summary;
 mod validator;
 mod xof;
 
+pub use account_limit::ACCOUNTS_MAX;
 pub use accounts::{Account, BlockAccounts, Slot, Touched};
 pub use block::{BlockEnvironment, BlockOutcome, Executed, Ordered, Skipped, State, Sums, execute};
 pub use commitment::{LATTICE_BYTES, LtHash};

@@ -65,6 +65,8 @@ pub struct Rules {
     pub time_ahead_max_milliseconds: u64,
     /// Each draft of a restart document has a random nonce (E6).
     pub has_restart_nonce: bool,
+    /// The state counts its accounts, and a transfer that would create one beyond the limit fails (D7).
+    pub limits_accounts: bool,
 }
 
 impl Protocol {
@@ -104,6 +106,7 @@ impl Protocol {
                 skips_small_order: false,
                 time_ahead_max_milliseconds: 3_600_000,
                 has_restart_nonce: false,
+                limits_accounts: false,
             },
             Self::V2 => Rules { contradictions_max: CONTRADICTIONS_MAX, ..Self::V1.rules() },
             Self::V3 => Rules {
@@ -125,6 +128,7 @@ impl Protocol {
                 skips_small_order: true,
                 time_ahead_max_milliseconds: 5_000,
                 has_restart_nonce: true,
+                limits_accounts: true,
                 ..Self::V3.rules()
             },
         }

@@ -68,6 +68,10 @@ impl State for BlockState<'_> {
         accounts.load(|address| Some(self.accounts.get(address).copied().unwrap_or_default()), |_| Ok(Vec::new()))
     }
 
+    fn count_accounts(&mut self) -> Result<u64, StorageError> {
+        Ok(self.accounts.values().filter(|account| **account != Account::default()).count() as u64)
+    }
+
     fn are_known(&mut self, ids: &[TransactionId], height: u64, _: Rules) -> Result<Vec<bool>, StorageError> {
         let stands = |id| self.receipts.get(id).is_some_and(|executed| height - executed <= RECEIPT_BLOCKS);
         Ok(ids.iter().map(stands).collect())

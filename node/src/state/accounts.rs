@@ -5,6 +5,7 @@ use bizra_ledger::{Account, BlockAccounts, Domain, EntryKey, Touched};
 use bizra_transaction::{Address, TransactionId};
 
 use super::history::{Change, Value};
+use super::record::corrupt;
 use crate::storage::{Database, Family, StorageError, Writes};
 
 /// Maximum number of cached accounts, about 64 bytes each. Bounds the memory that an attacker can pin by touching many
@@ -77,6 +78,16 @@ pub(super) fn load(
         let decode = |value: Option<Vec<u8>>| value.map_or(Ok(Account::default()), |bytes| Account::decode(&bytes));
         values.into_iter().map(decode).collect()
     })
+}
+
+/// Counts all accounts, including the unwritten ones. Scans the whole column family.
+pub(super) fn count(unwritten: &Unwritten, database: &Database) -> Result<u64, StorageError> {
+    let mut count = unwritten.accounts.values().filter(|account| **account != Account::default()).count() as u64;
+    for item in database.scan(Family::Accounts, &[])? {
+        let address = Address((*item?.0).try_into().map_err(|_| corrupt("the address of an account"))?);
+        count += u64::from(!unwritten.accounts.contains_key(&address));
+    }
+    Ok(count)
 }
 
 /// Adds the changed accounts to the turn's writes, and their previous values to the block's changes.

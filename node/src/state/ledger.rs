@@ -105,6 +105,10 @@ impl bizra_ledger::State for BlockState<'_> {
         accounts::load(accounts, self.unwritten, self.cache, self.database)
     }
 
+    fn count_accounts(&mut self) -> Result<u64, StorageError> {
+        accounts::count(self.unwritten, self.database)
+    }
+
     fn are_known(&mut self, ids: &[TransactionId], height: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
         if !rules.charges_failures || self.old_failures {
             self.receipts = self.database.get_many(Family::Transactions, ids.iter().map(|id| id.0.as_slice()))?;
@@ -252,8 +256,16 @@ impl Ledger {
         let executed =
             bizra_ledger::execute(block, &transactions, &mut sums, &mut self.registry, &mut context, &surroundings)?;
         let known = context.receipts;
-        let Executed { accounts, charges_failures, skipped_views, receipts: placed, skipped, mut effects, reports } =
-            executed;
+        let Executed {
+            accounts,
+            account_count,
+            charges_failures,
+            skipped_views,
+            receipts: placed,
+            skipped,
+            mut effects,
+            reports,
+        } = executed;
         effects.splice(0..0, restarted.map(|effect| (Moment::BeforeTransactions, effect)));
         for Report { owner, failure, .. } in &reports {
             tracing::warn!(height, %owner, ?failure, "a block reports a validator for equivocation");
@@ -327,6 +339,7 @@ impl Ledger {
         });
         let skipped: Vec<Skipped> = skipped.collect();
         self.observe(&receipts, skipped.len());
+        self.metrics.accounts.set(account_count.unwrap_or_default().cast_signed());
         Ok(BlockOutcome {
             height: block.height,
             hash,

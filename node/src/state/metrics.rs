@@ -12,6 +12,7 @@ const APPLIED: &str = "Applied";
 pub struct LedgerMetrics {
     pub(super) receipts: IntCounterVec,
     pub(super) skipped: prometheus::IntCounter,
+    pub(super) accounts: IntGauge,
     pub(super) executed_height: IntGauge,
     pub(super) execution_seconds: Histogram,
 }
@@ -28,6 +29,10 @@ impl LedgerMetrics {
                 "bizra_ledger_duplicates_total",
                 "Ordered transactions that were skipped because they already had a receipt or were not executable yet.",
             )?,
+            accounts: IntGauge::new(
+                "bizra_ledger_accounts",
+                "Accounts in the ledger, of at most 10 million. It is 0 before protocol version 4.",
+            )?,
             executed_height: IntGauge::new("bizra_ledger_executed_height", "Height of the last executed block.")?,
             execution_seconds: Histogram::with_opts(
                 HistogramOpts::new("bizra_ledger_execution_seconds", "Time to execute one block.")
@@ -36,6 +41,7 @@ impl LedgerMetrics {
         };
         registry.register(Box::new(metrics.receipts.clone()))?;
         registry.register(Box::new(metrics.skipped.clone()))?;
+        registry.register(Box::new(metrics.accounts.clone()))?;
         registry.register(Box::new(metrics.executed_height.clone()))?;
         registry.register(Box::new(metrics.execution_seconds.clone()))?;
         // A series that exists from the start can be alerted on before its first event.

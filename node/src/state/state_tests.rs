@@ -25,6 +25,7 @@ use crate::chain_testing::{GENESIS_HASH, address, genesis, genesis_block, key, o
 use crate::golden::assert_golden;
 use crate::storage::{Database, Family};
 
+mod account_limit;
 mod deferred;
 mod protocol;
 mod reputation;

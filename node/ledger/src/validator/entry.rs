@@ -12,6 +12,8 @@ use bizra_transaction::Address;
 pub enum Domain {
     /// An account, by address.
     Account = b'a',
+    /// The number of accounts, from protocol version 4.
+    AccountCount = b'c',
     /// The set of an epoch, by number.
     ValidatorSet = b'e',
     /// The version that a consensus key last signaled, by key.

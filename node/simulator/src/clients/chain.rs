@@ -38,6 +38,10 @@ impl State for Stored {
         accounts.load(|address| Some(self.accounts.get(address).copied().unwrap_or_default()), |_| Ok(Vec::new()))
     }
 
+    fn count_accounts(&mut self) -> Result<u64, StorageError> {
+        Ok(self.accounts.values().filter(|account| **account != Account::default()).count() as u64)
+    }
+
     fn are_known(&mut self, ids: &[TransactionId], _: u64, rules: Rules) -> Result<Vec<bool>, StorageError> {
         Ok(ids.iter().map(|id| !rules.charges_failures && self.receipts.contains_key(id)).collect())
     }

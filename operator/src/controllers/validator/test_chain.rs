@@ -46,6 +46,10 @@ impl State for Stored {
         accounts.load(|address| self.accounts.get(address).copied(), |new| Ok(vec![Account::default(); new.len()]))
     }
 
+    fn count_accounts(&mut self) -> Result<u64, StorageError> {
+        Ok(self.accounts.values().filter(|account| **account != Account::default()).count() as u64)
+    }
+
     fn are_known(&mut self, ids: &[TransactionId], _: u64, _: Rules) -> Result<Vec<bool>, StorageError> {
         Ok(vec![false; ids.len()])
     }
