@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 
 use rocksdb::compaction_filter::Decision;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, MemtableFactory, Options, SliceTransform,
-    UniversalCompactOptions,
+    BlockBasedIndexType, BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, MemtableFactory, Options,
+    SliceTransform, UniversalCompactOptions,
 };
 
 use super::Horizons;
@@ -72,9 +72,13 @@ impl Family {
     /// How the family's tables are laid out.
     pub(super) fn table(self) -> BlockBasedOptions {
         let mut table = BlockBasedOptions::default();
+        // The index or filter of a large table does not fit in a shard of the cache, so every lookup would read all of
+        // it again. Partitions have the size of a data block.
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         if matches!(self, Self::Accounts | Self::Transactions) {
             // A Bloom filter answers most existence checks for accounts and transactions from memory.
             table.set_bloom_filter(10.0, false);
+            table.set_partition_filters(true);
         }
         table
     }
@@ -196,15 +200,41 @@ mod tests {
 
     use std::collections::BTreeMap;
 
-    use rocksdb::WaitForCompactOptions;
+    use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+    use rocksdb::{DB, WaitForCompactOptions};
 
     use super::super::Database;
+    use super::super::sorter::ingest;
     use super::*;
 
     /// About the number of write buffers flushed in an hour at full load.
     const BUFFERS: u64 = 150;
     /// Average number of entries per buffer.
     const ENTRIES: u64 = 200;
+
+    #[test]
+    fn a_lookup_reads_a_few_blocks_of_a_table_whose_filter_exceeds_the_cache() {
+        let key = |number: u64| [number.to_be_bytes(); 4].concat();
+        for family in [Family::Accounts, Family::Transactions] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut options = Options::default();
+            options.create_if_missing(true);
+            options.create_missing_column_families(true);
+            options.set_allow_concurrent_memtable_write(false);
+            let families = [(family.name(), family.options(&Cache::new_lru_cache(16 << 10), Arc::default()))];
+            let database = DB::open_cf_with_opts(&options, folder.path(), families).unwrap();
+            ingest(&database, family, "table", (0..50_000).map(|number| Ok((key(2 * number), [1; 37])))).unwrap();
+            set_perf_stats(PerfStatsLevel::EnableCount);
+            let mut counters = PerfContext::default();
+            for number in [1_000, 33_333, 66_666, 99_001] {
+                counters.reset();
+                let value = database.get_cf(database.cf_handle(family.name()).unwrap(), key(number)).unwrap();
+                let bytes = counters.metric(PerfMetric::BlockReadByte);
+                assert_eq!(value.is_some(), number % 2 == 0);
+                assert!((1..20_000).contains(&bytes), "a lookup in {family:?} read {bytes} bytes");
+            }
+        }
+    }
 
     #[test]
     fn no_compaction_rewrites_most_of_the_chain_after_an_hour() {

@@ -123,7 +123,6 @@ impl Database {
         options.set_max_open_files(tables_open_max());
         // Sync incrementally, so that flushes do not delay syncs of the write-ahead log.
         options.set_bytes_per_sync(FLUSH_BYTES);
-        options.set_recycle_log_file_num(4);
         options.set_max_total_wal_size(256 << 20);
         options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
         options.set_keep_log_file_num(4);
