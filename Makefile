@@ -188,6 +188,12 @@ bench: build-dist ## Benchmark four local validators at RATE=10000 per second an
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench
 	@$(DIST)/bizra-bench --node $(DIST)/bizra-node $(if $(RATE),--rate $(RATE)) $(if $(MODE),--mode $(MODE))
 
+.PHONY: bench-state
+bench-state: build-dist ## Measure memory, snapshots, restarts and joins with ACCOUNTS=100000,1000000,10000000 at RATE=1000 (15 GB of disk; FULL=1 joins under load, with default epochs); JSON in target/bench/
+	@scripts/step.sh build-faults $(BUILD_DIST) --bin bizra-faults
+	@$(DIST)/bizra-faults state --node $(DIST)/bizra-node $(if $(ACCOUNTS),--accounts $(ACCOUNTS)) $(if $(RATE),--rate $(RATE)) \
+		$(if $(FULL),--epoch-blocks 4096 --join-under-load)
+
 .PHONY: bench-against
 bench-against: build-dist ## Compare this node with the binary OTHER, side by side at RATE=5000 each (five minutes)
 	@scripts/step.sh build-bench $(BUILD_DIST) --bin bizra-bench

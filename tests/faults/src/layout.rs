@@ -55,6 +55,17 @@ impl Layout {
         base_port: u16,
         accounts: Vec<GenesisAccount>,
     ) -> Result<Self, FaultError> {
+        Self::with_epochs(root, data, base_port, accounts, EPOCH_BLOCKS)
+    }
+
+    /// Like [`Self::make`], with this number of blocks per epoch.
+    pub(crate) fn with_epochs(
+        root: &Path,
+        data: &[PathBuf],
+        base_port: u16,
+        accounts: Vec<GenesisAccount>,
+        epoch_blocks: u64,
+    ) -> Result<Self, FaultError> {
         let setup = |error: &dyn std::fmt::Display| FaultError::Setup(format!("cannot create a network: {error}"));
         let watcher = root.join(WATCHER);
         create_folder(&watcher)?;
@@ -84,7 +95,7 @@ impl Layout {
             validators: validators.collect(),
             accounts,
             parameters: Parameters {
-                epoch_blocks: EPOCH_BLOCKS,
+                epoch_blocks,
                 protocol_version: Protocol::LATEST.version().0,
                 ..Parameters::default()
             },

@@ -3,6 +3,7 @@
 //! `run` puts four validators on loopback under load and injects `kill -9`, power cuts on ext4 and XFS, and flipped
 //! bytes. After each fault and at the end, no acknowledged data may be missing. `flood` runs hostile clients and peers.
 //! `soak` runs a devnet and monitors memory, disk and heights. `upgrade` replaces a released version.
+//! `state` measures nodes with millions of accounts.
 //!
 //! The oracles are independent of the code under test. A passive peer takes votes from the wire, receipts come from the
 //! clients that received them, and separate code reads the disks.
@@ -23,6 +24,7 @@ mod record;
 mod report;
 mod scene;
 mod soak;
+mod state;
 mod sudo;
 mod traffic;
 mod upgrade;
@@ -44,6 +46,7 @@ use control::RecorderArgs;
 use flood::FloodArgs;
 use leftovers::Leftovers;
 use soak::SoakArgs;
+use state::StateArgs;
 use upgrade::UpgradeArgs;
 use volume::FileSystem;
 
@@ -82,6 +85,8 @@ enum Command {
     Flood(FloodArgs),
     /// Run a devnet under sustained load, and monitor memory, disk and heights.
     Soak(SoakArgs),
+    /// Measure memory and the times of snapshots, restarts and joins for several numbers of accounts.
+    State(StateArgs),
     /// Replace the validators of a released version one by one under load.
     Upgrade(UpgradeArgs),
     /// Record numbers as a control for the power cuts. Started by `run`.
@@ -130,6 +135,7 @@ fn main() -> ExitCode {
         Command::Run(arguments) => run(&arguments),
         Command::Flood(arguments) => arguments.run(&stop_signal()),
         Command::Soak(arguments) => arguments.run(&stop_signal()),
+        Command::State(arguments) => arguments.run(&stop_signal()),
         Command::Upgrade(arguments) => arguments.run(stop_signal()),
         Command::Recorder(arguments) => arguments.run().map(|()| true),
     };

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bizra_node::cli::load::genesis_accounts;
@@ -61,6 +61,7 @@ pub(crate) struct Acknowledged {
 struct Shared {
     chain: ChainId,
     keys: Vec<SigningKey>,
+    recipients: OnceLock<Box<dyn Fn(u64) -> Address + Send + Sync>>,
     streams: Vec<mpsc::Sender<Submission>>,
     channels: Vec<Channel>,
     acknowledged: Mutex<Vec<Acknowledged>>,
@@ -126,6 +127,7 @@ impl Traffic {
         let shared = Arc::new(Shared {
             chain,
             keys: (0..accounts).map(key).collect(),
+            recipients: OnceLock::new(),
             streams,
             channels: channels.clone(),
             acknowledged: Mutex::default(),
@@ -147,6 +149,11 @@ impl Traffic {
             });
         }
         Ok(Self { shared })
+    }
+
+    /// Sends all further transfers to the address that `recipient` returns for their number, instead of to other senders.
+    pub(crate) fn pay(&self, recipient: impl Fn(u64) -> Address + Send + Sync + 'static) {
+        self.shared.recipients.get_or_init(|| Box::new(recipient));
     }
 
     /// Returns the acknowledged transactions from index `since` on.
@@ -197,12 +204,13 @@ async fn send(shared: &Shared, account: usize) {
     tokio::time::sleep(shared.pause * (account as u32) / (shared.keys.len() as u32).max(1)).await;
     let mut due = tokio::time::Instant::now();
     while !shared.stopping.load(Ordering::Relaxed) {
+        let number = nonce * shared.keys.len() as u64 + account as u64;
         let transfer = Transfer {
             chain: shared.chain,
             nonce,
             fee: 1,
             expiry_height: last_height + EXPIRY_BLOCKS,
-            recipient: Address(recipient),
+            recipient: shared.recipients.get().map_or(Address(recipient), |recipient| recipient(number)),
             amount: 1,
             memo: &MEMO,
         };

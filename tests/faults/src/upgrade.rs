@@ -355,7 +355,7 @@ fn events(node: &Node, end: u64) -> Vec<Value> {
 }
 
 /// Returns the longest interval between two consecutive receipts from any node.
-fn longest_gap(receipts: &[Acknowledged]) -> Duration {
+pub(crate) fn longest_gap(receipts: &[Acknowledged]) -> Duration {
     let mut times: Vec<Instant> = receipts.iter().map(|receipt| receipt.at).collect();
     times.sort_unstable();
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(Duration::MAX)
