@@ -158,7 +158,6 @@ fn kind_of(path: &Path) -> &'static str {
     let is = |extension: &str| path.extension().is_some_and(|found| found == extension);
     match () {
         () if is("sst") => "table",
-        () if is("blob") => "blob",
         () if is("bodies") => "segment",
         () if is("log") => "write-ahead log",
         () if name.starts_with("MANIFEST") => "manifest",
@@ -173,7 +172,7 @@ fn kind_of(path: &Path) -> &'static str {
 #[ignore = "opens hundreds of databases; make test-all runs it"]
 fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
     let mut chain = TestChain::new();
-    // Each start turns the log into tables and blobs; the last blocks stay in the log.
+    // Each start turns the log into tables; the last blocks stay in the log.
     for height in [120, 240] {
         chain.run_to(height);
         chain = chain.reopen(false);
@@ -212,12 +211,12 @@ fn every_flipped_byte_of_every_kind_of_file_is_found_or_changes_nothing() {
         fs::write(&path, &bytes).unwrap();
     }
     eprintln!("flips found, and flips that change nothing, by kind of file: {counts:?}");
-    for kind in ["table", "blob", "segment", "write-ahead log", "manifest", "CURRENT", "options"] {
+    for kind in ["table", "segment", "write-ahead log", "manifest", "CURRENT", "options"] {
         assert!(counts.contains_key(kind), "{kind}");
     }
     for kind in ["segment", "write-ahead log", "manifest", "CURRENT"] {
         assert_eq!(counts[kind].1, 0, "{kind}");
     }
-    assert!(counts["table"].0 > counts["table"].1 && counts["blob"].0 > counts["blob"].1);
+    assert!(counts["table"].0 > counts["table"].1);
     assert!(content(folder.path()).unwrap() == intact);
 }

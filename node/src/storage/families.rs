@@ -123,15 +123,7 @@ impl Family {
             Self::History => options.set_compaction_filter("history", move |_, key, _| {
                 keep_above(horizons.history.load(Ordering::Relaxed), key.last_chunk())
             }),
-            Self::Batches => {
-                // Bodies are large and hardly compressible, since they are mostly keys and signatures. In blob files
-                // they are written once instead of by every compaction. They are pruned in arrival order, so old files
-                // become obsolete as a whole. RocksDB's blob garbage collection would only copy a growing amount of
-                // live data.
-                options.set_enable_blob_files(true);
-                options.set_min_blob_size(BLOB_BYTES_MIN);
-            }
-            Self::Consensus | Self::Blocks | Self::State | Self::Ledger | Self::Events => {}
+            Self::Consensus | Self::Blocks | Self::Batches | Self::State | Self::Ledger | Self::Events => {}
         }
         options.set_block_based_table_factory(&table);
         options
@@ -163,9 +155,6 @@ const HASHED_BYTES: usize = 8;
 
 /// Buckets of a hashed write buffer: 1 MiB of pointers for some 200,000 entries.
 const HASH_BUCKETS: usize = 1 << 17;
-
-/// Values from this size on live in blob files.
-const BLOB_BYTES_MIN: u64 = 1 << 10;
 
 /// The options that select tables for universal compaction.
 fn merging() -> UniversalCompactOptions {

@@ -376,40 +376,32 @@ impl Database {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::time::{Duration, Instant};
-
     use super::*;
 
-    const BODY_BYTES: usize = 1 << 20;
-    const KEPT: u64 = 64;
-
-    fn bytes_of_blob_files(folder: &Path) -> u64 {
-        let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-        let blobs = files.filter(|path| path.extension().is_some_and(|extension| extension == "blob"));
-        // A file may be deleted concurrently.
-        blobs.filter_map(|path| path.metadata().ok()).map(|metadata| metadata.len()).sum()
-    }
-
     #[test]
-    fn bodies_pruned_in_order_free_their_disk_space() {
+    fn blob_files_of_earlier_releases_are_read_until_their_bodies_are_pruned() {
         let folder = tempfile::tempdir().unwrap();
-        let database = Database::open(folder.path()).unwrap();
-        // Digests arrive in random order.
-        let key = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
-        for number in 0..3 * KEPT {
-            let mut writes = database.writes();
-            writes.put(Family::Batches, &key(number), &vec![number as u8; BODY_BYTES]).unwrap();
-            if let Some(old) = number.checked_sub(KEPT) {
-                writes.delete(Family::Batches, &key(old)).unwrap();
+        let blob_files = |database: &Database| {
+            database.db.property_int_value_cf(database.family(Family::Batches).unwrap(), "rocksdb.num-blob-files")
+        };
+        for (key, is_earlier) in [(b"old", true), (b"new", false)] {
+            let database = Database::open(folder.path()).unwrap();
+            if is_earlier {
+                let family = database.family(Family::Batches).unwrap();
+                database.db.set_options_cf(family, &[("enable_blob_files", "true")]).unwrap();
             }
+            let mut writes = database.writes();
+            writes.put(Family::Batches, key, &[1; 4_000]).unwrap();
             writes.commit_unsynced().unwrap();
+            database.compact(Family::Batches).unwrap();
+            assert_eq!(blob_files(&database), Ok(Some(1)));
         }
+        let database = Database::open(folder.path()).unwrap();
+        assert_eq!(database.get(Family::Batches, b"old").unwrap().unwrap(), [1; 4_000]);
+        let mut writes = database.writes();
+        writes.delete(Family::Batches, b"old").unwrap();
+        writes.commit_unsynced().unwrap();
         database.compact(Family::Batches).unwrap();
-        let started = Instant::now();
-        // Allow for the retained bodies and the rest of the oldest file.
-        while bytes_of_blob_files(folder.path()) > 2 * KEPT * BODY_BYTES as u64 {
-            assert!(started.elapsed() < Duration::from_mins(3), "{}", bytes_of_blob_files(folder.path()));
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        assert_eq!(blob_files(&database), Ok(Some(0)));
     }
 }

@@ -23,7 +23,7 @@ use crate::record::RecordContents;
 use crate::scene::Testnet;
 use crate::{FaultError, VALIDATORS};
 
-/// Restarts before the flips: each turns the log into table and blob files.
+/// Restarts before the flips: each turns the log into table files.
 const RESTARTS: usize = 3;
 
 /// Duration of the load between two restarts.
@@ -46,7 +46,6 @@ const LOG_HEADER_BYTES: usize = 7;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Table,
-    Blob,
     Segment,
     Log,
     Manifest,
@@ -61,9 +60,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 12] = [
         Self::Table,
-        Self::Blob,
         Self::Segment,
         Self::Log,
         Self::Manifest,
@@ -80,7 +78,6 @@ impl Kind {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Table => "table (SST)",
-            Self::Blob => "blob",
             Self::Segment => "segment",
             Self::Log => "log (WAL)",
             Self::Manifest => "MANIFEST",
@@ -107,7 +104,6 @@ impl Kind {
             ("database", name) if name.starts_with("MANIFEST-") => Some(Self::Manifest),
             ("database", name) if name.starts_with("OPTIONS-") => Some(Self::Options),
             ("database", _) if stem_is_number && ending == Some("sst") => Some(Self::Table),
-            ("database", _) if stem_is_number && ending == Some("blob") => Some(Self::Blob),
             ("database", _) if stem_is_number && ending == Some("bodies") => Some(Self::Segment),
             ("database", _) if stem_is_number && ending == Some("log") => Some(Self::Log),
             ("signer", "record") => Some(Self::Record),
