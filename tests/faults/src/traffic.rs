@@ -151,7 +151,7 @@ impl Traffic {
         Ok(Self { shared })
     }
 
-    /// Sends all further transfers to the address that `recipient` returns for their number, instead of to other senders.
+    /// Sends all further transfers to the address that `recipient` returns for their number, not to other senders.
     pub(crate) fn pay(&self, recipient: impl Fn(u64) -> Address + Send + Sync + 'static) {
         self.shared.recipients.get_or_init(|| Box::new(recipient));
     }

@@ -1,8 +1,8 @@
 //! Creates a ledger with millions of accounts in seconds, by writing them into the genesis state of a database.
 //!
 //! A genesis file of that size would stay in every node's memory, and creating the accounts by transfers would take an
-//! hour. No header commits to the state at height 0, so validators that start from copies of this database agree. A node
-//! that starts empty would compute another state from the blocks, so it must join from a snapshot.
+//! hour. No header commits to the state at height 0, so validators that start from copies of this database agree. A
+//! node that starts empty would compute another state from the blocks, so it must join from a snapshot.
 
 use std::path::Path;
 
