@@ -17,11 +17,13 @@ use serde_json::json;
 
 use crate::pool::{create_pool, wait_for_pool};
 
-async fn wait_for_file(scenario: &Scenario, node: &str, file: &str, test: impl Fn(&str) -> bool) {
+const ABSENT: &str = "there is no such file";
+
+async fn wait_for_file(scenario: &Scenario, node: &str, file: &str, is_expected: impl Fn(&str) -> bool) {
     eventually(&format!("{file} of {node}"), || async {
         let config = scenario.api::<ConfigMap>().get_opt(&format!("{node}-config")).await.unwrap();
-        let text = config.and_then(|config| config.data?.remove(file)).unwrap_or_default();
-        if test(&text) { Ok(()) } else { Err(text) }
+        let text = config.and_then(|config| config.data?.remove(file)).unwrap_or_else(|| ABSENT.to_owned());
+        if is_expected(&text) { Ok(()) } else { Err(text) }
     })
     .await;
 }
@@ -60,9 +62,12 @@ async fn retention_waits_for_an_archive_if_the_pool_without_retention_lacks_the_
         scenario.wait_for_node(name, condition::UP_TO_DATE, "True", "RevisionCurrent").await;
     }
 
+    // The `ConfigMap` of this node has the list from its creation.
+    create_pool(&scenario, "later", json!({})).await;
+    wait_for_file(&scenario, "later-0", "archives", |file| file == "archive-0").await;
     scenario.api::<NodePool>().delete("archive", &DeleteParams::default()).await.unwrap();
-    for name in ["demo-v0", "readers-0"] {
-        wait_for_file(&scenario, name, "archives", str::is_empty).await;
+    for name in ["demo-v0", "later-0"] {
+        wait_for_file(&scenario, name, "archives", |file| file == ABSENT).await;
     }
 }
 

@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::{
     heal::{self, Healing, Next},
-    history,
-    images,
+    history, images,
     observe::Observed,
 };
 use crate::{
@@ -389,8 +388,9 @@ impl Planner<'_> {
         let text = config_map::node_file(&self.name, &self.namespace, network_name, volume_id, neighbors, settings)
             .map_err(|error| ReconcileError::Build(error.to_string()))?;
         let pod_part = config_map::pod_part(&text);
-        // An apply does not remove a key that the `ConfigMap` was created with, so an existing list is emptied.
-        let archives = (!archives.is_empty() || self.listed_archives().is_some()).then_some(archives.as_slice());
+        // An apply removes only a key that an apply has set. A list from the `ConfigMap`'s creation is emptied first.
+        let is_listed = self.listed_archives().is_some_and(|listed| !listed.is_empty());
+        let archives = (is_listed || !archives.is_empty()).then_some(archives.as_slice());
         let desired = config_map::config(self.node, &self.name, &self.namespace, text, archives);
         if self.observed.config.is_none() {
             // Use create, which detects an unrelated `ConfigMap` with this name. The cache would not contain one.

@@ -12,8 +12,7 @@ use k8s_openapi::{
 use kube::{Resource as _, ResourceExt as _};
 
 use super::{
-    history,
-    images,
+    history, images,
     observe::Observed,
     plan::{Blocker, Plan, Suspension},
 };
