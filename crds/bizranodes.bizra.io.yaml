@@ -739,9 +739,13 @@ spec:
                     maximum: 1000000000000.0
                     minimum: 1.0
                     type: integer
-                required:
-                - blocks
+                  fit:
+                    description: 'Instead of `blocks`: keeps as many blocks as fit on the volume, together with their receipts, events and indexes, and the snapshots. Nodes of release 072e8a8 and earlier do not start with this setting.'
+                    type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: 'set either retention.blocks or retention.fit: true; to switch, set the other one to null'
+                  rule: has(self.blocks) != (has(self.fit) && self.fit)
               signing:
                 default: Allowed
                 description: Whether the node may sign. A `Fenced` node keeps running and stays in sync, but signs nothing. A change takes effect within seconds and needs neither a pod restart nor a permit.
@@ -779,14 +783,14 @@ spec:
                           rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)?$')
                       stepPercent:
                         default: 20
-                        description: Size of each expansion, in percent of the current size.
+                        description: Size of each expansion, in percent of the current size. The step is larger if the volume would otherwise fill before the next expansion is allowed.
                         format: int32
                         maximum: 100.0
                         minimum: 1.0
                         type: integer
                       thresholdPercent:
                         default: 80
-                        description: Usage, in percent, at which the volume is expanded.
+                        description: Usage, in percent, at which the volume is expanded. It is expanded earlier if the node is about to reject transactions for lack of space.
                         format: int32
                         maximum: 95.0
                         minimum: 10.0
@@ -1006,6 +1010,18 @@ spec:
                 properties:
                   freeBytes:
                     description: Free space, in bytes.
+                    format: int64
+                    type: integer
+                  growthBytesPerSecond:
+                    description: How fast the free space above the reserve has recently shrunk, in bytes per second.
+                    format: int64
+                    type: integer
+                  reserveBytes:
+                    description: Free space, in bytes, below which the node rejects transactions. Older nodes have no reserve.
+                    format: int64
+                    type: integer
+                  secondsUntilFull:
+                    description: Time until the reserve is reached at that rate, in seconds. Absent if the usage does not grow, or if the node will prune before then.
                     format: int64
                     type: integer
                   totalBytes:

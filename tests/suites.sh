@@ -37,7 +37,7 @@ suite_fast() {
 }
 
 suite_all() {
-    local module
+    local mode module
     step lint make lint
     step site make docs
     common_steps --include-ignored
@@ -54,6 +54,9 @@ suite_all() {
     step planted-copy make planted-copy
     step upgrade make upgrade
     step flood make flood
+    for mode in fit archive default foreign; do
+        step "full-$mode" tests/faults/full.sh "$bin" --mode "$mode" --size 320 --times 4 --rate 2000
+    done
 
     step api-server tests/with.sh cluster edge -- $cargo_test --test api_server --test campaign --test mutate -- \
         --test-threads 12 --include-ignored --skip argocd:: --skip flux:: --skip upgrade::

@@ -20,6 +20,10 @@ spec:
         balance: "400000000000000000"
   storage:
     size: 100Gi
+  # Validators prune their oldest blocks when the volume fills, so it never needs to grow. Only an archive then keeps
+  # the full history.
+  retention:
+    fit: true
   resources:
     requests:
       cpu: "2"

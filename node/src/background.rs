@@ -6,6 +6,8 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
 
 use rustix::process::{Pid, setpriority_process};
 use tokio::sync::oneshot;
@@ -26,6 +28,28 @@ pub(crate) fn yield_rocksdb() {
         let thread = task.file_name().to_str().and_then(|id| id.parse().ok()).and_then(Pid::from_raw);
         if is_rocksdb && thread.is_some() {
             let _ = setpriority_process(thread, NICENESS);
+        }
+    }
+}
+
+/// A thread that repeats a task. Dropping this stops the thread after the current repetition.
+pub(crate) struct Periodic(Option<(mpsc::Sender<()>, JoinHandle<()>)>);
+
+impl Periodic {
+    /// Starts the thread. The task returns the pause before its next repetition.
+    pub(crate) fn start(name: &str, mut task: impl FnMut() -> Duration + Send + 'static) -> io::Result<Self> {
+        let (stop, stopped) = mpsc::channel();
+        let repeat = move || while stopped.recv_timeout(task()) == Err(mpsc::RecvTimeoutError::Timeout) {};
+        Ok(Self(Some((stop, std::thread::Builder::new().name(name.to_owned()).spawn(repeat)?))))
+    }
+}
+
+impl Drop for Periodic {
+    fn drop(&mut self) {
+        if let Some((stop, thread)) = self.0.take() {
+            drop(stop);
+            // A panic there was logged, and nothing here depends on the thread.
+            let _ = thread.join();
         }
     }
 }

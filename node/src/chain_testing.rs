@@ -95,12 +95,20 @@ pub(crate) fn open_ledger(database: &Database) -> Ledger {
 
 impl TestChain {
     pub(crate) fn new() -> Self {
+        Self::starting_at(Version(Parameters::default().protocol_version))
+    }
+
+    /// A chain whose first epoch has this protocol version.
+    pub(crate) fn starting_at(version: Version) -> Self {
+        let mut genesis = genesis();
+        genesis.genesis.parameters.protocol_version = version.0;
+        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
         let folder = tempfile::tempdir().unwrap();
         let database = Database::open(folder.path()).unwrap();
         Self {
             blocks: BlockStore::open(database.clone(), genesis_block()).unwrap(),
-            ledger: open_ledger(&database),
-            genesis: genesis(),
+            ledger: Ledger::open(database.clone(), &genesis.genesis, genesis.policy, GENESIS_HASH, metrics).unwrap(),
+            genesis,
             database,
             parent: genesis_block(),
             view: 0,

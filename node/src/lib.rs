@@ -17,6 +17,7 @@
 //! | Settings, keys and certificates | [`configuration`], [`identity`] |
 //! | Connection limits, metrics and health | [`connections`], [`monitoring`] |
 //! | Joining a long chain, and pruning old blocks | [`snapshot`], [`retention`], [`history`] |
+//! | Keeping the disk from filling | [`volume`] |
 //! | Checking a stopped node, and restarting a chain | [`replay`], [`recovery`] |
 //! | Verifying a chain without running a node | [`light`] |
 
@@ -54,6 +55,7 @@ pub mod state;
 pub mod storage;
 #[cfg(test)]
 mod structure_tests;
+pub mod volume;
 
 // What ships cannot plant bugs, whatever features a workspace build unites: that takes this crate's own feature.
 const _: () = assert!(

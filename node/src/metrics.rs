@@ -8,6 +8,7 @@ use crate::consensus::ConsensusMetrics;
 use crate::mempool::TransactionMetrics;
 use crate::monitoring;
 use crate::p2p;
+use crate::retention;
 use crate::state::LedgerMetrics;
 
 /// Duplicates of `bizra_finalized_height` and `bizra_view`, kept for compatibility.
@@ -23,6 +24,7 @@ pub(crate) fn table() -> Result<String, prometheus::Error> {
     GatewayMetrics::new(&registry)?;
     ConnectionMetrics::new(&registry)?;
     p2p::register_metrics(&registry)?;
+    retention::register_metrics(&registry)?;
     let table = registry.table();
     let mut rows: Vec<&str> = table.lines().filter(|row| !DUPLICATES.iter().any(|name| row.contains(name))).collect();
     // End the last line with a newline.

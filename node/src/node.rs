@@ -32,12 +32,13 @@ use crate::monitoring::status::readiness;
 use crate::monitoring::{MonitoringEndpoint, StatusHandle, Traces};
 use crate::p2p::{Network, NetworkConfig, NetworkError, TlsMaterial};
 use crate::recovery::{PinnedRestarts, RecoveryError};
-use crate::relay::{RelaySetup, relay, relay_endpoint};
-use crate::retention::Pruner;
+use crate::relay::{RelaySetup, VolumeGuard, guard_volumes, relay, relay_endpoint};
+use crate::retention::{self, Pruner, Retention};
 use crate::shutdown::stopped;
 use crate::snapshot::{DatabaseFolders, SnapshotStore};
 use crate::state::{BlockOutcome, Ledger, LedgerError, LedgerMetrics, LedgerReader};
-use crate::storage::{Database, StorageError, format};
+use crate::storage::{Database, Space, StorageError, format};
+use crate::volume::{VolumeMonitor, detect_full_volume, require_working_space};
 
 /// Maximum peer frames queued for the driver before backpressure applies. This is twice what one peer may have
 /// unconsumed in all its lanes, so that a flooding peer cannot crowd out the others.
@@ -46,9 +47,6 @@ const EVENTS_WAITING_MAX: usize = 8_192;
 /// How often the configuration file is checked for changes to peers and fencing.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A volume with fewer free bytes counts as full.
-const FULL_BYTES: u64 = 16 << 20;
-
 /// Maximum payloads queued for the driver. Beyond this, clients must retry their submissions.
 const PAYLOADS_WAITING_MAX: usize = 64;
 
@@ -56,7 +54,7 @@ const PAYLOADS_WAITING_MAX: usize = 64;
 pub struct Node {
     shutdown: watch::Sender<bool>,
     servers: Vec<JoinHandle<Result<(), GatewayError>>>,
-    relay: JoinHandle<()>,
+    relays: [JoinHandle<()>; 2],
     consensus: Consensus,
     admin: AdminEndpoint,
     network: Network,
@@ -64,6 +62,7 @@ pub struct Node {
     status: StatusHandle,
     pruner: Pruner,
     archives: HistoryService,
+    volume: VolumeMonitor,
     data_dir: PathBuf,
     /// The current signing mode in the configuration file.
     signing: watch::Receiver<SigningConfiguration>,
@@ -111,6 +110,7 @@ impl Node {
         let traces = configuration.traces.as_deref().map(|address| Traces::start(address, names, &registry));
         let traces = traces.transpose()?.unwrap_or_default();
         let connections = ConnectionMetrics::new(&registry).map_err(|error| metrics_error(&error))?;
+        let pruning_failures = retention::register_metrics(&registry).map_err(|error| metrics_error(&error))?;
         // Start this first, so that probes are answered while the database opens.
         let monitoring =
             MonitoringEndpoint::start(configuration.listen.monitoring, registry.clone(), status.clone(), &connections)
@@ -125,6 +125,10 @@ impl Node {
         let genesis_block = Block::genesis(genesis.hash, genesis.genesis.time_milliseconds);
         let data_dir = configuration.data_dir.clone();
         let rebuild = |error: StorageError| rebuild_hint(error.into(), &data_dir);
+        if configuration.retention.archive {
+            // Each start would use up some of the space that pruning needs later.
+            require_working_space(Space::of(&data_dir)?)?;
+        }
         folders.settle(&genesis_block)?;
         // An unfinished snapshot download means that this database has nothing that a snapshot may not replace.
         let unfinished = folders.joining().exists();
@@ -148,7 +152,20 @@ impl Node {
         };
         let mut network = Network::start(network_config, tls.clone(), &registry, event_sender).await?;
         let signing = network.follow(configuration_file.to_owned(), configuration.clone(), FOLLOW_INTERVAL);
-        status.set_on_demand_fields(on_demand_fields(tls.clone(), configuration.data_dir.clone()));
+        let archives = HistoryService::start(HistorySetup {
+            configuration: configuration.clone(),
+            configuration_file: configuration_file.to_owned(),
+            database: database.clone(),
+            network: network.handle(),
+            status: status.clone(),
+        })?;
+        let retention = Retention::new(configuration.retention, archives.history(), database.clone(), blocks.clone());
+        let volume = watch_volume(&retention, &data_dir)?;
+        let (fields, measured) = (on_demand_fields(tls.clone(), data_dir.clone()), volume.state());
+        status.set_on_demand_fields(move |status| {
+            fields(status);
+            measured.borrow().report(status);
+        });
         let key = Arc::clone(&consensus_key);
         let admin = AdminEndpoint::start(configuration.listen.admin, tls, status.clone(), key).await?;
         let grpc = bind("grpc", configuration.listen.grpc).await?;
@@ -177,18 +194,11 @@ impl Node {
         let outlets = Outlets { consensus: outbound, relay: to_relay };
         let pool = TransactionPool::start((chain, domains), reader.clone(), outlets, mode, transaction_metrics)?;
         let (shutdown, stopping) = watch::channel(false);
-        network.open_relay(relay_endpoint(pool.clone(), stopping.clone()));
+        pool.set_volume_low(volume.state().borrow().is_low);
+        network.open_relay(relay_endpoint(pool.clone(), volume.state(), stopping.clone()));
         let (finality, origin, spans) = (pool.clone(), pool.clone(), traces.clone());
         let (event_writer, event_log) = event_store::open(database.clone(), Arc::new(blocks.clone()))?;
-        let archives = HistoryService::start(HistorySetup {
-            configuration: configuration.clone(),
-            configuration_file: configuration_file.to_owned(),
-            database: database.clone(),
-            network: network.handle(),
-            status: status.clone(),
-        })?;
-        let pruner = Pruner::start(configuration.retention, database.clone(), blocks.clone(), archives.history())
-            .map_err(ConsensusError::from)?;
+        let pruner = Pruner::start(retention, data_dir.clone(), pruning_failures).map_err(ConsensusError::from)?;
         let consensus = Consensus::start(ConsensusSetup {
             genesis: Arc::clone(&genesis),
             restarts: restarts.consensus(),
@@ -221,6 +231,14 @@ impl Node {
         .await?;
 
         let (ledger, network_handle, connector) = (reader.clone(), network.handle(), network.connector());
+        let guard = VolumeGuard {
+            pool: pool.clone(),
+            ledger: ledger.clone(),
+            network: network_handle.clone(),
+            connector: connector.clone(),
+            key: public_key,
+            volume: volume.state(),
+        };
         let relaying = RelaySetup { pool: pool.clone(), ledger, network: network_handle, connector, outgoing };
         let gateway = Gateway::new(chain, genesis.hash, pool, reader, Arc::new(blocks), event_log, gateway_metrics);
         let gateway = gateway.with_history(history).with_traces(traces);
@@ -232,12 +250,11 @@ impl Node {
             tokio::spawn(serve_grpc(gateway.clone(), grpc, ready, stopped(stopping.clone()))),
             tokio::spawn(serve_http(gateway, http, configuration.allowed_origins, stopped(stopping.clone()))),
         ];
-        let relay = tokio::spawn(relay(relaying, stopped(stopping)));
-        let data_dir = configuration.data_dir;
+        let relays = [tokio::spawn(relay(relaying, stopped(stopping))), tokio::spawn(guard_volumes(guard))];
         Ok(Self {
             shutdown,
             servers,
-            relay,
+            relays,
             consensus,
             admin,
             network,
@@ -245,6 +262,7 @@ impl Node {
             status,
             pruner,
             archives,
+            volume,
             data_dir,
             signing,
         })
@@ -306,17 +324,19 @@ impl Node {
     /// Runs until `stop` resolves or consensus exits. Then stops the components in order: new submissions, consensus
     /// after its current iteration, and the rest.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<Ended, Termination> {
+        let mut volume_full = None;
         tokio::select! {
             () = stop => tracing::info!("stopping"),
+            termination = self.volume.exhausted() => volume_full = Some(termination),
             () = self.consensus.ended() => {}
         }
         self.shutdown.send_replace(true);
-        let consensus = self.consensus;
-        let (pruner, archives) = (self.pruner, self.archives);
+        let (consensus, threads) = (self.consensus, (self.pruner, self.volume, self.archives));
         // Joining waits for the driver's current iteration, which may wait for the disk.
         let ended = tokio::task::spawn_blocking(move || {
-            drop((pruner, archives));
-            consensus.stop()
+            let ended = consensus.stop();
+            drop(threads);
+            ended
         })
         .await;
         for server in self.servers {
@@ -324,16 +344,30 @@ impl Node {
                 tracing::warn!(%error, "a server did not stop cleanly");
             }
         }
-        // If the relay panicked, the panic was already printed.
-        let _ = self.relay.await;
+        for task in self.relays {
+            // If it panicked, the panic was already printed.
+            let _ = task.await;
+        }
         self.network.shutdown().await;
         self.admin.shutdown().await;
         self.monitoring.shutdown().await;
         let data_dir = self.data_dir;
-        ended
+        let ended = ended
             .unwrap_or(Err(ConsensusError::Panicked))
-            .map_err(|error| rebuild_hint(Termination::from(error), &data_dir))
+            .map_err(|error| rebuild_hint(Termination::from(error), &data_dir))?;
+        volume_full.map_or(Ok(ended), Err)
     }
+}
+
+/// Starts measuring the volume. If it is too full to run and prune at the same time, prunes it first.
+fn watch_volume(retention: &Retention, data_dir: &Path) -> Result<VolumeMonitor, Termination> {
+    let space = Space::of(data_dir)?;
+    if space.free_bytes < 3 * space.working_bytes() {
+        Pruner::catch_up(retention, data_dir)?;
+        require_working_space(Space::of(data_dir)?)?;
+    }
+    let (database, retention) = (retention.database.clone(), retention.clone());
+    Ok(VolumeMonitor::start(data_dir.to_owned(), database, move |usage| retention.is_bounded(usage))?)
 }
 
 /// Returns a channel that tracks a value derived from the node's status.
@@ -380,23 +414,6 @@ fn metrics_error(error: &prometheus::Error) -> Termination {
     Termination { reason: ExitReason::InvalidConfiguration, message: format!("cannot register metrics: {error}") }
 }
 
-/// Reports a storage failure on a nearly full volume as `VolumeFull`.
-fn detect_full_volume(termination: Termination, data_dir: &Path) -> Termination {
-    let Ok(volume) = rustix::fs::statvfs(data_dir) else { return termination };
-    let (total, free) =
-        (volume.f_blocks.saturating_mul(volume.f_frsize), volume.f_bavail.saturating_mul(volume.f_frsize));
-    if termination.reason != ExitReason::StorageFailed || !is_full(total, free) {
-        return termination;
-    }
-    let message = format!("{}; {free} bytes of {total} are free: expand the volume", termination.message);
-    Termination { reason: ExitReason::VolumeFull, message }
-}
-
-/// The database writes files of several megabytes, so writes fail shortly before the volume is completely full.
-fn is_full(total: u64, free: u64) -> bool {
-    free < FULL_BYTES || free.saturating_mul(50) < total
-}
-
 /// Adds the repair command to the message if the database is corrupt.
 fn rebuild_hint(termination: Termination, data_dir: &Path) -> Termination {
     let Termination { reason, message } = termination;
@@ -440,13 +457,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use bizra_transaction::OPAQUE_CHAIN;
-
-    #[test]
-    fn a_volume_is_full_a_little_before_its_last_byte() {
-        let gibibyte = 1 << 30;
-        assert!(is_full(gibibyte, 0) && is_full(gibibyte, gibibyte / 51) && is_full(100 << 20, 15 << 20));
-        assert!(!is_full(gibibyte, gibibyte / 10));
-    }
 
     #[test]
     fn a_chain_without_signatures_listens_only_on_loopback() {

@@ -2,29 +2,28 @@
 //!
 //! A node keeps the configured number of blocks, but at least [`EPOCHS_MIN`] epochs, so that peers that are one
 //! boundary behind or start from a snapshot find what they need. Older bodies, blocks, certificates, receipts, events
-//! and historical values are removed. The current state is never pruned.
+//! and historical values are removed. The current state is never pruned. When the volume runs short of space, `policy`
+//! prunes further, as far as the configuration or an archive allows.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
-use std::time::Duration;
+mod policy;
 
+use std::path::{Path, PathBuf};
+
+use bizra_monitoring::Registry;
 use bizra_simplex::types::Height;
+use prometheus::IntCounter;
 
+use crate::background::Periodic;
 use crate::block_store::BlockStore;
-use crate::configuration::RetentionConfiguration;
 use crate::event_store::prune_events;
-use crate::history::History;
 use crate::state::{LedgerReader, forget_history, prune_ledger};
 use crate::storage::{Database, StorageError};
-
-/// Interval between checks for data to prune.
-const INTERVAL: Duration = Duration::from_secs(1);
+use crate::volume::Usage;
+pub use policy::Retention;
+use policy::{INTERVAL, Pruning};
 
 /// Blocks removed in one write: about as much as consensus writes in a second.
 const BLOCKS_PER_STEP: u64 = 64;
-
-/// Pause between steps, so that a large backlog does not fill the disk's queue.
-const STEP_PAUSE: Duration = Duration::from_millis(20);
 
 /// Minimum epochs kept, counted in cut-offs below the last one. A joining node uses a snapshot that is up to two
 /// cut-offs old, and may need another epoch to fetch it.
@@ -34,86 +33,114 @@ const EPOCHS_MIN: u64 = 3;
 /// roll back by 15.
 const BLOCKS_MIN: u64 = 256;
 
-/// The pruning thread. Dropping this stops the thread after its current step.
+/// Estimated disk space of an empty block and of a transfer. They only size a round of pruning; the measured free space
+/// decides whether another round follows.
+const BLOCK_BYTES: u64 = 900;
+const TRANSACTION_BYTES: u64 = 450;
+
+/// Registers the counter of failed pruning attempts.
+pub fn register_metrics(registry: &Registry) -> Result<IntCounter, prometheus::Error> {
+    let failures = IntCounter::new("bizra_pruning_failures_total", "Pruning attempts that failed. Each is retried.")?;
+    registry.register(Box::new(failures.clone()))?;
+    Ok(failures)
+}
+
+/// The pruning thread. Dropping this stops the thread, and aborts the database's compactions to do so promptly.
 pub struct Pruner {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    database: Database,
+    _thread: Periodic,
 }
 
 impl Pruner {
-    /// Starts the thread, unless `archive` is set.
-    pub fn start(
-        configuration: RetentionConfiguration,
-        database: Database,
-        blocks: BlockStore,
-        history: History,
-    ) -> Result<Self, std::io::Error> {
-        if configuration.archive {
-            return Ok(Self { stop: None, thread: None });
-        }
-        let (stop, stopped) = channel();
-        let keep = configuration.blocks;
-        let thread = std::thread::Builder::new().name("pruning".to_owned()).spawn(move || {
-            if let Err(error) = run(keep, &database, &blocks, &history, &stopped) {
-                tracing::error!(%error, "pruning stopped; the disk will fill");
-            }
+    /// Starts the thread. It retries after every failure.
+    pub fn start(retention: Retention, data_dir: PathBuf, failures: IntCounter) -> Result<Self, std::io::Error> {
+        let (database, measured) = (retention.database.clone(), retention.database.clone());
+        let mut pruning = Pruning::new(retention);
+        let thread = Periodic::start("pruning", move || {
+            pruning.advance(|| Usage::measure(&data_dir, &measured)).unwrap_or_else(|error| {
+                failures.inc();
+                tracing::error!(%error, "pruning failed and will be retried");
+                INTERVAL
+            })
         })?;
-        Ok(Self { stop: Some(stop), thread: Some(thread) })
+        Ok(Self { database, _thread: thread })
+    }
+
+    /// Prunes until nothing is left to do, on the calling thread.
+    pub fn catch_up(retention: &Retention, data_dir: &Path) -> Result<(), StorageError> {
+        let mut pruning = Pruning::new(retention.clone());
+        while pruning.advance(|| Usage::measure(data_dir, &retention.database))? < INTERVAL {}
+        Ok(())
     }
 }
 
 impl Drop for Pruner {
     fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            // A panic there was logged, and nothing here depends on the thread.
-            let _ = thread.join();
-        }
+        self.database.cancel_compactions();
     }
 }
 
-fn run(
-    keep: u64,
-    database: &Database,
-    blocks: &BlockStore,
-    history: &History,
-    stopped: &Receiver<()>,
-) -> Result<(), StorageError> {
-    let mut pause = Duration::ZERO;
-    while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-        pause = if step(keep, history.prunable_height(), database, blocks)? { STEP_PAUSE } else { INTERVAL };
-    }
-    Ok(())
+/// The heights that determine what can be pruned.
+struct Bounds {
+    /// Everything below it is pruned.
+    oldest: u64,
+    executed: u64,
+    /// The oldest cut-off for which a snapshot may still be created.
+    epoch_limit: u64,
+    /// Nothing from this height on may be pruned.
+    limit: u64,
 }
 
-/// Removes at most [`BLOCKS_PER_STEP`] blocks, none above `prunable`. Returns whether more remain to be pruned.
-pub(crate) fn step(keep: u64, prunable: u64, database: &Database, blocks: &BlockStore) -> Result<bool, StorageError> {
-    let reader = LedgerReader::new(database.clone());
-    let totals = reader.totals()?;
-    let executed = totals.height;
-    let pruned_below = reader.oldest()?;
-    let epoch_blocks = reader.parameters()?.epoch_blocks;
-    let epoch_limit = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
-    // An epoch that cannot end for a long time still needs the snapshot before it.
-    let epoch_limit = epoch_limit.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
-    // Restore the compaction filter's horizon after a restart, even if there is nothing new to prune.
-    forget_history(database, pruned_below, epoch_limit)?;
-    let target = executed.saturating_sub(keep.max(BLOCKS_MIN)).min(epoch_limit).min(prunable);
-    if target <= pruned_below {
-        return Ok(false);
+impl Bounds {
+    fn read(database: &Database, blocks: &BlockStore) -> Result<Self, StorageError> {
+        let reader = LedgerReader::new(database.clone());
+        let totals = reader.totals()?;
+        let epoch_blocks = reader.parameters()?.epoch_blocks;
+        let epoch_limit = totals.next_cutoff.saturating_sub((EPOCHS_MIN + 1).saturating_mul(epoch_blocks));
+        // An epoch that cannot end for a long time still needs the snapshot before it.
+        let epoch_limit =
+            epoch_limit.min(blocks.epoch()?.0.saturating_sub(EPOCHS_MIN - 1).saturating_mul(epoch_blocks));
+        let limit = totals.height.saturating_sub(BLOCKS_MIN).min(epoch_limit);
+        Ok(Self { oldest: reader.oldest()?, executed: totals.height, epoch_limit, limit })
     }
-    let oldest = target.min(pruned_below + BLOCKS_PER_STEP);
-    let mut writes = database.writes();
+
+    /// The oldest height after one more full step.
+    fn next_step(&self) -> u64 {
+        self.oldest + BLOCKS_PER_STEP
+    }
+
+    /// The oldest height of a node that keeps this many blocks.
+    fn target(&self, keep: u64) -> u64 {
+        self.executed.saturating_sub(keep).min(self.limit)
+    }
+}
+
+/// Removes at most [`BLOCKS_PER_STEP`] blocks below `target`, and returns an estimate of their size in bytes.
+fn prune(bounds: &Bounds, target: u64, database: &Database, blocks: &BlockStore) -> Result<u64, StorageError> {
+    let (before, oldest) = (bounds.oldest, target.min(bounds.limit).min(bounds.next_step()));
+    if oldest <= before {
+        return Ok(0);
+    }
+    let (reader, mut writes, mut bytes) = (LedgerReader::new(database.clone()), database.writes(), 0);
     // Start one block lower: a database that started from a snapshot also holds the block at its cut-off.
-    for height in pruned_below.saturating_sub(1).max(1)..oldest {
+    for height in before.saturating_sub(1).max(1)..oldest {
+        bytes += BLOCK_BYTES + TRANSACTION_BYTES * u64::from(reader.block_transactions(height)?.unwrap_or(0));
         blocks.prune(&mut writes, Height(height))?;
     }
-    prune_ledger(&mut writes, pruned_below, oldest)?;
-    prune_events(&mut writes, pruned_below, oldest)?;
+    prune_ledger(&mut writes, before, oldest)?;
+    prune_events(&mut writes, before, oldest)?;
     writes.commit_unsynced()?;
     database.remove_unneeded_segments()?;
-    forget_history(database, oldest, epoch_limit)?;
-    Ok(oldest < target)
+    forget_history(database, oldest, bounds.epoch_limit)?;
+    Ok(bytes)
+}
+
+/// Takes one step toward keeping `keep` blocks. Returns whether more blocks remain to be pruned.
+#[cfg(test)]
+pub(crate) fn step(keep: u64, database: &Database, blocks: &BlockStore) -> Result<bool, StorageError> {
+    let bounds = Bounds::read(database, blocks)?;
+    prune(&bounds, bounds.target(keep), database, blocks)?;
+    Ok(bounds.next_step() < bounds.target(keep))
 }
 
 #[cfg(test)]
@@ -164,7 +191,7 @@ mod tests {
         let chain_id = "demo-1".to_owned();
         let (validators, accounts) = (Vec::new(), Vec::new());
         let genesis = Genesis { version: 1, chain_id, time_milliseconds: 0, validators, accounts, parameters };
-        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
+        let metrics = LedgerMetrics::new(&Registry::new()).unwrap();
         let mut ledger = Ledger::open(database.clone(), &genesis, Policy::default(), Digest([1; 32]), metrics).unwrap();
         let mut chain = vec![genesis_block];
         for height in 1..=BLOCKS {
@@ -197,9 +224,9 @@ mod tests {
             chain.push(block);
         }
 
-        assert!(step(1, u64::MAX, &database, &blocks).unwrap(), "one step does not do it all");
+        assert!(step(1, &database, &blocks).unwrap(), "one step does not do it all");
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), BLOCKS_PER_STEP);
-        while step(1, u64::MAX, &database, &blocks).unwrap() {}
+        while step(1, &database, &blocks).unwrap() {}
         // The last cut-off is at 640. Three epochs are kept, although the configuration asks for one block.
         assert_eq!(LedgerReader::new(database.clone()).oldest().unwrap(), 160);
         for (height, block) in (0..).zip(&chain).skip(1) {
@@ -211,7 +238,7 @@ mod tests {
             assert_eq!(event_store::stored_record(&database, height).unwrap().is_some(), height >= 160);
         }
         // The remaining data is enough to restart and continue.
-        let metrics = LedgerMetrics::new(&bizra_monitoring::Registry::new()).unwrap();
+        let metrics = LedgerMetrics::new(&Registry::new()).unwrap();
         drop(ledger);
         let mut ledger = Ledger::open(database.clone(), &genesis, Policy::default(), Digest([1; 32]), metrics).unwrap();
         crate::state::verify_commitment(&database).unwrap();

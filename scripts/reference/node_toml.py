@@ -23,7 +23,14 @@ SCALARS = {
 }
 STRUCT_OPTIONS = {"deny_unknown_fields", "default"}
 ENUM_OPTIONS = {'rename_all = "lowercase"'}
-MEMBER_OPTIONS = {"default", "skip", 'skip_serializing_if = "is_default"', 'skip_serializing_if = "Vec::is_empty"'}
+NUMBER_OR_FIT = 'with = "crate::retention"'
+MEMBER_OPTIONS = {
+    "default",
+    "skip",
+    'skip_serializing_if = "is_default"',
+    'skip_serializing_if = "Vec::is_empty"',
+    NUMBER_OR_FIT,
+}
 ANY_ADDRESS = "let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));"
 
 
@@ -157,7 +164,7 @@ def section(heading: str, prefix: str, owner: Item, types: dict[str, Item]) -> l
             name = link("string" if target.kind == "enum" else "table", title)
             nested += section(title, f"{key}.", target, types)
         elif element in SCALARS:
-            name = SCALARS[element]
+            name = SCALARS[element] + (' or `"fit"`' if NUMBER_OR_FIT in member.options else "")
         else:
             raise unsupported(f"`{owner.name}.{member.name}` has the unsupported type `{member.kind}`")
         name = f"array of {name}" if is_array else name

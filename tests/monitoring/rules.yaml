@@ -134,6 +134,32 @@ tests:
           - {labels: '{alertname="BizraVolumeFilling",pod="n-v1"}', value: 1}
           - {labels: '{alertname="BizraVolumeFilling",pod="n-v2"}', value: 1}
 
+  - name: a volume that fills in half an hour, one that fills in days, a burst, and one that pruning bounds
+    interval: 30s
+    input_series:
+      - {series: 'bizra_operator_leader', values: 1x200}
+      - {series: 'bizra_volume_until_full_seconds{namespace="a",network="n",pod="fast"}', values: 9e18x3 1680-30x56 0x100}
+      - {series: 'bizra_volume_low{namespace="a",network="n",pod="fast"}', values: 0x59 1x100}
+      - {series: 'bizra_volume_until_full_seconds{namespace="a",network="n",pod="slow"}', values: 9e18x3 300000-30x200}
+      - {series: 'bizra_volume_until_full_seconds{namespace="a",network="n",pod="burst"}', values: 9e18x3 90000x30 9e18x200}
+      - {series: 'bizra_volume_total_bytes{namespace="a",network="n",pod="fit"}', values: 1000x200}
+      - {series: 'bizra_volume_free_bytes{namespace="a",network="n",pod="fit"}', values: 40x200}
+      - {series: 'bizra_volume_bounded{namespace="a",network="n",pod="fit"}', values: 1x200}
+      - {series: 'bizra_pruning_failures_total{namespace="a",network="n",pod="slow"}', values: 0x20 0+30x200}
+      - {series: 'bizra_pruning_failures_total{namespace="a",network="n",pod="fit"}', values: 0x20 1x200}
+    promql_expr_test:
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="BizraVolumeFilling",pod="fast"}', value: 1}
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="BizraVolumeFilling",pod="fast"}', value: 1}
+          - {labels: '{alertname="BizraVolumeLow",pod="fast"}', value: 1}
+          - {labels: '{alertname="BizraVolumeFilling",pod="slow"}', value: 1}
+          - {labels: '{alertname="BizraPruningFailing",pod="slow"}', value: 1}
+
   - name: a certificate that is not renewed
     interval: 30s
     input_series:

@@ -7,6 +7,7 @@ pub mod configuration;
 pub mod exit;
 pub mod parameters;
 pub mod policy;
+mod retention;
 pub mod text;
 
 /// Generated gRPC types, package `bizra.node.v1`.

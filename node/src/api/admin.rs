@@ -25,6 +25,7 @@ use crate::monitoring::StatusHandle;
 use crate::p2p::opened::OpenedLater;
 use crate::p2p::tls::{Audience, TlsMaterial};
 use crate::p2p::{NetworkError, listener};
+use crate::storage::Space;
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const STREAMS_PER_CONNECTION_MAX: u32 = 16;
@@ -96,10 +97,8 @@ pub fn on_demand_fields(tls: TlsMaterial, data_dir: PathBuf) -> impl Fn(&mut Nod
         status.certificate_not_after_seconds = tls.not_after_seconds();
         (status.trusted_authorities, status.certificate_authority) = tls.authorities();
         // On an error, leave the sizes at zero (unknown), so that the rest of the status is still reported.
-        if let Ok(volume) = rustix::fs::statvfs(&data_dir) {
-            status.volume_total_bytes = volume.f_blocks.saturating_mul(volume.f_frsize);
-            status.volume_free_bytes = volume.f_bavail.saturating_mul(volume.f_frsize);
-        }
+        let Space { total_bytes, free_bytes } = Space::of(&data_dir).unwrap_or_default();
+        (status.volume_total_bytes, status.volume_free_bytes) = (total_bytes, free_bytes);
     }
 }
 

@@ -79,6 +79,8 @@ impl From<&Rejection> for Problem {
             | Rejection::InsufficientBalance { .. } => StatusCode::CONFLICT,
             Rejection::Pruned { .. } => StatusCode::GONE,
             Rejection::Busy => StatusCode::TOO_MANY_REQUESTS,
+            // Not 503, for which a gateway would stop sending queries to the node too.
+            Rejection::VolumeLow => StatusCode::INSUFFICIENT_STORAGE,
             Rejection::TimedOut | Rejection::NotAValidator | Rejection::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self { retry: rejection.is_transient(), ..Self::new(status, rejection.reason(), rejection.to_string()) }

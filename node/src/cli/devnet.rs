@@ -54,6 +54,9 @@ pub struct Devnet {
     /// default, nothing is pruned.
     #[arg(long, value_name = "COUNT")]
     pub keep_blocks: Option<u64>,
+    /// Keep as many blocks as fit on the file system of each node's directory, and prune older ones.
+    #[arg(long, conflicts_with = "keep_blocks")]
+    pub keep_what_fits: bool,
     /// Initial protocol version of a new devnet. Its nodes activate the latest version at the end of an epoch.
     #[arg(long, value_name = "VERSION", default_value_t = Protocol::LATEST.version().0, value_parser = super::genesis::protocol_versions())]
     pub protocol_version: u32,

@@ -50,6 +50,7 @@ impl RunCommand {
         let mut signals = StopSignals::listen().map_err(CliError::failed)?;
         let Self { config, history, traces, protocol_version_limit, stop_on_stdin_close } = self;
         let configuration = crate::configuration::load(&config).map_err(CliError::stopped)?;
+        crate::configuration::warn_about_ignored_settings(&config);
         let configuration = Configuration { history, traces, ..configuration };
         for directory in DatabaseFolders::new(&configuration.data_dir).opened_at_start() {
             if let Some(refusal) = format::too_new(&directory).map_err(CliError::stopped)? {

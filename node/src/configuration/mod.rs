@@ -106,6 +106,19 @@ pub fn parse(text: &str, path: &Path) -> Result<Configuration, ConfigurationErro
     Ok(configuration)
 }
 
+/// Warns about a setting that has no effect. Such files were always accepted, and pruning now would delete history.
+pub fn warn_about_ignored_settings(path: &Path) {
+    let table = text::read(path).ok().and_then(|text| text.parse::<toml::Table>().ok());
+    if let Some(retention) = table.as_ref().and_then(|table| table.get("retention"))
+        && retention.get("blocks").is_some()
+        && retention.get("archive").and_then(toml::Value::as_bool) != Some(false)
+    {
+        tracing::warn!(
+            "`retention.blocks` has no effect, and all blocks are kept; set `retention.archive = false` to prune"
+        );
+    }
+}
+
 fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
     let field = |field: &str, what: String| Err(ConfigurationError::Field { field: field.to_owned(), what });
     if !is_node_name(&configuration.node_name) {
@@ -115,6 +128,9 @@ fn check(configuration: &Configuration) -> Result<(), ConfigurationError> {
         return field("volume_id", "is empty; use the UID of the PVC, or any fixed text".to_owned());
     }
     check_listen(&configuration.listen)?;
+    if configuration.retention.archive && configuration.retention.blocks == RetentionConfiguration::FIT.blocks {
+        return field("retention.blocks", "is \"fit\", which prunes; also set `archive = false`".to_owned());
+    }
     if let Some(origin) = configuration.allowed_origins.iter().find(|origin| !is_origin(origin)) {
         return field(
             "allowed_origins",
@@ -226,7 +242,11 @@ mod tests {
         assert!(configuration.retention.archive);
         let pruned = load(&format!("{SMALLEST}\n[retention]\narchive = false\nblocks = 500\n")).unwrap();
         assert_eq!(pruned.retention, RetentionConfiguration { archive: false, blocks: 500 });
-        assert_eq!(load(&toml::to_string(&configuration).unwrap()).unwrap(), configuration);
+        let fitting = load(&format!("{SMALLEST}\n[retention]\narchive = false\nblocks = \"fit\"\n")).unwrap();
+        assert_eq!(fitting.retention, RetentionConfiguration::FIT);
+        for configuration in [configuration, pruned, fitting] {
+            assert_eq!(load(&toml::to_string(&configuration).unwrap()).unwrap(), configuration);
+        }
     }
 
     #[test]
@@ -247,6 +267,9 @@ mod tests {
             (format!("{SMALLEST}{}{}", peer("demo-v1", "a:1"), peer("demo-v1", "b:1")), "peers[1].name"),
             (format!("{SMALLEST}{}", peer("demo-v1", "https://a")), "peers[0].address"),
             (format!("{SMALLEST}\n[sync]\nserve_bytes_per_second = 1"), "sync.serve_bytes_per_second"),
+            (format!("{SMALLEST}\n[retention]\nblocks = \"fit\""), "archive = false"),
+            (format!("{SMALLEST}\n[retention]\nblocks = \"all\""), "a number of blocks, or \"fit\""),
+            (format!("{SMALLEST}\n[retention]\nblocks = -1"), "a number of blocks"),
             (format!("{SMALLEST}\n[listen]\nhttp = \"0.0.0.0:7100\""), "listen.http"),
             (format!("allowed_origins = [\"https://a/\"]{SMALLEST}"), "allowed_origins"),
         ] {

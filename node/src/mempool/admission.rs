@@ -46,6 +46,8 @@ pub(super) struct Validated {
     /// Amount plus fee, or `None` on overflow.
     pub(super) cost: Option<u64>,
     pub(super) expiry_height: u64,
+    /// The finalized height at its checks.
+    pub(super) checked_at: u64,
 }
 
 /// The result of checking one transaction.
@@ -99,6 +101,8 @@ pub(super) struct Checks<'a> {
     /// The version of the current epoch. Versions only add kinds, so a batch stays valid in later epochs.
     pub(super) protocol: Protocol,
     pub(super) finalized_height: u64,
+    /// If true, only the operations and ballots with which owners maintain the validator set are admitted.
+    pub(super) is_volume_low: bool,
     pub(super) ledger: &'a LedgerReader,
     pub(super) metrics: &'a TransactionMetrics,
 }
@@ -171,6 +175,7 @@ impl Checks<'_> {
             fee: terms.fee,
             cost: transaction.cost(),
             expiry_height,
+            checked_at: self.finalized_height,
         };
         Ok(Candidate { place, validated, transaction })
     }
@@ -209,6 +214,8 @@ impl Checks<'_> {
             Some(if cost == Some(0) { Rejection::UnknownSender } else { Rejection::InsufficientBalance { balance: 0 } })
         } else if fee < fees.amount && !fees.is_exempt(&candidate.transaction)? {
             Some(Rejection::FeeTooLow { minimum: fees.amount })
+        } else if self.is_volume_low && !fees.is_exempt(&candidate.transaction)? {
+            Some(Rejection::VolumeLow)
         } else {
             None
         })

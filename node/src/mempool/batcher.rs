@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -222,6 +223,7 @@ impl Batcher {
             domains: &shared.domains,
             protocol: *shared.protocol.borrow(),
             finalized_height: *shared.finalized_height.borrow(),
+            is_volume_low: shared.is_volume_low.load(Ordering::Relaxed),
             ledger: &shared.ledger,
             metrics: &shared.metrics,
         };

@@ -386,7 +386,7 @@ mod tests {
 
     fn validated(nonce: u64, expiry_height: u64) -> Validated {
         let id = TransactionId::of(&nonce.to_be_bytes());
-        Validated { id, sender: SENDER, nonce, fee: 0, cost: Some(0), expiry_height }
+        Validated { id, sender: SENDER, nonce, fee: 0, cost: Some(0), expiry_height, checked_at: 0 }
     }
 
     fn doubted(set: &mut PendingSet) -> Vec<u64> {

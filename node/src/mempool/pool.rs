@@ -1,6 +1,6 @@
 //! The mempool handle. The `api` module uses it to submit and wait, and the node uses it to report finalized blocks.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc as thread_mpsc};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -65,6 +65,7 @@ pub(super) struct Shared {
     pub(super) finalized_height: watch::Sender<u64>,
     pub(super) role: watch::Receiver<Role>,
     pub(super) protocol: watch::Receiver<Protocol>,
+    pub(super) is_volume_low: AtomicBool,
     /// Channel to the relay, which forwards to validators.
     pub(super) relay: mpsc::UnboundedSender<Vec<Outgoing>>,
 }
@@ -134,14 +135,30 @@ impl TransactionPool {
     ) -> Result<Self, StorageError> {
         let finalized_height = watch::Sender::new(ledger.totals()?.height);
         let pending = Arc::new(Mutex::new(PendingSet::default()));
-        let shared =
-            Arc::new(Shared { chain, domains, ledger, metrics, pending, finalized_height, role, protocol, relay });
+        let shared = Arc::new(Shared {
+            chain,
+            domains,
+            ledger,
+            metrics,
+            pending,
+            finalized_height,
+            role,
+            protocol,
+            is_volume_low: AtomicBool::new(false),
+            relay,
+        });
         let thread = AdmissionThread::start(Batcher::new(shared.clone(), consensus))
             .map_err(|error| StorageError::Failed(format!("cannot start the admission thread: {error}")))?;
         let admission = Arc::new(thread);
         let capacity = Arc::new(Semaphore::new(QUEUED_TRANSACTIONS_MAX));
         let (requested, unread) = (Shares::new(REQUESTS_TRANSACTIONS_MAX), Shares::new(UNREAD_EVENTS_TOTAL_MAX));
         Ok(Self { shared, admission, capacity, next_origin: Arc::default(), requested, unread, client: None })
+    }
+
+    /// While set, new transactions are rejected with [`Rejection::VolumeLow`], except for the operations and ballots of
+    /// members' and approved owners.
+    pub fn set_volume_low(&self, is_low: bool) {
+        self.shared.is_volume_low.store(is_low, Ordering::Relaxed);
     }
 
     /// Returns a handle whose submissions count against a client's shares.

@@ -118,6 +118,12 @@ pub enum Rejection {
     /// A node that does not vote does not order transactions. Clients get this only from versions that do not relay.
     #[error("this node is not a validator; resend the same bytes to a validator")]
     NotAValidator,
+    /// This node's volume is nearly full, or those of validators that the chain cannot do without.
+    #[error(
+        "the node or its validators are low on disk space and admit no new transfers, but a copy that was submitted \
+         earlier may still be applied; resend the same bytes later"
+    )]
+    VolumeLow,
     /// The node is behind or stopping, cannot read its ledger, or found no validator that admits the transaction.
     #[error(
         "the node cannot admit the transaction now, but it may still be applied; resend the same bytes to any node"
@@ -147,6 +153,7 @@ impl Rejection {
             Self::Busy => "Busy",
             Self::TimedOut => "TimedOut",
             Self::NotAValidator => "NotAValidator",
+            Self::VolumeLow => "VolumeLow",
             Self::Unavailable => "Unavailable",
         }
     }
@@ -155,7 +162,12 @@ impl Rejection {
     pub fn is_transient(&self) -> bool {
         matches!(
             self,
-            Self::NonceTooHigh { .. } | Self::Busy | Self::TimedOut | Self::NotAValidator | Self::Unavailable
+            Self::NonceTooHigh { .. }
+                | Self::Busy
+                | Self::TimedOut
+                | Self::NotAValidator
+                | Self::VolumeLow
+                | Self::Unavailable
         )
     }
 

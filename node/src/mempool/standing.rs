@@ -19,7 +19,7 @@ const HISTORY_READS_MAX: usize = 4;
 pub(super) enum Seen {
     /// Nothing: the transactions have just arrived.
     Never,
-    /// The nonces were unused at admission, minutes ago at most. Receipts are kept for at least 100,000 blocks.
+    /// The nonces were unused when the transactions were checked.
     Unused,
 }
 
@@ -49,13 +49,18 @@ pub(super) fn read(
         pairs().filter(|(one, account)| all || one.nonce < account.nonce).map(|(one, _)| one.id).collect();
     let executed: HashSet<_> =
         ids.iter().zip(ledger.finalized(&ids)?).filter_map(|(id, is)| is.then_some(id)).collect();
-    let oldest = if ids.is_empty() || seen == Seen::Unused { 0 } else { ledger.oldest()? };
+    let oldest = if ids.is_empty() { 0 } else { ledger.oldest()? };
     let mut history = History { ledger, oldest, nonces: HashMap::default() };
     let find = |(transaction, account): (&Validated, Account)| {
-        let Validated { id, sender, nonce, expiry_height, .. } = *transaction;
+        let Validated { id, sender, nonce, expiry_height, checked_at, .. } = *transaction;
         let has_receipt = executed.contains(&id);
         let needs_history = !has_receipt && nonce < account.nonce;
-        let receipts_from_nonce = if needs_history { history.receipts_from_nonce(sender)? } else { u64::MAX };
+        let receipts_from_nonce = match seen {
+            _ if !needs_history => u64::MAX,
+            // The node has the receipts of all blocks since then.
+            Seen::Unused if oldest <= checked_at + 1 => 0,
+            Seen::Unused | Seen::Never => history.receipts_from_nonce(sender)?,
+        };
         let evidence = Evidence { height, account_nonce: account.nonce, has_receipt, receipts_from_nonce };
         let finding = match evidence.standing(nonce, expiry_height) {
             Standing::Executed => Finding::Executed,

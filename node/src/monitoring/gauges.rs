@@ -10,7 +10,7 @@ use super::{Registry, StatusHandle};
 type Read = fn(&NodeStatus) -> u64;
 
 /// Name, help and value of each gauge without labels.
-const GAUGES: [(&str, &str, Read); 14] = [
+const GAUGES: [(&str, &str, Read); 19] = [
     ("bizra_finalized_height", "Height of the latest finalized block.", |status| status.finalized_height),
     (
         "bizra_network_height",
@@ -39,6 +39,25 @@ const GAUGES: [(&str, &str, Read); 14] = [
     }),
     ("bizra_volume_total_bytes", "Size of the volume that holds the database.", |status| status.volume_total_bytes),
     ("bizra_volume_free_bytes", "Free space of the volume that holds the database.", |status| status.volume_free_bytes),
+    ("bizra_volume_reserve_bytes", "Free space below which the node rejects submissions.", |status| {
+        status.volume_reserve_bytes
+    }),
+    ("bizra_volume_low", "1 while the node rejects submissions because its volume is nearly full.", |status| {
+        u64::from(status.volume_low)
+    }),
+    ("bizra_volume_bounded", "1 if pruning will free space before the reserve is reached.", |status| {
+        u64::from(status.volume_bounded)
+    }),
+    (
+        "bizra_volume_growth_bytes_per_second",
+        "How fast the free space above the reserve has recently shrunk.",
+        |status| status.volume_growth_bytes_per_second,
+    ),
+    (
+        "bizra_volume_until_full_seconds",
+        "Time until the reserve is reached at that rate; 2^63 if the usage does not grow or is bounded.",
+        |status| status.volume_seconds_until_full.unwrap_or(u64::MAX),
+    ),
 ];
 
 /// Values of the label `state` of `bizra_signing_state`.

@@ -3,10 +3,12 @@
 //!
 //! Transactions that passed the node's own admission enter, and the validators' admission results leave. Finality is
 //! read from the node's own chain. [`runs`] decides which validator gets which transactions, this module owns the
-//! streams to validators, and [`server`] is the validator's side.
+//! streams to validators, and [`server`] is the validator's side. On the same streams, validators tell each other
+//! about their [`volumes`].
 
 mod runs;
 mod server;
+mod volumes;
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -24,6 +26,7 @@ use crate::p2p::{Connector, NetworkHandle, PeerId, Throttle};
 use crate::state::LedgerReader;
 use runs::{Key, Response, Runs};
 pub use server::{RelayEndpoint, relay_endpoint};
+pub use volumes::{VolumeGuard, guard_volumes};
 
 /// How often pending transactions are checked for retries and timeouts.
 const TURN_INTERVAL: Duration = Duration::from_millis(25);
@@ -136,7 +139,7 @@ impl Relay {
     fn handle_response(&mut self, from: Key, event: LinkEvent) {
         let now = Instant::now();
         match event {
-            LinkEvent::Answers(RelayResponse { admissions }) => {
+            LinkEvent::Answers(RelayResponse { admissions, .. }) => {
                 for answer in admissions.into_iter().filter_map(read) {
                     self.runs.handle_response(from, answer, now);
                 }
@@ -227,6 +230,7 @@ fn read(RelayedAdmission { transaction_id, rejection, .. }: RelayedAdmission) ->
     let response = match rejection.as_str() {
         "" => Response::Admitted,
         reason if reason == Rejection::Busy.reason() => Response::Busy,
+        reason if reason == Rejection::VolumeLow.reason() => Response::VolumeLow,
         _ => Response::Rejected,
     };
     Some((TransactionId(transaction_id.try_into().ok()?), response))

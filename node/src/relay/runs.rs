@@ -41,6 +41,7 @@ pub(super) type Key = [u8; 32];
 pub(super) enum Response {
     Admitted,
     Busy,
+    VolumeLow,
     /// Any other rejection, whether or not this version knows the reason.
     Rejected,
 }
@@ -52,8 +53,8 @@ struct InFlight {
     sent: Instant,
     /// The last validator that admitted it.
     admitted_by: Option<Key>,
-    /// True if a validator responded `Busy`.
-    was_busy: bool,
+    /// What the client is told if no validator admits it. It never states an outcome.
+    rejection: Rejection,
 }
 
 /// All in-flight transactions of one sender.
@@ -148,7 +149,8 @@ impl Runs {
         if let Holder::Validator(key, _) = run.holder {
             self.sends.push((key, outgoing.clone()));
         }
-        let in_flight = InFlight { outgoing, since: now, sent: now, admitted_by: None, was_busy: false };
+        let in_flight =
+            InFlight { outgoing, since: now, sent: now, admitted_by: None, rejection: Rejection::Unavailable };
         self.ids.insert(id, (sender, nonce));
         if let Some(InFlight { outgoing: previous, .. }) = run.in_flight.insert(nonce, in_flight)
             && previous.id != id
@@ -168,7 +170,11 @@ impl Runs {
                 self.answers.push((id, Relayed::Admitted));
             }
         } else if has_it {
-            in_flight.was_busy |= response == Response::Busy;
+            match response {
+                Response::Busy => in_flight.rejection = Rejection::Busy,
+                Response::VolumeLow => in_flight.rejection = Rejection::VolumeLow,
+                Response::Admitted | Response::Rejected => {}
+            }
             self.answers.push((id, Relayed::Disputed));
             // A validator drops what a block skipped. This node is about to see the same block, and must not have the
             // transaction proposed again before that.
@@ -215,10 +221,12 @@ impl Runs {
         let mut late = Vec::new();
         for (sender, run) in &mut self.senders {
             let is_late = |one: &&InFlight| one.admitted_by.is_none() && now >= one.since + ANSWER_TIME_MAX;
-            late.extend(run.in_flight.values().filter(is_late).map(|in_flight| {
-                let rejection = if in_flight.was_busy { Rejection::Busy } else { Rejection::Unavailable };
-                (in_flight.outgoing.id, Relayed::Abandoned(rejection))
-            }));
+            late.extend(
+                run.in_flight
+                    .values()
+                    .filter(is_late)
+                    .map(|in_flight| (in_flight.outgoing.id, Relayed::Abandoned(in_flight.rejection.clone()))),
+            );
             if let Some(key) = run.stalling_holder(now) {
                 self.suspects.insert(key, now);
                 run.stalls = run.stalls.saturating_add(1);
@@ -312,7 +320,11 @@ mod tests {
 
     #[test]
     fn a_rejection_moves_the_run_to_each_other_validator_and_is_never_final() {
-        for (response, rejection) in [(Response::Rejected, Rejection::Unavailable), (Response::Busy, Rejection::Busy)] {
+        for (response, rejection) in [
+            (Response::Rejected, Rejection::Unavailable),
+            (Response::Busy, Rejection::Busy),
+            (Response::VolumeLow, Rejection::VolumeLow),
+        ] {
             let (mut runs, start) = runs();
             let (id, mut holders) = (outgoing(0).id, Vec::new());
             runs.add(outgoing(0), start);

@@ -13,18 +13,24 @@ use crate::mempool::{
     Admission, REQUEST_TRANSACTIONS_MAX, StreamEvent, StreamEvents, StreamSubmitter, TransactionPool,
 };
 use crate::shutdown::stopped;
+use crate::volume::VolumeState;
 
 /// The relay service, served on the peer port.
 pub type RelayEndpoint = RelayServer<RelayService>;
 
 /// Creates the service. When `stopping` becomes true, its streams end, and with them all their database reads.
-pub fn relay_endpoint(pool: TransactionPool, stopping: watch::Receiver<bool>) -> RelayEndpoint {
-    RelayServer::new(RelayService { pool, stopping })
+pub fn relay_endpoint(
+    pool: TransactionPool,
+    volume: watch::Receiver<VolumeState>,
+    stopping: watch::Receiver<bool>,
+) -> RelayEndpoint {
+    RelayServer::new(RelayService { pool, volume, stopping })
 }
 
 /// Admits the transactions that other nodes relay, and streams the results back.
 pub struct RelayService {
     pool: TransactionPool,
+    volume: watch::Receiver<VolumeState>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -41,7 +47,7 @@ impl Relay for RelayService {
                 () = receiving => {}
             }
         });
-        Ok(Response::new(Box::pin(answers(events).take_until(answering))))
+        Ok(Response::new(Box::pin(answers(events, self.volume.clone()).take_until(answering))))
     }
 }
 
@@ -59,20 +65,27 @@ async fn receive(mut requests: Streaming<RelayRequest>, mut submitter: StreamSub
     }
 }
 
-fn answers(events: StreamEvents) -> impl Stream<Item = Result<RelayResponse, Status>> + Send {
-    stream::unfold(Some(events), |events| async {
-        let mut events = events?;
-        loop {
-            match events.next().await? {
-                Ok(StreamEvent::Admissions(admissions)) => {
-                    let admissions = admissions.into_iter().map(answer).collect();
-                    return Some((Ok(RelayResponse { admissions }), Some(events)));
-                }
+/// The admission results, and a response without any whenever the volume becomes low or has room again.
+fn answers(
+    events: StreamEvents,
+    volume: watch::Receiver<VolumeState>,
+) -> impl Stream<Item = Result<RelayResponse, Status>> + Send {
+    stream::unfold(Some((events, volume, false)), |state| async {
+        let (mut events, mut volume, was_low) = state?;
+        let admissions = loop {
+            let event = tokio::select! {
+                event = events.next() => event?,
+                true = async { volume.wait_for(|state| state.is_low != was_low).await.is_ok() } => break Vec::new(),
+            };
+            match event {
+                Ok(StreamEvent::Admissions(admissions)) => break admissions.into_iter().map(answer).collect(),
                 // The relaying node reads receipts from its own chain.
                 Ok(StreamEvent::Receipts(_)) => {}
                 Err(overflowed) => return Some((Err(Status::resource_exhausted(overflowed.to_string())), None)),
             }
-        }
+        };
+        let volume_low = volume.borrow().is_low;
+        Some((Ok(RelayResponse { admissions, volume_low }), Some((events, volume, volume_low))))
     })
 }
 

@@ -55,7 +55,7 @@ fn a_block_not_proposed_by_the_leader_is_detected() {
 #[test]
 fn a_pruned_database_replays_from_the_lowest_rebuildable_state() {
     let chain = chain(460);
-    while retention::step(1, u64::MAX, &chain.database, &chain.blocks).unwrap() {}
+    while retention::step(1, &chain.database, &chain.blocks).unwrap() {}
     chain.database.compact(Family::History).unwrap();
     let report = verify(&chain, Depth::Everything).unwrap();
     // At least 256 blocks are kept, and the state is rebuilt 100 blocks and up to 15 above.

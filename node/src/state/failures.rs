@@ -47,6 +47,12 @@ pub(super) fn are_charged(view: &View<'_>, cutoff: u64) -> Result<bool, StorageE
     Ok(view.get(Family::Ledger, &numbered(CHARGED, cutoff))?.is_some())
 }
 
+/// True if failures are known to be charged at every cut-off from this height on.
+pub(super) fn are_charged_since(database: &Database, height: u64) -> Result<bool, StorageError> {
+    let first = database.scan(Family::Ledger, &[CHARGED])?.next().transpose()?;
+    Ok(first.is_some_and(|(key, _)| *key <= numbered(CHARGED, height)[..]))
+}
+
 /// Builds the index from all receipts unless it is complete. This runs once for a database that an older version wrote
 /// or that came from a snapshot. It is safe to interrupt and run again.
 pub(super) fn index(database: &Database, executed: u64) -> Result<(), StorageError> {

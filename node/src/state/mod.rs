@@ -32,7 +32,7 @@ pub use conservation::{Conservation, ConservationError, verify_conservation};
 pub use ledger::{Ledger, LedgerError};
 pub use metrics::LedgerMetrics;
 pub use proof::{InclusionProof, ProofError};
-pub use pruning::{forget_history, prune_ledger};
+pub use pruning::{forget_history, forget_receipts, prune_ledger};
 pub use reader::{AtHeight, LedgerReader, OwnerState, Totals};
 pub use rebuild::{Difference, Since, compare_ledgers, rebuild, rebuildable};
 pub use record::TransactionRecord;

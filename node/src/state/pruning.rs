@@ -37,3 +37,12 @@ pub fn prune_ledger(writes: &mut Writes<'_>, before: u64, oldest: u64) -> Result
 pub fn forget_history(database: &Database, oldest: u64, cutoff: u64) -> Result<(), StorageError> {
     database.forget_through(oldest, oldest.min(cutoff.saturating_sub(RECEIPT_BLOCKS + 1)))
 }
+
+/// Lets compaction drop the receipts below `oldest` even within that window, if execution and the snapshots from
+/// `cutoff` on do not need them. That is the case once every transaction with a receipt has used its nonce.
+pub fn forget_receipts(database: &Database, oldest: u64, cutoff: u64) -> Result<(), StorageError> {
+    if failures::are_charged_since(database, cutoff)? && !failures::remain(database, oldest)? {
+        database.forget_through(oldest, oldest.saturating_sub(1))?;
+    }
+    Ok(())
+}

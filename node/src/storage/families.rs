@@ -9,7 +9,7 @@ use rocksdb::{
     SliceTransform, UniversalCompactOptions,
 };
 
-use super::Horizons;
+use super::{Horizons, Space};
 
 /// Column families, grouped by owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +55,9 @@ impl Family {
     /// Families that grow with the chain and use size-tiered (universal) compaction.
     pub(super) const MERGED_BY_SIZE: [Self; 2] = [Self::Transactions, Self::History];
 
+    /// Families from which pruning deletes keys, with the one that frees the most space first.
+    pub(super) const PRUNED_BY_KEY: [Self; 4] = [Self::Batches, Self::Blocks, Self::Events, Self::Ledger];
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Consensus => "consensus",
@@ -84,12 +87,21 @@ impl Family {
     }
 
     /// The RocksDB options of the family.
-    pub(super) fn options(self, cache: &Cache, horizons: Arc<Horizons>) -> Options {
+    pub(super) fn options(self, cache: &Cache, horizons: Arc<Horizons>, space: Space) -> Options {
         let mut options = Options::default();
         options.set_compression_type(COMPRESSION);
         options.set_write_buffer_size(32 << 20);
         // Writes, and so votes, do not wait for a flush.
         options.set_max_write_buffer_number(4);
+        // By default, RocksDB rewrites tables when they are 30 days old, on all validators at the same time.
+        options.set_periodic_compaction_seconds(0);
+        options.set_ttl(0);
+        if Self::PRUNED_BY_KEY.contains(&self) {
+            // Each compaction must fit into the working space, or a full volume could not be pruned.
+            options.set_target_file_size_base(space.table_bytes());
+            options.set_max_bytes_for_level_base(4 * space.table_bytes());
+            options.set_max_compaction_bytes(8 * space.table_bytes());
+        }
         let mut table = self.table();
         table.set_block_cache(cache);
         // Otherwise every open table holds its own index and filter, and memory grows with the database without a
@@ -177,10 +189,11 @@ pub(super) fn merge_by_size() -> [(&'static str, String); 2] {
 
 /// Keeps entries above the horizon. Also keeps entries without a height, so that their reader reports the corruption.
 fn keep_above(horizon: u64, height: Option<&[u8; 8]>) -> Decision {
-    match height {
-        Some(height) if u64::from_be_bytes(*height) <= horizon => Decision::Remove,
-        _ => Decision::Keep,
-    }
+    if is_above(horizon, height) { Decision::Keep } else { Decision::Remove }
+}
+
+pub(super) fn is_above(horizon: u64, height: Option<&[u8; 8]>) -> bool {
+    height.is_none_or(|height| u64::from_be_bytes(*height) > horizon)
 }
 
 #[cfg(test)]
@@ -210,7 +223,8 @@ mod tests {
             options.create_if_missing(true);
             options.create_missing_column_families(true);
             options.set_allow_concurrent_memtable_write(false);
-            let families = [(family.name(), family.options(&Cache::new_lru_cache(16 << 10), Arc::default()))];
+            let families =
+                [(family.name(), family.options(&Cache::new_lru_cache(16 << 10), Arc::default(), Space::default()))];
             let database = DB::open_cf_with_opts(&options, folder.path(), families).unwrap();
             ingest(&database, family, "table", (0..50_000).map(|number| Ok((key(2 * number), [1; 37])))).unwrap();
             set_perf_stats(PerfStatsLevel::EnableCount);
@@ -221,6 +235,21 @@ mod tests {
                 let bytes = counters.metric(PerfMetric::BlockReadByte);
                 assert_eq!(value.is_some(), number % 2 == 0);
                 assert!((1..20_000).contains(&bytes), "a lookup in {family:?} read {bytes} bytes");
+            }
+        }
+    }
+
+    #[test]
+    fn no_table_is_rewritten_because_of_its_age() {
+        let folder = tempfile::tempdir().unwrap();
+        drop(Database::open(folder.path()).unwrap());
+        let files = std::fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().path());
+        let options = files.filter(|path| path.to_string_lossy().contains("/OPTIONS-")).max().unwrap();
+        let options = std::fs::read_to_string(options).unwrap();
+        for family in Family::ALL {
+            let section = options.split(&format!("[CFOptions \"{}\"]", family.name())).nth(1).unwrap();
+            for name in [" periodic_compaction_seconds=", " ttl="] {
+                assert!(section.split(name).nth(1).unwrap().starts_with("0\n"), "{name} of {family:?}");
             }
         }
     }

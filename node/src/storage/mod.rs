@@ -24,6 +24,7 @@ mod recent;
 mod runs;
 mod segments;
 mod sorter;
+mod space;
 mod view;
 mod writes;
 
@@ -45,6 +46,7 @@ use recent::{RECENT, Recent};
 use runs::{Merged, RUNS, Runs};
 pub use runs::{Name, Run, history_key};
 use segments::{SEGMENTS, Segments};
+pub use space::{Footprint, Space};
 pub use view::{BorrowedEntry, Cursor, View};
 use writes::Effects;
 pub use writes::Writes;
@@ -117,32 +119,41 @@ impl Database {
         format::check(directory)?;
         let mut options = logs::options(directory)?;
         format::record(directory, format::WRITTEN)?;
+        let space = Space::of(directory)?;
+        if space.free_bytes < 2 * space.working_bytes() {
+            // A preallocated log would take the space that pruning needs.
+            options = options.get_options_from_string("allow_fallocate=false").map_err(failed)?;
+        }
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        options.set_max_background_jobs(2);
+        // The third job runs only when tables pile up, as they would behind a long compaction of pruned data.
+        options.set_max_background_jobs(3);
         options.set_max_open_files(tables_open_max());
         // Sync incrementally, so that flushes do not delay syncs of the write-ahead log.
         options.set_bytes_per_sync(FLUSH_BYTES);
-        options.set_max_total_wal_size(256 << 20);
+        options.set_max_total_wal_size(space.log_bytes());
         options.set_db_write_buffer_size(WRITE_BUFFERS_BYTES);
+        // RocksDB's text log would otherwise grow until the next restart.
+        options.set_max_log_file_size(space.table_bytes() as usize);
         options.set_keep_log_file_num(4);
         // The driver is the only writer, and hashed write buffers do not support concurrent writes.
         options.set_allow_concurrent_memtable_write(false);
         let horizons = Arc::new(Horizons::default());
         let cache = Cache::new_lru_cache(CACHE_BYTES);
-        let families = Family::ALL
-            .map(|family| ColumnFamilyDescriptor::new(family.name(), family.options(&cache, Arc::clone(&horizons))));
+        let families = Family::ALL.map(|family| {
+            ColumnFamilyDescriptor::new(family.name(), family.options(&cache, Arc::clone(&horizons), space))
+        });
         let own = [
             ColumnFamilyDescriptor::new(RECENT, Options::default()),
             // These two families are read like blocks, so they share the cache.
-            ColumnFamilyDescriptor::new(RUNS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
-            ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons))),
+            ColumnFamilyDescriptor::new(RUNS, Family::Blocks.options(&cache, Arc::clone(&horizons), space)),
+            ColumnFamilyDescriptor::new(SEGMENTS, Family::Blocks.options(&cache, Arc::clone(&horizons), space)),
         ];
         let db = DB::open_cf_descriptors(&options, directory, families.into_iter().chain(own)).map_err(failed)?;
         crate::background::yield_rocksdb();
         let recent = Arc::new(Recent::load(&db)?);
         let runs = Arc::new(Runs::open(&db)?);
-        let segments = Arc::new(Segments::open(&db)?);
+        let segments = Arc::new(Segments::open(&db, space.segment_bytes())?);
         let database = Self { db: Arc::new(db), recent, runs, segments, deferred: Arc::default(), horizons };
         database.set_options(&families::merge_by_size())?;
         Ok(database)
@@ -323,10 +334,11 @@ impl Database {
     /// and the prefix of a receipt. Those heights must no longer be read. The horizons reset to 0 at every start.
     pub fn forget_through(&self, history: u64, transactions: u64) -> Result<(), StorageError> {
         self.horizons.transactions.fetch_max(transactions, Ordering::Relaxed);
-        if self.horizons.history.fetch_max(history, Ordering::Relaxed) == 0 && history > 0 {
+        if self.horizons.history.load(Ordering::Relaxed) == 0 && history > 0 {
             let merging = format!("{{max_size_amplification_percent={PRUNED_PERCENT_MAX};}}");
             self.set_options(&[("compaction_options_universal", merging)])?;
         }
+        self.horizons.history.fetch_max(history, Ordering::Relaxed);
         Ok(())
     }
 

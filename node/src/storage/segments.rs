@@ -25,9 +25,6 @@ const EXTENSION: &str = "bodies";
 /// First byte of a pointer. An inline body starts with its format version instead.
 const POINTER: u8 = 0xff;
 
-/// Size at which a segment is closed.
-const SEGMENT_BYTES: u64 = 64 << 20;
-
 /// Bodies are removed roughly in arrival order, so cleanup stops after this many segments that are still needed.
 const NEEDED_MAX: usize = 4;
 
@@ -76,11 +73,15 @@ struct Tail {
 
 /// Appends bodies to segments. The default value is for a read-only database.
 #[derive(Default)]
-pub(super) struct Segments(Mutex<Tail>);
+pub(super) struct Segments {
+    tail: Mutex<Tail>,
+    /// Size at which a segment is closed.
+    segment_bytes: u64,
+}
 
 impl Segments {
     /// Rejects a database with a missing or truncated segment, and removes unreferenced segment files.
-    pub(super) fn open(database: &DB) -> Result<Self, StorageError> {
+    pub(super) fn open(database: &DB, segment_bytes: u64) -> Result<Self, StorageError> {
         let mut named = BTreeSet::new();
         let mut segment = 0;
         for last in last_places(database)? {
@@ -97,7 +98,7 @@ impl Segments {
                 fs::remove_file(&path).map_err(cannot("remove", &path))?;
             }
         }
-        Ok(Self(Mutex::new(Tail { segment, ..Tail::default() })))
+        Ok(Self { tail: Mutex::new(Tail { segment, ..Tail::default() }), segment_bytes })
     }
 
     /// Makes bodies durable and adds their pointers to `batch`, which must be applied or dropped before the next call.
@@ -108,8 +109,8 @@ impl Segments {
         bodies: &[(Vec<u8>, Vec<u8>)],
     ) -> Result<(), StorageError> {
         let (batches, segments) = (family_named(database, Family::Batches.name())?, family_named(database, SEGMENTS)?);
-        let mut tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let file = if let Some(file) = tail.file.take().filter(|_| tail.bytes < SEGMENT_BYTES) {
+        let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = if let Some(file) = tail.file.take().filter(|_| tail.bytes < self.segment_bytes) {
             file
         } else {
             *tail = Tail { segment: tail.segment + 1, ..Tail::default() };

@@ -183,6 +183,16 @@ pub struct VolumeStatus {
     pub total_bytes: i64,
     /// Free space, in bytes.
     pub free_bytes: i64,
+    /// Free space, in bytes, below which the node rejects transactions. Older nodes have no reserve.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserve_bytes: Option<i64>,
+    /// How fast the free space above the reserve has recently shrunk, in bytes per second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub growth_bytes_per_second: Option<i64>,
+    /// Time until the reserve is reached at that rate, in seconds. Absent if the usage does not grow, or if the node
+    /// will prune before then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_until_full: Option<i64>,
 }
 
 /// A planned or completed pod replacement that repairs a node.

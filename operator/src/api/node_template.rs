@@ -196,12 +196,14 @@ pub enum AccessMode {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoGrowSpec {
-    /// Usage, in percent, at which the volume is expanded.
+    /// Usage, in percent, at which the volume is expanded. It is expanded earlier if the node is about to reject
+    /// transactions for lack of space.
     #[serde(default = "default_threshold")]
     #[schemars(range(min = 10, max = 95))]
     pub threshold_percent: i32,
 
-    /// Size of each expansion, in percent of the current size.
+    /// Size of each expansion, in percent of the current size. The step is larger if the volume would otherwise fill
+    /// before the next expansion is allowed.
     #[serde(default = "default_step")]
     #[schemars(range(min = 1, max = 100))]
     pub step_percent: i32,
@@ -243,12 +245,22 @@ impl Default for StorageSpec {
 
 /// How much block history a node keeps.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[schemars(extend("x-kubernetes-validations" = [{
+    "rule": "has(self.blocks) != (has(self.fit) && self.fit)",
+    "message": "set either retention.blocks or retention.fit: true; to switch, set the other one to null"
+}]))]
 pub struct RetentionSpec {
     /// Number of blocks below the latest block that remain available. At least three epochs are always kept. Balances
     /// and all other current state are never pruned. To keep the full history, also create a `NodePool` with
     /// `archive: true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1_000_000_000_000_i64))]
-    pub blocks: i64,
+    pub blocks: Option<i64>,
+
+    /// Instead of `blocks`: keeps as many blocks as fit on the volume, together with their receipts, events and
+    /// indexes, and the snapshots. Nodes of release 072e8a8 and earlier do not start with this setting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fit: bool,
 }
 
 /// Whether two nodes of a network may share a host.

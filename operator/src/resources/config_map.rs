@@ -114,10 +114,11 @@ pub fn node_file(
         },
         listen: ListenConfiguration::default(),
         retention: settings.retention.map_or_else(RetentionConfiguration::default, |retention| {
-            RetentionConfiguration {
-                archive: false,
+            match retention.blocks {
                 // The schema admits only positive numbers.
-                blocks: retention.blocks.unsigned_abs(),
+                Some(blocks) => RetentionConfiguration { archive: false, blocks: blocks.unsigned_abs() },
+                None if retention.fit => RetentionConfiguration::FIT,
+                None => RetentionConfiguration::default(),
             }
         }),
         sync: SyncConfiguration { snapshot: !settings.archive, ..SyncConfiguration::default() },
@@ -202,7 +203,7 @@ address = "demo-v1.demo-nodes.default.svc:7100"
 
     #[test]
     fn retention_is_written_to_the_node_file() {
-        let retention = RetentionSpec { blocks: 50_000 };
+        let retention = RetentionSpec { blocks: Some(50_000), fit: false };
         let settings = NodeSettings {
             signing: Signing::Allowed,
             allowed_origins: &[],
@@ -213,6 +214,9 @@ address = "demo-v1.demo-nodes.default.svc:7100"
         assert!(file.contains("[retention]\narchive = false\nblocks = 50000\n"), "{file}");
         assert!(has_retention(&file) && !has_retention(&file_of(&[], Signing::Allowed)));
         assert!(pod_part(&file).contains("blocks = 50000"), "a node reads it only at startup");
+        let fit = RetentionSpec { blocks: None, fit: true };
+        let file = file_with(&[], NodeSettings { retention: Some(&fit), ..settings });
+        assert!(file.contains("[retention]\narchive = false\nblocks = \"fit\"\n"), "{file}");
     }
 
     #[test]

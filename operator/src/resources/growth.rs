@@ -1,5 +1,6 @@
 //! Decides when to expand a volume, and to what size. The module is pure.
 
+use bizra_proto::v1::NodeStatus;
 use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim,
     jiff::{SignedDuration, Timestamp},
@@ -7,7 +8,7 @@ use k8s_openapi::{
 
 use super::{labels, pod, quantity::bytes};
 use crate::{
-    api::{AutoGrowSpec, StorageSpec},
+    api::{AutoGrowSpec, RetentionSpec, StorageSpec},
     planted::{self, Bug},
 };
 
@@ -15,33 +16,75 @@ const MEBIBYTE: u128 = 1 << 20;
 /// Usage, in percent, at which a volume is reported even if it cannot be expanded automatically.
 const WARNING_PERCENT: u128 = 90;
 
-/// How full a volume is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VolumeUsage {
-    /// Not known.
-    Unknown,
-    /// The percentage in use.
-    Percent(u128),
+/// A volume is expanded this long before it is expected to reach the node's reserve.
+const LEAD_SECONDS: u64 = 1_800;
+/// It is also expanded when less than this share of it is left above the reserve.
+const ROOM_DIVISOR: u64 = 25;
+/// The smallest step for a volume that has reached the reserve. Less might not make the node admit transactions again.
+const RECOVERY_PERCENT: i32 = 25;
+
+/// How close a volume is to the reserve of its node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shortage {
+    /// Not close, or not known.
+    #[default]
+    None,
+    /// It will reach the reserve soon.
+    Imminent,
+    /// The node rejects submissions.
+    Low,
     /// The node has stopped because the volume is full.
     Full,
 }
 
+/// How full a volume is. The default value stands for an unknown usage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct VolumeUsage {
+    /// How close it is to the reserve.
+    pub shortage: Shortage,
+    percent: u128,
+    growth_bytes_per_second: u64,
+    /// The node will prune before it reaches the reserve.
+    is_bounded: bool,
+}
+
 impl VolumeUsage {
-    /// Computes the usage from file system bytes. A total of 0 means unknown.
-    pub fn of(total: u64, free: u64) -> Self {
-        if total == 0 {
-            return Self::Unknown;
+    /// The usage of a node that has stopped because its volume is full.
+    pub const FULL: Self =
+        Self { shortage: Shortage::Full, percent: 100, growth_bytes_per_second: 0, is_bounded: false };
+
+    /// Reads a node's status. With `retention.fit`, a volume is meant to be full, as long as pruning keeps up.
+    pub fn of(status: &NodeStatus, retention: Option<&RetentionSpec>) -> Self {
+        let (total, free) = (status.volume_total_bytes, status.volume_free_bytes);
+        if total == 0 || status.volume_bounded && retention.is_some_and(|retention| retention.fit) {
+            return Self::default();
         }
-        let used = u128::from(total.saturating_sub(free));
-        Self::Percent(used * 100 / u128::from(total))
+        let growth_bytes_per_second = status.volume_growth_bytes_per_second;
+        let needed = growth_bytes_per_second.saturating_mul(LEAD_SECONDS).max(total / ROOM_DIVISOR);
+        let shortage = match status.volume_reserve_bytes {
+            _ if status.volume_low => Shortage::Low,
+            reserve @ 1.. if free.saturating_sub(reserve) < needed => Shortage::Imminent,
+            _ => Shortage::None,
+        };
+        let percent = u128::from(total.saturating_sub(free)) * 100 / u128::from(total);
+        Self { shortage, percent, growth_bytes_per_second, is_bounded: status.volume_bounded }
     }
 
-    fn percent(self) -> u128 {
-        match self {
-            Self::Unknown => 0,
-            Self::Percent(percent) => percent,
-            Self::Full => 100,
-        }
+    /// True if the usage is high enough to report.
+    pub fn is_nearly_full(self) -> bool {
+        !self.is_bounded && self.reaches(WARNING_PERCENT)
+    }
+
+    fn reaches(self, percent: u128) -> bool {
+        self.percent >= percent || self.shortage > Shortage::None
+    }
+
+    /// The size of the next expansion. It lasts until the one after it is allowed, with a quarter to spare.
+    fn step(self, auto: &AutoGrowSpec, requested: u128) -> u128 {
+        let percent = auto.step_percent.max(if self.shortage >= Shortage::Low { RECOVERY_PERCENT } else { 0 });
+        let configured = requested.saturating_mul(u128::try_from(percent).unwrap_or(0)) / 100;
+        let seconds = u128::try_from(auto.cool_down_seconds).unwrap_or(0) + u128::from(LEAD_SECONDS);
+        configured.max(u128::from(self.growth_bytes_per_second) * seconds * 5 / 4).max(MEBIBYTE)
     }
 }
 
@@ -82,15 +125,15 @@ pub fn decide(existing: &PersistentVolumeClaim, storage: &StorageSpec, usage: Vo
     if let Some(size) = corrected_size(existing, storage, requested, capacity) {
         return Growth::BackTo(size);
     }
-    let Some(auto) = storage.auto_grow.as_ref().filter(|auto| usage.percent() >= threshold(auto)) else {
-        return if usage.percent() >= WARNING_PERCENT { Growth::NotAllowed } else { Growth::Enough };
+    let Some(auto) = storage.auto_grow.as_ref().filter(|auto| usage.reaches(threshold(auto))) else {
+        return if usage.is_nearly_full() { Growth::NotAllowed } else { Growth::Enough };
     };
     if capacity.is_some_and(|capacity| capacity < requested) {
         return Growth::InProgress;
     }
     let limit = bytes(&auto.limit).unwrap_or(0);
-    let step = requested.saturating_mul(u128::try_from(auto.step_percent).unwrap_or(0)) / 100;
-    let target = requested.saturating_add(step.max(MEBIBYTE)).div_ceil(MEBIBYTE).saturating_mul(MEBIBYTE).min(limit);
+    let step = usage.step(auto, requested);
+    let target = requested.saturating_add(step).div_ceil(MEBIBYTE).saturating_mul(MEBIBYTE).min(limit);
     if target <= requested {
         return Growth::NotAllowed;
     }
@@ -121,11 +164,6 @@ fn corrected_size(
         .then(|| if wanted >= least { storage.size.clone() } else { format!("{}Mi", least / MEBIBYTE) })
 }
 
-/// True if the usage is high enough to report.
-pub fn is_nearly_full(usage: VolumeUsage) -> bool {
-    usage.percent() >= WARNING_PERCENT
-}
-
 fn threshold(auto: &AutoGrowSpec) -> u128 {
     u128::try_from(auto.threshold_percent).unwrap_or(100)
 }
@@ -146,6 +184,10 @@ mod tests {
 
     fn now() -> Timestamp {
         Timestamp::from_second(1_800_000_000).unwrap()
+    }
+
+    fn used(percent: u128) -> VolumeUsage {
+        VolumeUsage { percent, ..VolumeUsage::default() }
     }
 
     fn storage(size: &str, limit: &str) -> StorageSpec {
@@ -169,41 +211,41 @@ mod tests {
     fn a_volume_grows_by_a_step_at_its_threshold_and_to_its_limit() {
         let storage = storage("1Gi", "1500Mi");
         let decision = |requested: &str, usage| decide(&bound(requested, requested), &storage, usage, now());
-        assert_eq!(decision("1Gi", VolumeUsage::Percent(79)), Growth::Enough);
-        assert_eq!(decision("1Gi", VolumeUsage::Unknown), Growth::Enough);
-        assert_eq!(decision("1Gi", VolumeUsage::Percent(80)), Growth::To("1280Mi".to_owned()));
-        assert_eq!(decision("1Gi", VolumeUsage::Full), Growth::To("1280Mi".to_owned()));
-        assert_eq!(decision("1280Mi", VolumeUsage::Full), Growth::To("1500Mi".to_owned()));
-        assert_eq!(decision("1500Mi", VolumeUsage::Full), Growth::NotAllowed);
+        assert_eq!(decision("1Gi", used(79)), Growth::Enough);
+        assert_eq!(decision("1Gi", VolumeUsage::default()), Growth::Enough);
+        assert_eq!(decision("1Gi", used(80)), Growth::To("1280Mi".to_owned()));
+        assert_eq!(decision("1Gi", VolumeUsage::FULL), Growth::To("1280Mi".to_owned()));
+        assert_eq!(decision("1280Mi", VolumeUsage::FULL), Growth::To("1500Mi".to_owned()));
+        assert_eq!(decision("1500Mi", VolumeUsage::FULL), Growth::NotAllowed);
         // A volume that was expanded manually beyond the limit is left unchanged.
-        assert_eq!(decision("9Gi", VolumeUsage::Percent(10)), Growth::Enough);
-        assert_eq!(decision("9Gi", VolumeUsage::Percent(99)), Growth::NotAllowed);
+        assert_eq!(decision("9Gi", used(10)), Growth::Enough);
+        assert_eq!(decision("9Gi", used(99)), Growth::NotAllowed);
     }
 
     #[test]
     fn expansions_run_one_at_a_time_with_a_cool_down() {
         let storage = storage("1Gi", "4Gi");
-        assert_eq!(decide(&bound("2Gi", "1Gi"), &storage, VolumeUsage::Full, now()), Growth::InProgress);
+        assert_eq!(decide(&bound("2Gi", "1Gi"), &storage, VolumeUsage::FULL, now()), Growth::InProgress);
         let mut grown = bound("2Gi", "2Gi");
         let annotations = grown.metadata.annotations.get_or_insert_default();
         annotations.insert(labels::GROWN_AT.to_owned(), grown_at(now()));
         let later = |seconds: i64| now().checked_add(SignedDuration::from_secs(seconds)).unwrap();
-        assert_eq!(decide(&grown, &storage, VolumeUsage::Full, later(3_599)), Growth::NotBefore(later(3_600)));
-        assert_eq!(decide(&grown, &storage, VolumeUsage::Full, later(3_600)), Growth::To("2560Mi".to_owned()));
+        assert_eq!(decide(&grown, &storage, VolumeUsage::FULL, later(3_599)), Growth::NotBefore(later(3_600)));
+        assert_eq!(decide(&grown, &storage, VolumeUsage::FULL, later(3_600)), Growth::To("2560Mi".to_owned()));
     }
 
     #[test]
     fn the_size_in_the_spec_is_applied_and_nothing_shrinks() {
         let plain = |size: &str| StorageSpec { size: size.to_owned(), ..StorageSpec::default() };
         assert_eq!(
-            decide(&bound("1Gi", "1Gi"), &plain("2Gi"), VolumeUsage::Unknown, now()),
+            decide(&bound("1Gi", "1Gi"), &plain("2Gi"), VolumeUsage::default(), now()),
             Growth::To("2Gi".to_owned())
         );
-        assert_eq!(decide(&bound("2Gi", "2Gi"), &plain("1Gi"), VolumeUsage::Percent(1), now()), Growth::Enough);
-        assert_eq!(decide(&bound("1Gi", "1Gi"), &plain("1Gi"), VolumeUsage::Percent(95), now()), Growth::NotAllowed);
+        assert_eq!(decide(&bound("2Gi", "2Gi"), &plain("1Gi"), used(1), now()), Growth::Enough);
+        assert_eq!(decide(&bound("1Gi", "1Gi"), &plain("1Gi"), used(95), now()), Growth::NotAllowed);
         let mut unbound = bound("1Gi", "1Gi");
         unbound.status = None;
-        assert_eq!(decide(&unbound, &plain("2Gi"), VolumeUsage::Unknown, now()), Growth::Enough);
+        assert_eq!(decide(&unbound, &plain("2Gi"), VolumeUsage::default(), now()), Growth::Enough);
     }
 
     #[test]
@@ -215,8 +257,9 @@ mod tests {
             claim
         };
         let plain = |size: &str| StorageSpec { size: size.to_owned(), ..StorageSpec::default() };
-        let decision =
-            |claim: &PersistentVolumeClaim, storage: &StorageSpec| decide(claim, storage, VolumeUsage::Unknown, now());
+        let decision = |claim: &PersistentVolumeClaim, storage: &StorageSpec| {
+            decide(claim, storage, VolumeUsage::default(), now())
+        };
         let claim = mistaken(Some("100Ti"), "10Gi");
         assert_eq!(decision(&claim, &plain("20Gi")), Growth::BackTo("20Gi".to_owned()));
         assert_eq!(
@@ -237,10 +280,47 @@ mod tests {
         assert_eq!(decision(&small, &plain("10Gi")), Growth::Enough, "it is already the minimum");
     }
 
+    /// A volume of 10 GiB with a reserve of 2 GiB.
+    fn status(free_mebibytes: u64, volume_growth_bytes_per_second: u64) -> NodeStatus {
+        NodeStatus {
+            volume_total_bytes: 10 << 30,
+            volume_free_bytes: free_mebibytes << 20,
+            volume_reserve_bytes: 2 << 30,
+            volume_growth_bytes_per_second,
+            ..NodeStatus::default()
+        }
+    }
+
+    #[test]
+    fn a_volume_grows_before_its_reserve_and_by_enough_for_the_cool_down() {
+        let storage = StorageSpec {
+            auto_grow: Some(serde_json::from_value(json!({"limit": "1Ti", "thresholdPercent": 95})).unwrap()),
+            ..StorageSpec::default()
+        };
+        let decision = |status| decide(&bound("10Gi", "10Gi"), &storage, VolumeUsage::of(&status, None), now());
+        assert_eq!(decision(status(3_000, 74_000)), Growth::Enough);
+        assert_eq!(decision(status(2_400, 0)), Growth::To("12288Mi".to_owned()));
+        // At 10,000 transfers per second, an almost empty volume lasts for half an hour.
+        assert_eq!(decision(status(9_000, 4 << 20)), Growth::To(format!("{}Mi", 10_240 + 5 * (21_600 + 1_800))));
+        assert_eq!(decision(NodeStatus { volume_low: true, ..status(2_000, 0) }), Growth::To("12800Mi".to_owned()));
+        assert_eq!(decision(NodeStatus { volume_reserve_bytes: 0, ..status(2_400, 0) }), Growth::Enough);
+    }
+
+    #[test]
+    fn a_volume_that_pruning_bounds_is_not_reported_and_with_fit_not_expanded() {
+        let fit = RetentionSpec { blocks: None, fit: true };
+        let bounded = NodeStatus { volume_bounded: true, ..status(2_100, 1 << 20) };
+        assert_eq!(VolumeUsage::of(&bounded, Some(&fit)), VolumeUsage::default());
+        let archived = VolumeUsage::of(&bounded, None);
+        assert!(archived.shortage == Shortage::Imminent && !archived.is_nearly_full());
+        assert!(VolumeUsage::of(&status(2_100, 1 << 20), Some(&fit)).is_nearly_full());
+    }
+
     #[test]
     fn usage_is_computed_from_total_and_free_bytes() {
-        assert_eq!(VolumeUsage::of(0, 0), VolumeUsage::Unknown);
-        assert_eq!(VolumeUsage::of(1_000, 125), VolumeUsage::Percent(87));
-        assert_eq!(VolumeUsage::of(1_000, 2_000), VolumeUsage::Percent(0));
+        let of = |volume_total_bytes, volume_free_bytes| {
+            VolumeUsage::of(&NodeStatus { volume_total_bytes, volume_free_bytes, ..NodeStatus::default() }, None)
+        };
+        assert_eq!([of(0, 0), of(1_000, 125), of(1_000, 2_000)], [VolumeUsage::default(), used(87), used(0)]);
     }
 }

@@ -384,4 +384,11 @@ async fn a_filling_volume_grows_in_steps_to_its_limit_and_a_failed_expansion_blo
     scenario.api::<Pod>().delete("watcher", &DeleteParams::default()).await.unwrap();
     scenario.wait_for_node("watcher", condition::READY, "True", "InSync").await;
     scenario.wait_for_condition("demo", condition::READY, "True", None).await;
+
+    // The volume is at its limit and reaches the node's reserve.
+    kubelet.usage.lock().unwrap().insert("demo-v1".to_owned(), 95);
+    scenario.wait_for_probes(5, 3).await;
+    let note = Patch::Merge(json!({"metadata": {"annotations": {"test": "look again"}}}));
+    scenario.api::<BizraNode>().patch("demo-v1", &PatchParams::default(), &note).await.unwrap();
+    scenario.wait_for_condition("demo", condition::DEGRADED, "True", Some("VolumeLow")).await;
 }

@@ -58,6 +58,8 @@ async fn an_invalid_network_is_rejected_with_a_remedy() {
             "must be equal",
         ),
         (json!({"chainId": "a-1", "pod": {"labels": {"bizra.io/x": "y"}}}), "choose another prefix"),
+        (json!({"chainId": "a-1", "retention": {"blocks": 5, "fit": true}}), "either retention.blocks"),
+        (json!({"chainId": "a-1", "retention": {"fit": false}}), "either retention.blocks"),
         (json!({"chainId": "a-1", "storage": {"size": "2Gi", "autoGrow": {"limit": "1Gi"}}}), "storage.size or more"),
     ] {
         let refused = rejection(scenario.try_create_network("bad", spec.clone()).await);

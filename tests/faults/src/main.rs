@@ -2,8 +2,8 @@
 //!
 //! `run` puts four validators on loopback under load and injects `kill -9`, power cuts on ext4 and XFS, and flipped
 //! bytes. After each fault and at the end, no acknowledged data may be missing. `flood` runs hostile clients and peers.
-//! `soak` runs a devnet and monitors memory, disk and heights. `upgrade` replaces a released version.
-//! `state` measures nodes with millions of accounts.
+//! `soak` runs a devnet and monitors memory, disk and heights. `full` fills small file systems. `upgrade` replaces a
+//! released version. `state` measures nodes with millions of accounts.
 //!
 //! The oracles are independent of the code under test. A passive peer takes votes from the wire, receipts come from the
 //! clients that received them, and separate code reads the disks.
@@ -15,6 +15,7 @@ mod database;
 mod disk;
 mod flips;
 mod flood;
+mod full;
 mod kills;
 mod layout;
 mod leftovers;
@@ -44,6 +45,7 @@ use serde_json::json;
 use campaign::{Campaign, Options};
 use control::RecorderArgs;
 use flood::FloodArgs;
+use full::FullArgs;
 use leftovers::Leftovers;
 use soak::SoakArgs;
 use state::StateArgs;
@@ -87,6 +89,8 @@ enum Command {
     Soak(SoakArgs),
     /// Measure memory and the times of snapshots, restarts and joins for several numbers of accounts.
     State(StateArgs),
+    /// Run validators on small file systems until they are full. Needs root.
+    Full(FullArgs),
     /// Replace the validators of a released version one by one under load.
     Upgrade(UpgradeArgs),
     /// Record numbers as a control for the power cuts. Started by `run`.
@@ -136,6 +140,7 @@ fn main() -> ExitCode {
         Command::Flood(arguments) => arguments.run(&stop_signal()),
         Command::Soak(arguments) => arguments.run(&stop_signal()),
         Command::State(arguments) => arguments.run(&stop_signal()),
+        Command::Full(arguments) => arguments.run(&stop_signal()),
         Command::Upgrade(arguments) => arguments.run(stop_signal()),
         Command::Recorder(arguments) => arguments.run().map(|()| true),
     };

@@ -130,6 +130,11 @@ impl Node {
         targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
     }
 
+    /// Returns the bytes that the process has written to disk.
+    pub(crate) fn written_bytes(&self) -> f64 {
+        self.child.as_ref().and_then(|child| crate::soak::written_bytes(child.id())).unwrap_or(0.0)
+    }
+
     /// Resets the peak of resident memory.
     pub(crate) fn reset_resident_peak(&self) {
         if let Some(file) = self.about("clear_refs") {

@@ -113,9 +113,9 @@ struct Sample {
 
 /// The parsed command line of `bizra-node load`.
 #[derive(Parser)]
-struct Load {
+pub(crate) struct Load {
     #[command(flatten)]
-    run: load::RunArgs,
+    pub(crate) run: load::RunArgs,
 }
 
 /// The load generator's thread, which returns its summary.
@@ -566,7 +566,7 @@ fn processor_seconds(process: u32) -> Option<f64> {
 }
 
 /// Returns the bytes that a process has written to disk.
-fn written_bytes(process: u32) -> Option<f64> {
+pub(crate) fn written_bytes(process: u32) -> Option<f64> {
     let text = std::fs::read_to_string(format!("/proc/{process}/io")).ok()?;
     text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }

@@ -1,7 +1,7 @@
 //! Volumes that can lose power: a file system on a loop device on a [`Disk`].
 //!
 //! After a cut, all writes from processes and the kernel are discarded. The volume is then mounted again, as it would
-//! be when a machine boots after a power failure.
+//! be when a machine boots after a power failure. A [`GrowingVolume`] cannot lose power, but it can be expanded.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -107,6 +107,45 @@ impl Volume {
     }
 }
 
+/// A file system on a loop device, which can be expanded while it is mounted.
+pub(crate) struct GrowingVolume {
+    device: String,
+    mounted: PathBuf,
+    file_system: FileSystem,
+}
+
+impl GrowingVolume {
+    /// Creates a volume and mounts it at `path`. Its image file is next to that directory.
+    pub(crate) fn make(
+        path: &Path,
+        file_system: FileSystem,
+        bytes: u64,
+        leftovers: &mut Leftovers,
+    ) -> Result<Self, FaultError> {
+        let image = path.with_extension("img");
+        sparse(&image, bytes)?;
+        file_system.make(&image)?;
+        let device = attach(&image, leftovers)?;
+        mount(&device, path, leftovers)?;
+        Ok(Self { device, mounted: path.to_owned(), file_system })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.mounted
+    }
+
+    pub(crate) fn grow(&self, bytes: u64) -> Result<(), FaultError> {
+        let image = self.mounted.with_extension("img");
+        let grown = File::options().write(true).open(&image).and_then(|file| file.set_len(bytes));
+        grown.map_err(|error| FaultError::Io(image.display().to_string(), error))?;
+        command("losetup", &["--set-capacity".as_ref(), self.device.as_ref()])?;
+        match self.file_system {
+            FileSystem::Ext4 => command("resize2fs", &[self.device.as_ref()]).map(drop),
+            FileSystem::Xfs => command("xfs_growfs", &[self.mounted.as_ref()]).map(drop),
+        }
+    }
+}
+
 fn sparse(path: &Path, bytes: u64) -> Result<(), FaultError> {
     let made = File::create_new(path).and_then(|file| file.set_len(bytes));
     made.map_err(|error| FaultError::Io(path.display().to_string(), error))
@@ -134,7 +173,7 @@ fn command(program: &str, arguments: &[&std::ffi::OsStr]) -> Result<String, Faul
         let arguments = arguments.join(" ".as_ref()).to_string_lossy().into_owned();
         let complaint = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         return Err(FaultError::Setup(format!(
-            "{program} {arguments}: {complaint}; power cuts need root, loop devices and FUSE"
+            "{program} {arguments}: {complaint}; volumes need root and loop devices, and power cuts also FUSE"
         )));
     }
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

@@ -514,6 +514,8 @@ impl Admin for FakeNode {
         };
         if let Some(percent) = self.kubelet.usage.lock().unwrap().get(name) {
             (reported.volume_total_bytes, reported.volume_free_bytes) = (1 << 30, (1 << 30) / 100 * (100 - percent));
+            // A real node's reserve is at least an eighth of such a volume.
+            reported.volume_low = *percent > 88;
         }
         if self.kubelet.boastful.lock().unwrap().contains(name) {
             reported.set_signing_state(SigningState::Allowed);

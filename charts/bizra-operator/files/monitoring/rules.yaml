@@ -139,17 +139,42 @@ groups:
           summary: "Prometheus cannot scrape {{ $labels.pod }}"
           description: "Alerts that depend on this pod's metrics cannot fire."
           runbook_url: docs/runbooks/metrics-absent.md
+      # Nodes of release 072e8a8 and earlier report only the sizes, which the last term uses.
       - alert: BizraVolumeFilling
         expr: |
-          bizra_volume_free_bytes / bizra_volume_total_bytes < 0.05
+          bizra_volume_until_full_seconds < 6 * 3600
           or
-          (bizra_volume_free_bytes / bizra_volume_total_bytes < 0.15 and predict_linear(bizra_volume_free_bytes[6h], 4 * 86400) < 0)
-        for: 10m
+          max_over_time(bizra_volume_until_full_seconds[30m]) < 4 * 86400
+          or
+          (
+            bizra_volume_free_bytes / bizra_volume_total_bytes < 0.05
+            or
+            (bizra_volume_free_bytes / bizra_volume_total_bytes < 0.15 and predict_linear(bizra_volume_free_bytes[6h], 4 * 86400) < 0)
+          ) unless bizra_volume_bounded == 1
+        for: 2m
         labels:
           severity: warning
         annotations:
           summary: "The volume of {{ $labels.pod }} is filling up"
-          description: "{{ $value | humanizePercentage }} of the volume is free. If spec.storage.autoGrow is set, the operator expands the volume up to its limit."
+          description: "The node will reject transactions when its volume is nearly full. The BizraNode's status.volume shows when. If spec.storage.autoGrow is set, the operator expands the volume up to its limit."
+          runbook_url: docs/runbooks/volume-full.md
+      - alert: BizraVolumeLow
+        expr: bizra_volume_low == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.pod }} rejects transactions because its volume is nearly full"
+          description: "The node keeps following the chain until its reserve is used up. Expand the volume or enable pruning."
+          runbook_url: docs/runbooks/volume-full.md
+      - alert: BizraPruningFailing
+        expr: increase(bizra_pruning_failures_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.pod }} cannot prune old blocks"
+          description: "The node keeps retrying, and its volume fills in the meantime. Its log has the error."
           runbook_url: docs/runbooks/volume-full.md
       - alert: BizraCertificateExpiring
         expr: bizra_certificate_not_after_seconds - time() < 7 * 86400 and bizra_certificate_not_after_seconds > 0

@@ -155,12 +155,11 @@ impl NodeFiles {
 }
 
 fn retention(options: &Devnet) -> RetentionConfiguration {
-    let mut retention = RetentionConfiguration::default();
-    if let Some(blocks) = options.keep_blocks {
-        retention.archive = false;
-        retention.blocks = blocks;
+    match options.keep_blocks {
+        Some(blocks) => RetentionConfiguration { archive: false, blocks },
+        None if options.keep_what_fits => RetentionConfiguration::FIT,
+        None => RetentionConfiguration::default(),
     }
-    retention
 }
 
 fn volume_id(name: &str) -> String {
@@ -270,6 +269,7 @@ mod tests {
             accounts: 0,
             epoch_blocks: 64,
             keep_blocks: None,
+            keep_what_fits: false,
             protocol_version: 1,
             policy: crate::cli::genesis::PolicyOptions::default(),
             base_port: 27100,

@@ -13,5 +13,6 @@ mod protocol;
 mod recover;
 mod relay;
 mod released;
+mod retention;
 mod shell;
 mod stops;

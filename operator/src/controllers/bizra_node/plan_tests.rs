@@ -437,6 +437,27 @@ fn a_full_volume_is_expanded_up_to_the_limit_although_its_node_has_stopped() {
 }
 
 #[test]
+fn a_node_that_rejects_transactions_for_lack_of_space_is_reported_with_the_remedies() {
+    let mut observed = settled();
+    let bound = json!({"phase": "Bound", "capacity": {"storage": "10Gi"}});
+    observed.claim.as_mut().unwrap().status = Some(serde_json::from_value(bound).unwrap());
+    let low = bizra_proto::v1::NodeStatus {
+        volume_total_bytes: 10 << 30,
+        volume_free_bytes: 2 << 30,
+        volume_reserve_bytes: 3 << 30,
+        volume_low: true,
+        volume_seconds_until_full: Some(0),
+        ..observed.reported.status().cloned().unwrap_or_default()
+    };
+    observed.reported = ReportedStatus::Status(low.into());
+    let plan_ = plan_of(&observed);
+    let volume = crate::controllers::bizra_node::report::status(&node(0), &observed, &plan_, None).volume.unwrap();
+    assert_eq!((volume.reserve_bytes, volume.seconds_until_full), (Some(3 << 30), Some(0)));
+    let fault = plan_.healing.fault.unwrap();
+    assert!(fault.code == "VolumeLow" && fault.message.contains("retention.fit"), "{fault:?}");
+}
+
+#[test]
 fn the_budget_label_follows_the_nodes_voting_power() {
     let full = |power: Option<&str>| {
         let mut node = node(0);

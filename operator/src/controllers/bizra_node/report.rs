@@ -220,9 +220,13 @@ fn lag(polled: &NodeStatus) -> i64 {
 }
 
 fn volume(polled: &NodeStatus) -> Option<VolumeStatus> {
+    let has_reserve = polled.volume_reserve_bytes > 0;
     (polled.volume_total_bytes > 0).then(|| VolumeStatus {
         total_bytes: signed(polled.volume_total_bytes),
         free_bytes: signed(polled.volume_free_bytes),
+        reserve_bytes: has_reserve.then(|| signed(polled.volume_reserve_bytes)),
+        growth_bytes_per_second: has_reserve.then(|| signed(polled.volume_growth_bytes_per_second)),
+        seconds_until_full: polled.volume_seconds_until_full.map(signed),
     })
 }
 

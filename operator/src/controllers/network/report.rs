@@ -110,6 +110,17 @@ impl Validator<'_> {
     }
 }
 
+/// Validators that reject transactions are still ready, so the Network would otherwise look healthy.
+fn low_volumes(validators: &[Validator<'_>]) -> Option<Reason> {
+    let mut low = validators.iter().filter_map(|validator| {
+        let fault = find(&validator.status()?.conditions, condition::DEGRADED)?;
+        (fault.reason == "VolumeLow").then_some((validator.name, &fault.message))
+    });
+    let (name, message) = low.next()?;
+    let count = format!("{} of {} validators are low on disk space", 1 + low.count(), validators.len());
+    Some(Reason::new("VolumeLow", format!("{count}; {name}: {message}")))
+}
+
 /// Computes the status.
 pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Option<&ReconcileError>) -> NetworkStatus {
     let old = network.status.clone().unwrap_or_default();
@@ -162,7 +173,9 @@ pub fn status(network: &Network, observed: &Observed, plan: &Plan, failure: Opti
     if let Some(suspension) = jailings::suspension(network, &plan.jailings) {
         conditions.set(condition::JAILED_VALIDATOR, ConditionStatus::True, &suspension);
     }
-    if let Some(fault) = history::fault_among(observed.nodes.iter().filter(|node| all(node))) {
+    // A fault of the history comes first, because it also keeps the validators from pruning.
+    let fault = history::fault_among(observed.nodes.iter().filter(|node| all(node)));
+    if let Some(fault) = fault.or_else(|| low_volumes(&validators)) {
         conditions.set(condition::DEGRADED, ConditionStatus::True, &fault);
     }
     if network.spec.gateway.is_some() {

@@ -138,7 +138,8 @@ async fn each_fault_fires_its_alert_in_time_and_a_healthy_network_fires_none() -
         ("BizraChainUnavailable", ("namespace", second), 0),
         ("BizraQuorumLost", ("namespace", second), 5),
         ("BizraChainNoMargin", ("namespace", first), 5),
-        ("BizraVolumeFilling", ("pod", "readers-0"), 10),
+        ("BizraVolumeLow", ("pod", "readers-0"), 1),
+        ("BizraVolumeFilling", ("pod", "readers-0"), 2),
     ];
     watch.wait_firing(started, &faults).await;
     drop(cordons);

@@ -18,7 +18,7 @@ use crate::{
     probe::ReportedStatus,
     resources::{
         claim, controlled_by,
-        growth::{self, Growth, VolumeUsage},
+        growth::{self, Growth, Shortage, VolumeUsage},
         labels, names, pod,
     },
     runtime::{Manifest, Write},
@@ -230,16 +230,21 @@ impl Planner<'_> {
             }
             Growth::InProgress => "an expansion is in progress".to_owned(),
             Growth::NotBefore(at) => format!("it was expanded recently; the next expansion is at {at}"),
-            Growth::NotAllowed => "increase storage.size, or set storage.autoGrow with a higher limit".to_owned(),
-        };
-        let fault = match usage {
-            VolumeUsage::Full => {
-                Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}"))
+            Growth::NotAllowed => {
+                "increase storage.size, set storage.autoGrow with a higher limit, or prune with retention.fit"
+                    .to_owned()
             }
-            VolumeUsage::Percent(_) if growth::is_nearly_full(usage) => {
+        };
+        let fault = match usage.shortage {
+            Shortage::Full => Reason::new("VolumeFull", format!("the node stopped because its volume is full; {next}")),
+            Shortage::Low => Reason::new(
+                "VolumeLow",
+                format!("the node rejects transactions because its volume is nearly full; {next}"),
+            ),
+            _ if usage.is_nearly_full() => {
                 Reason::new("VolumeFilling", format!("the volume is filling up (see status.volume); {next}"))
             }
-            VolumeUsage::Percent(_) | VolumeUsage::Unknown => return,
+            Shortage::Imminent | Shortage::None => return,
         };
         // Other faults take precedence, except a crash loop, which the full volume explains.
         if self.plan.healing.fault.as_ref().is_none_or(|known| known.code == "CrashLoop") {
@@ -250,11 +255,11 @@ impl Planner<'_> {
     /// The volume usage that the node reports. A termination message about a full volume takes precedence.
     fn usage(&self) -> VolumeUsage {
         if self.observed.pod.as_ref().is_some_and(heal::is_stopped_by_full_volume) {
-            return VolumeUsage::Full;
+            return VolumeUsage::FULL;
         }
         match &self.observed.reported {
-            ReportedStatus::Status(polled) => VolumeUsage::of(polled.volume_total_bytes, polled.volume_free_bytes),
-            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => VolumeUsage::Unknown,
+            ReportedStatus::Status(polled) => VolumeUsage::of(polled, self.node.spec.template.retention.as_ref()),
+            ReportedStatus::Unasked | ReportedStatus::Unknown(_) => VolumeUsage::default(),
         }
     }
 }

@@ -1,0 +1,150 @@
+//! Decides what to prune: what the configuration asks for, and more when the volume runs short of space (ADR 0057).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Bounds, prune};
+use crate::block_store::BlockStore;
+use crate::configuration::RetentionConfiguration;
+use crate::history::History;
+use crate::state::{forget_history, forget_receipts};
+use crate::storage::{Database, StorageError};
+use crate::volume::Usage;
+
+/// With `fit`, pruning begins when the room for transactions falls below this share of the volume.
+const FIT_MARGIN_DIVISOR: u64 = 16;
+
+/// The same without `fit`. It is less than the room at which the operator expands a volume, so expansion comes first.
+const MARGIN_DIVISOR: u64 = 32;
+
+/// The share of the volume that is freed in addition to the shortfall. Each round rewrites the retained tables, so
+/// smaller rounds would cost more.
+const ROUND_DIVISOR: u64 = 8;
+
+/// Tables are not rewritten to free less than this share of the volume.
+const RECLAIM_DIVISOR: u64 = 64;
+
+/// Interval between checks for data to prune.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause between steps, so that a large backlog does not fill the disk's queue.
+const STEP_PAUSE: Duration = Duration::from_millis(20);
+
+/// What the archives allow at one moment.
+#[derive(Clone, Copy, Debug)]
+struct Archived {
+    /// The height up to which an archive is known to hold every block, or 0.
+    height: u64,
+    /// The highest block that any setting may prune, because an archive still needs the later ones.
+    prunable_height: u64,
+}
+
+/// What a node may prune.
+#[derive(Clone)]
+pub struct Retention {
+    configuration: RetentionConfiguration,
+    /// Returns what the archives allow. It is called before every step, because an archive can be lost.
+    archived: Arc<dyn Fn() -> Archived + Send + Sync>,
+    pub(crate) database: Database,
+    blocks: BlockStore,
+}
+
+impl Retention {
+    /// Applies a configuration to a database, within what the archives in `history` allow.
+    pub fn new(
+        configuration: RetentionConfiguration,
+        history: History,
+        database: Database,
+        blocks: BlockStore,
+    ) -> Self {
+        let archived =
+            move || Archived { height: history.archived_height(), prunable_height: history.prunable_height() };
+        Self { configuration, archived: Arc::new(archived), database, blocks }
+    }
+
+    fn fits(&self) -> bool {
+        self.configuration == RetentionConfiguration::FIT
+    }
+
+    /// The highest height below which blocks may be pruned under disk pressure.
+    fn pressure_limit(&self, bounds: &Bounds) -> u64 {
+        let archived = (self.archived)();
+        bounds.limit.min(if self.fits() { archived.prunable_height } else { archived.height })
+    }
+
+    /// The bytes to prune in a new round, if the volume is short of space.
+    fn round_bytes(&self, usage: Usage) -> Option<u64> {
+        let total = usage.space.total_bytes;
+        let shortfall = usage.shortfall_bytes(total / if self.fits() { FIT_MARGIN_DIVISOR } else { MARGIN_DIVISOR });
+        (shortfall > 0).then_some(shortfall + total / ROUND_DIVISOR)
+    }
+
+    /// True if pruning under disk pressure can free enough to keep this volume from filling.
+    pub fn is_bounded(&self, usage: Usage) -> bool {
+        // A new chain has no blocks that are old enough yet.
+        let is_early = self.fits() && usage.room_bytes() > usage.space.total_bytes / 2;
+        let frees_quarter = |bounds: Bounds| {
+            let prunable = self.pressure_limit(&bounds).saturating_sub(bounds.oldest);
+            prunable > bounds.executed.saturating_sub(bounds.oldest) / 4
+        };
+        is_early || Bounds::read(&self.database, &self.blocks).is_ok_and(frees_quarter)
+    }
+}
+
+/// The progress of pruning.
+pub(super) struct Pruning {
+    retention: Retention,
+    /// Estimated bytes that the current round under disk pressure has yet to prune. A round ends with a compaction.
+    round_bytes: Option<u64>,
+    /// Estimated bytes that are pruned but still on disk. An earlier process may have left any amount.
+    unreclaimed_bytes: u64,
+}
+
+impl Pruning {
+    pub(super) fn new(retention: Retention) -> Self {
+        Self { retention, round_bytes: None, unreclaimed_bytes: u64::MAX }
+    }
+
+    /// Does the next piece of work, and returns the pause before the following one: [`INTERVAL`] if nothing is left.
+    pub(super) fn advance(
+        &mut self,
+        measure: impl Fn() -> Result<Usage, StorageError>,
+    ) -> Result<Duration, StorageError> {
+        let Retention { configuration, database, blocks, .. } = &self.retention;
+        let bounds = Bounds::read(database, blocks)?;
+        let asked = if configuration.archive { 0 } else { bounds.target(configuration.blocks) };
+        let asked = asked.min((self.retention.archived)().prunable_height);
+        let allowed = self.retention.pressure_limit(&bounds);
+        if configuration.archive && allowed == 0 {
+            return Ok(INTERVAL);
+        }
+        // Restore the compaction filters' horizons after a restart, even if there is nothing new to prune.
+        forget_history(database, bounds.oldest, bounds.epoch_limit)?;
+        if self.round_bytes.is_none() {
+            self.round_bytes = self.retention.round_bytes(measure()?);
+        }
+        let target = if self.round_bytes.is_some_and(|left| left > 0) { asked.max(allowed) } else { asked };
+        let pruned = prune(&bounds, target, database, blocks)?;
+        self.unreclaimed_bytes = self.unreclaimed_bytes.saturating_add(pruned);
+        self.round_bytes = self.round_bytes.map(|left| left.saturating_sub(pruned));
+        if bounds.next_step() < target {
+            return Ok(STEP_PAUSE);
+        }
+        let is_worthwhile = |usage: Usage| self.unreclaimed_bytes >= usage.space.total_bytes / RECLAIM_DIVISOR;
+        let oldest = bounds.oldest.max(target);
+        if self.round_bytes.is_none() || oldest == 0 || !is_worthwhile(measure()?) {
+            self.round_bytes = None;
+            return Ok(INTERVAL);
+        }
+        tracing::info!(oldest, "the volume is short of space; compacting what was pruned");
+        forget_receipts(database, oldest, bounds.epoch_limit)?;
+        database.remove_unneeded_segments()?;
+        database.reclaim()?;
+        (self.round_bytes, self.unreclaimed_bytes) = (None, 0);
+        Ok(STEP_PAUSE)
+    }
+}
+
+#[cfg(test)]
+#[path = "policy_tests.rs"]
+mod tests;
